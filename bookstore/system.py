@@ -1,10 +1,8 @@
 """The processes of a bookstore on one machine, with their settings and ports."""
 
 import os
-import random
 import secrets
 import shutil
-import socket
 import sys
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
@@ -12,6 +10,7 @@ from pathlib import Path
 from typing import Final, Literal
 
 from bookstore.environment import with_own
+from bookstore.ports import is_in_use, reserve_ports
 from utils.config import from_environment, variable
 from utils.identity import permissions
 from utils.identity.files import write_file
@@ -114,27 +113,13 @@ SettingsByProcess = Mapping[str, Mapping[str, str]]
 
 
 def free_ports(names: Collection[str] = PORTS) -> dict[str, int]:
-    """Returns a free port for each process, so that a second bookstore can run beside the first."""
-    ports: dict[str, int] = {}
-    candidates = random.SystemRandom().sample(range(20_000, 32_000), 400)
-    for name in names:
-        while name not in ports:
-            port = candidates.pop()
-            with socket.socket() as probe:
-                if probe.connect_ex((HOST, port)):
-                    ports[name] = port
-    return ports
+    """Reserves a port for each process, so that a second bookstore can run beside the first."""
+    return dict(zip(names, reserve_ports(len(names)), strict=True))
 
 
 def ports_in_use(ports: Mapping[str, int]) -> dict[str, int]:
     """Returns those of `ports` on which somebody listens."""
-
-    def in_use(port: int) -> bool:
-        with socket.socket() as probe:
-            probe.settimeout(1)
-            return probe.connect_ex((HOST, port)) == 0
-
-    return {name: port for name, port in ports.items() if in_use(port)}
+    return {name: port for name, port in ports.items() if is_in_use(port)}
 
 
 def disk_is_full(data_directory: Path) -> bool:

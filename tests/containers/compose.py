@@ -14,7 +14,7 @@ from typing import Any, Self
 import httpx
 
 from tests.chaos.run import LUCK
-from tests.e2e.waiting import eventually
+from tests.support.waiting import eventually
 from utils.identity.files import TlsFiles
 from utils.rpc.transport import CLEAR_TEXT, MutualTls, use_credentials
 

@@ -16,7 +16,7 @@ from bookstore.system import ORCHESTRATOR, PAYMENT, POSTGRES, TRIO
 from tests.chaos.machines import Harm
 from tests.chaos.schedule import Kind
 from tests.containers.compose import ORCHESTRATOR_URL, Compose, docker, docker_logs, is_ready
-from tests.e2e.waiting import eventually
+from tests.support.waiting import eventually
 
 READY_TIMEOUT_S = 240
 STOP_S = 10

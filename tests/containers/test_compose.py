@@ -9,8 +9,8 @@ import pytest
 
 from tests.containers.compose import BUILD_TIMEOUT_S, Compose, docker, docker_logs, is_ready
 from tests.containers.customers import CLIENTS, DB_NODES, PLENTY, bookstore, checkout, customers, stock
-from tests.e2e.waiting import eventually
 from tests.support.turns import in_turns
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 

@@ -9,7 +9,7 @@ from cryptography import x509
 from bookstore.shop_client import runtime
 from tests.containers.compose import Compose, docker
 from tests.containers.customers import CLIENTS, bookstore, customers
-from tests.e2e.waiting import eventually
+from tests.support.waiting import eventually
 from utils.rpc.channel import Channel
 from utils.rpc.errors import Unavailable
 from utils.rpc.transport import CLEAR_TEXT

@@ -7,7 +7,7 @@ import httpx
 import pytest
 
 from tests.containers.compose import Compose, docker
-from tests.e2e.waiting import eventually
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.system
 

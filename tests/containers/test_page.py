@@ -11,10 +11,10 @@ from playwright.sync_api import Browser, expect
 
 from frontend.server import PAGE, talks_to
 from tests.containers.compose import Compose, docker
-from tests.e2e.waiting import eventually
 from tests.page.visit import defects_of, expect_approved, expect_rejected, open_shop, order
 from tests.support.chromium import SCREENSHOTS, hook, launched_chromium, needs_chromium
 from tests.support.plain_socket import answered
+from tests.support.waiting import eventually
 from utils.web_page import security_headers
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]

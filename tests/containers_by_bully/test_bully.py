@@ -8,9 +8,9 @@ import pytest
 from bookstore.shop_client import runtime
 from tests.containers.compose import ROOT, Compose, docker_is_there
 from tests.containers.customers import checkout
-from tests.e2e.waiting import eventually
 from tests.support.needs import skip_without
 from tests.support.turns import turn
+from tests.support.waiting import eventually
 from utils.pb import order_executor_pb2, order_executor_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError

@@ -8,8 +8,8 @@ import httpx
 
 from bookstore.running import RunningSystem
 from bookstore.shop_client import order_body
-from tests.e2e.waiting import eventually
 from tests.support.shop import captures, stock
+from tests.support.waiting import eventually
 
 TITLES = ("Harry Potter", "The Great Gatsby", "To Kill a Mockingbird", "Pride and Prejudice")
 END_TIMEOUT_S = 60

@@ -8,8 +8,8 @@ from typing import Any
 import httpx
 
 from bookstore.running import RunningSystem
-from tests.e2e.waiting import eventually
 from tests.support.shiviz import LoggedEvent, parse
+from tests.support.waiting import eventually
 from utils.verification.events import CAUSAL_ORDER, OWNER, SERVICES, SUGGESTIONS, Event, events_of
 
 TIMEOUT_S = 60.0

@@ -11,8 +11,8 @@ from bookstore.postgres import database_url
 from bookstore.running import RunningSystem
 from bookstore.shop_client import expiration, order_body
 from bookstore.system import POSTGRES
-from tests.e2e.waiting import eventually
 from tests.support.shop import captures
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.system
 

@@ -13,9 +13,9 @@ from bookstore.running import RunningSystem
 from bookstore.system import BULLY_EXECUTORS, PAYMENT, nodes_of
 from tests.e2e.customers_log import CustomersLog
 from tests.e2e.shop_http import shop_http
-from tests.e2e.waiting import eventually
 from tests.support.shop import executor_leader
 from tests.support.turns import turn
+from tests.support.waiting import eventually
 
 pytestmark = [turn(1, of=3), pytest.mark.system]
 

@@ -14,10 +14,10 @@ from bookstore.running import RunningSystem
 from bookstore.shop_client import order_body, runtime
 from tests.e2e.customers_log import CustomersLog
 from tests.e2e.shop_http import shop_http
-from tests.e2e.waiting import eventually
 from tests.support.etcd import EtcdMembers, needs_etcd
 from tests.support.shop import executor_leader
 from tests.support.turns import turn
+from tests.support.waiting import eventually
 
 pytestmark = [turn(0, of=3), pytest.mark.system, needs_etcd]
 

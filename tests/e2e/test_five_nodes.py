@@ -10,9 +10,9 @@ import pytest
 from bookstore.running import RunningSystem
 from bookstore.shop_client import CLUSTERS, order_body
 from tests.e2e.shop_http import shop_http
-from tests.e2e.waiting import eventually
 from tests.support.shop import captures, leader
 from tests.support.turns import turn
+from tests.support.waiting import eventually
 
 pytestmark = [turn(2, of=3), pytest.mark.system]
 

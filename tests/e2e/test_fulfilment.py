@@ -16,8 +16,8 @@ from bookstore.running import RunningSystem
 from bookstore.shop_client import order_body
 from bookstore.system import POSTGRES
 from tests.e2e.test_refunds import command
-from tests.e2e.waiting import eventually
 from tests.support.shop import leader
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.system
 

@@ -14,8 +14,8 @@ from bookstore import state
 from bookstore.postgres_programs import VARIABLE, programs
 from bookstore.shop_client import order_body
 from bookstore.system import HOST, ORCHESTRATOR
-from tests.e2e.waiting import eventually
 from tests.support.model import model_files
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.system
 

@@ -15,8 +15,8 @@ from bookstore.postgres import database_url
 from bookstore.running import RunningSystem
 from bookstore.shop_client import order_body
 from bookstore.system import DB_NODES, PAYMENT, POSTGRES
-from tests.e2e.waiting import eventually
 from tests.support.shop import bank_transfer_body, leader, refunds, stock
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.system
 

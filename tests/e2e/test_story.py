@@ -12,9 +12,9 @@ from bookstore.running import RunningSystem
 from bookstore.shop_client import order_body
 from bookstore.system import PAYMENT
 from tests.e2e.shop_http import exported
-from tests.e2e.waiting import eventually
 from tests.support.shiviz import LoggedEvent
 from tests.support.shop import bank_transfer_body, leader
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.system
 

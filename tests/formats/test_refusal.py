@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from bookstore.ports import reserve_ports
 from db_node.database_machine import COMMAND
 from payment.payments import SCHEMA
 from tests.formats.samples import DATABASE_COMMANDS
 from tests.support.etcd import etcd_members, needs_etcd
-from tests.support.raft_cluster import free_ports
 from utils.etcd.client import EtcdClient
 from utils.etcd.layout import Layout
 from utils.pb import etcd_pb2 as pb
@@ -53,7 +53,7 @@ def a_later_command_in_the_log(data_directory: Path) -> str:
 @pytest.mark.parametrize("prepare", [a_later_log, a_later_command_in_the_log])
 def test_a_node_of_a_cluster_refuses(tmp_path: Path, prepare: Callable[[Path], str]) -> None:
     told = prepare(tmp_path)
-    (port,) = free_ports(1)
+    (port,) = reserve_ports(1)
     settings = {
         "DB_NODE_ID": "db-node1",
         "DB_PORT": str(port),
@@ -68,7 +68,7 @@ def test_a_node_of_a_cluster_refuses(tmp_path: Path, prepare: Callable[[Path], s
 
 @needs_etcd
 async def test_a_node_refuses_an_etcd_where_a_later_version_has_written(tmp_path: Path) -> None:
-    (port,) = free_ports(1)
+    (port,) = reserve_ports(1)
     async with etcd_members(tmp_path) as etcd:
         endpoints = tuple(etcd.endpoints.values())
         client = EtcdClient(endpoints)
@@ -95,7 +95,7 @@ def test_payment_refuses(tmp_path: Path) -> None:
     connection = sqlite3.connect(path)
     connection.execute(f"PRAGMA user_version = {len(SCHEMA) + 1}")
     connection.close()
-    (port,) = free_ports(1)
+    (port,) = reserve_ports(1)
     ended = _run("payment", tmp_path, {"NODE_ID": "payment-service", "PORT": str(port)})
     assert ended.returncode == 2
     assert f"data: {path}: the journal of format {len(SCHEMA) + 1} cannot be read" in ended.stderr

@@ -7,9 +7,9 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.running import RunningSystem
-from tests.e2e.waiting import eventually
 from tests.support.chromium import SCREENSHOTS, launched_chromium, needs_chromium, new_page
 from tests.support.turns import in_turns
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, needs_chromium]
 

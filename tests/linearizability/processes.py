@@ -9,8 +9,8 @@ from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import TypeVar
 
+from bookstore.ports import reserve_ports
 from tests.support.network import Network
-from tests.support.raft_cluster import free_ports
 from utils.pb.raft_pb2 import GetRaftStatusRequest, GetRaftStatusResponse
 from utils.pb.raft_pb2_grpc import RaftServiceStub
 from utils.rpc.channel import Channel
@@ -32,7 +32,7 @@ class ReplicatedProcesses:
     ) -> None:
         """`settings_of(node id, port, peers)`: the environment of a node."""
         self.node_ids = ("node_1", "node_2", "node_3")
-        ports = dict(zip(self.node_ids, free_ports(len(self.node_ids)), strict=True))
+        ports = dict(zip(self.node_ids, reserve_ports(len(self.node_ids)), strict=True))
         self.addresses = {node_id: f"127.0.0.1:{port}" for node_id, port in ports.items()}
         self.network = Network(self.node_ids, lambda: self.addresses)
         self._module = module

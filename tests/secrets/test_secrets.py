@@ -19,12 +19,12 @@ from bookstore.postgres import database_url
 from bookstore.running import RunningSystem
 from bookstore.system import ORCHESTRATOR, POSTGRES, TRIO
 from orchestrator.edge import BODY_BYTES_MAX
-from tests.e2e.waiting import eventually
 from tests.secrets.marks import Mark, ShortMark, card, report, search
 from tests.secrets.shopper import CVV, EXPIRY, TIMEOUT_S, Order, Shopper
 from tests.secrets.tables import tables_of
 from tests.support.fake_generative_ai import FakeGenerativeAi, says
 from tests.support.otlp import OtlpReceiver
+from tests.support.waiting import eventually
 from utils.rpc.blocking import BlockingRuntime
 
 pytestmark = pytest.mark.system

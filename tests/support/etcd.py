@@ -12,9 +12,9 @@ from typing import Any
 import httpx
 import pytest
 
+from bookstore.ports import reserve_ports
 from tests.support.needs import needs
 from tests.support.network import Network
-from tests.support.raft_cluster import free_ports
 
 # Generous: reached only when something is broken.
 WAIT_S_MAX = 30.0
@@ -32,7 +32,7 @@ class EtcdMembers:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         names = ("etcd_1", "etcd_2", "etcd_3")
-        ports = free_ports(6)
+        ports = reserve_ports(6)
         # Where clients reach each of them: host:port.
         self.endpoints = {name: f"127.0.0.1:{port}" for name, port in zip(names, ports[:3], strict=True)}
         self._peers = {name: f"http://127.0.0.1:{port}" for name, port in zip(names, ports[3:], strict=True)}

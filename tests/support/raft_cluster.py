@@ -10,12 +10,11 @@ async with raft_cluster(tmp_path, OrderQueueMachine) as cluster:
 import asyncio
 import contextlib
 import dataclasses
-import random
-import socket
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
+from bookstore.ports import reserve_ports
 from utils.raft.config import RaftConfig
 from utils.raft.core.messages import RaftMessage
 from utils.raft.io.node import RaftNode
@@ -107,7 +106,7 @@ class RaftCluster(Generic[_M]):
     ) -> None:
         self._machine_factory = machine_factory
         self._add_services = add_services
-        ports = free_ports(len(node_ids))
+        ports = reserve_ports(len(node_ids))
         peers = {node_id: f"127.0.0.1:{port}" for node_id, port in zip(node_ids, ports, strict=True)}
         self.configs = {
             node_id: RaftConfig(node_id=node_id, port=port, peers=peers, data_dir=str(directory / node_id))
@@ -121,7 +120,7 @@ class RaftCluster(Generic[_M]):
 
     def add_config(self, node_id: str, directory: Path, *, join: str) -> None:
         """Of a node that knows one address of a member, and nothing else."""
-        [port] = free_ports(1)
+        [port] = reserve_ports(1)
         self.configs[node_id] = dataclasses.replace(
             next(iter(self.configs.values())),
             node_id=node_id,
@@ -217,24 +216,3 @@ async def running(cluster: _C, settings: Mapping[str, int]) -> AsyncIterator[_C]
         cluster.heal()
         for member in list(cluster.members.values()):
             await cluster.stop(member)
-
-
-def free_ports(count: int) -> list[int]:
-    """Ports that nobody listens on, below the range from which the system takes ports for connections."""
-    ports: list[int] = []
-    for port in _candidates():
-        with socket.socket() as probe:
-            # Without SO_REUSEADDR a port of a connection that just ended is not free; gRPC sets it, too.
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-        ports.append(port)
-        if len(ports) == count:
-            return ports
-    raise RuntimeError("no free port")
-
-
-def _candidates() -> Sequence[int]:
-    return random.sample(range(20_000, 32_000), 2_000)

@@ -12,7 +12,7 @@ import httpx
 import yaml
 
 from bookstore.system import HOST, free_ports
-from tests.e2e.waiting import eventually
+from tests.support.waiting import eventually
 
 PROGRAM = shutil.which("prometheus")
 

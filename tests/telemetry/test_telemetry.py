@@ -2,10 +2,8 @@
 
 import json
 import os
-import random
 import secrets
 import signal
-import socket
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,15 +13,16 @@ import httpx
 import pytest
 
 from bookstore.certificates import call_as
+from bookstore.ports import reserve_ports
 from bookstore.running import RunningSystem
 from bookstore.shop_client import order_body, runtime
-from bookstore.system import DB_NODES, EXECUTOR_NODES, HOST, PAYMENT, PORTS, POSTGRES, QUEUE_NODES
+from bookstore.system import DB_NODES, EXECUTOR_NODES, PAYMENT, PORTS, POSTGRES, QUEUE_NODES
 from tests.conftest import LUCK
 from tests.e2e.shop_http import shop_http
-from tests.e2e.waiting import eventually
 from tests.support.needs import needs
 from tests.support.otlp import OtlpReceiver, Span
 from tests.support.shop import bank_transfer_body, leader
+from tests.support.waiting import eventually
 from tests.telemetry.prometheus import PROGRAM, alert_queries, panel_queries, running_prometheus
 from utils.pb import refund_pb2, refund_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
@@ -58,7 +57,7 @@ class Shop:
 
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
-    ports = dict(zip(SERVICES, free_ports(len(SERVICES)), strict=True))
+    ports = dict(zip(SERVICES, reserve_ports(len(SERVICES)), strict=True))
     own = {name: {"OTEL_EXPORTER_PROMETHEUS_PORT": str(port)} for name, port in ports.items()}
     with OtlpReceiver() as receiver:
         settings = {
@@ -80,16 +79,6 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
 def http(shop: Shop) -> Iterator[httpx.Client]:
     with shop_http(shop.system) as client:
         yield client
-
-
-def free_ports(count: int) -> list[int]:
-    """Below those that bookstores choose from."""
-    found: list[int] = []
-    for port in random.sample(range(16_000, 20_000), 1_000):
-        with socket.socket() as probe:
-            if len(found) < count and probe.connect_ex((HOST, port)):
-                found.append(port)
-    return found
 
 
 def traceparent() -> tuple[str, str, str]:

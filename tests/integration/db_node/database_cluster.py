@@ -10,12 +10,13 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any
 
+from bookstore.ports import reserve_ports
 from db_node.database_machine import DatabaseMachine
 from db_node.freshness import Freshness
 from db_node.replicated_participant import ReplicatedParticipant
 from db_node.servicer import DatabaseServicer
 from tests.support.etcd_cluster import cluster
-from tests.support.raft_cluster import Member, RaftCluster, free_ports
+from tests.support.raft_cluster import Member, RaftCluster
 from utils.pb import database_pb2, database_pb2_grpc, two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
@@ -79,7 +80,7 @@ class DatabaseProcesses:
     """`python -m db_node`, three times."""
 
     def __init__(self, directory: Path, executors: str, in_doubt_s: float, settings: Mapping[str, str]) -> None:
-        ports = free_ports(len(NODE_IDS))
+        ports = reserve_ports(len(NODE_IDS))
         self._directory = directory
         self._ports = dict(zip(NODE_IDS, ports, strict=True))
         self.peers = {node_id: f"127.0.0.1:{port}" for node_id, port in self._ports.items()}

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from bookstore.ports import reserve_ports
 from order_queue.config import QueueConfig
 from tests.support.etcd import needs_etcd
 from tests.support.identities import Identities
-from tests.support.raft_cluster import free_ports
 from tests.unit.engines.test_engines import NODE
 from utils.config import from_environment
 from utils.etcd.client import TRY_TIMEOUT_S, EtcdClient
@@ -35,7 +35,7 @@ def identities(tmp_path: Path) -> Iterator[Identities]:
 
 @pytest.fixture
 async def endpoint(identities: Identities, tmp_path: Path) -> AsyncIterator[str]:
-    client, peer = free_ports(2)
+    client, peer = reserve_ports(2)
     url, peer_url = f"https://127.0.0.1:{client}", f"http://127.0.0.1:{peer}"
     files = identities.files_of(MEMBER)
     process = await asyncio.create_subprocess_exec(

@@ -9,8 +9,9 @@ import grpc
 import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
+from bookstore.system import free_ports
 from tests.integration.generative_ai.asking import KEY
-from tests.integration.trio.test_processes import free_port, start_process, until_serving
+from tests.integration.trio.test_processes import start_process, until_serving
 from tests.integration.trio.trio import Caller
 from tests.support.fake_generative_ai import FakeGenerativeAi, refuses
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc
@@ -33,7 +34,7 @@ class Shop(Caller):
 @pytest.mark.slow
 async def test_both_services_ask_the_model_and_go_on_without_its_answer(fake: FakeGenerativeAi, tmp_path: Path) -> None:
     fake.reply = refuses(503, "UNAVAILABLE")
-    ports = {service: free_port() for service in SERVICES}
+    ports = free_ports(SERVICES)
     processes = [
         await start_process(
             service, tmp_path / service, BIND_HOST="127.0.0.1", PORT=str(ports[service]), GOOGLE_API_KEY=KEY,

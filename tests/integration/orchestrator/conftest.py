@@ -12,6 +12,7 @@ from pathlib import Path
 import httpx
 import pytest
 
+from bookstore.ports import reserve_ports
 from tests.integration.orchestrator.cluster import Cluster
 
 START_S_MAX = 60
@@ -88,9 +89,7 @@ def environment(cluster: Cluster, port: int, **settings: str) -> dict[str, str]:
 def running_orchestrator(cluster: Cluster, directory: Path, **settings: str) -> Iterator[Orchestrator]:
     """The process, ready, with `settings` in its environment. At the end it is stopped as a container is, without a
     request in progress, and so at once."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port = probe.getsockname()[1]
+    [port] = reserve_ports(1)
     log = directory / "orchestrator.log"
     with log.open("wb") as output:
         process = subprocess.Popen(

@@ -7,6 +7,7 @@ from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Iterable, Sequence
 from pathlib import Path
 
+from bookstore.ports import reserve_ports
 from order_executor.bully.core import Message
 from order_executor.bully.election import BullyElection
 from order_executor.bully.fenced_log_client import FencedLogClient
@@ -14,7 +15,7 @@ from order_executor.config import ExecutorConfig
 from order_executor.consensus_election import ConsensusElection
 from order_executor.ports import Election
 from tests.support.etcd import EtcdMembers, Links, etcd_members
-from tests.support.raft_cluster import PartitionedTransport, free_ports
+from tests.support.raft_cluster import PartitionedTransport
 from tests.unit.order_executor.world import eventually
 from utils.etcd.node import EtcdNode
 from utils.raft.io.node import RaftNode
@@ -171,7 +172,7 @@ class EtcdElectionMember(Member):
 def member_configs(kind: str, directory: Path, count: int) -> dict[str, ExecutorConfig]:
     """By node id, for a cluster that knows nobody else."""
     node_ids = [f"order_executor_{number}" for number in range(1, count + 1)]
-    ports = free_ports(count)
+    ports = reserve_ports(count)
     peers = {node_id: f"127.0.0.1:{port}" for node_id, port in zip(node_ids, ports, strict=True)}
     return {
         node_id: ExecutorConfig(

@@ -5,9 +5,9 @@ import contextlib
 from collections.abc import AsyncIterator
 from typing import Any
 
+from bookstore.ports import reserve_ports
 from db_node.database_machine import DatabaseMachine
 from db_node.decision_servicer import DecisionLogServicer
-from tests.support.raft_cluster import free_ports
 from tests.unit.db_node.fake_consensus import FakeConsensus
 from tests.unit.order_executor.world import ParticipantDouble, QueueDouble, World
 from utils.domain.order_record import OrderResult
@@ -96,7 +96,7 @@ class Neighbours:
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self.ports = dict(zip(("queue", "database", "payment"), free_ports(3), strict=True))
+        self.ports = dict(zip(("queue", "database", "payment"), reserve_ports(3), strict=True))
         self._servers: dict[str, RpcServer] = {}
         # Where executors that elect by Bully keep their epoch and their decisions.
         self.database_machine = DatabaseMachine()
@@ -147,7 +147,7 @@ def executor_environments(
 ) -> dict[str, dict[str, str]]:
     """Of `count` nodes, by node id."""
     node_ids = [f"order_executor_{number}" for number in range(1, count + 1)]
-    ports = dict(zip(node_ids, free_ports(count), strict=True))
+    ports = dict(zip(node_ids, reserve_ports(count), strict=True))
     return {
         node_id: {
             **served.environment(),

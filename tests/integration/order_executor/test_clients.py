@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from bookstore.ports import reserve_ports
 from tests.integration.order_executor.neighbours import neighbours
-from tests.support.raft_cluster import free_ports
 from tests.unit.order_executor.world import World, order_id, queued_order
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import Internal, ServiceError
@@ -95,7 +95,7 @@ async def test_payment_that_is_stopped_has_the_whole_time_of_a_try_to_come_back(
 
 def payment_of_its_own(directory: Path) -> tuple[str, dict[str, str]]:
     """Its address and its settings. It asks nobody."""
-    address = f"127.0.0.1:{free_ports(1)[0]}"
+    address = f"127.0.0.1:{reserve_ports(1)[0]}"
     host, _, port = address.partition(":")
     settings = {"BIND_HOST": host, "PORT": port, "DATA_DIR": str(directory), "PAYMENT_CARD_SUCCESS_RATE": "1"}
     return address, settings | {"ORDER_EXECUTOR": address, "IN_DOUBT_S": "3600"}

@@ -5,11 +5,11 @@ import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from pathlib import Path
 
+from bookstore.ports import reserve_ports
 from order_queue.config import QueueConfig
 from order_queue.node import QueueNode
 from tests.linearizability.processes import ReplicatedProcesses, running
 from tests.support.etcd import endpoints_for
-from tests.support.raft_cluster import free_ports
 from tests.unit.order_queue.harness import enqueue_request
 from tests.unit.order_queue.words import number_of, order_id
 from utils.pb import order_queue_pb2 as pb
@@ -87,7 +87,7 @@ class LocalQueue:
         self, directory: Path, database_url: str, keys_remembered_s: float, etcd_endpoints: tuple[str, ...]
     ) -> None:
         """Its log is in etcd if that is somewhere, and else the nodes' own."""
-        ports = free_ports(len(NODE_IDS))
+        ports = reserve_ports(len(NODE_IDS))
         peers = {node_id: f"127.0.0.1:{port}" for node_id, port in zip(NODE_IDS, ports, strict=True)}
         self._configs = {
             node_id: QueueConfig(

@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
+from bookstore.ports import reserve_ports
 from order_queue import node as queue_node
 from order_queue.commands import encode
 from order_queue.config import QueueConfig
 from order_queue.servicer import OrderQueueServicer
 from order_queue.wakeups import WORK
-from tests.support.raft_cluster import free_ports
 from tests.unit.db_node.fake_consensus import FakeConsensus
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import WAIT_MS, Context
@@ -45,7 +45,7 @@ async def test_a_poll_counts_that_comes_before_a_new_leader_is_ready(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(queue_node, "consensus_node", _consensus)
-    (port,) = free_ports(1)
+    (port,) = reserve_ports(1)
     peers = {"db-node1": f"127.0.0.1:{port}"}
     config = QueueConfig(node_id="db-node1", bind_host="127.0.0.1", port=port, peers=peers, data_dir=str(tmp_path))
     node = queue_node.QueueNode(config)

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
-from tests.support.raft_cluster import free_ports
+from bookstore.ports import reserve_ports
 from utils.pb import payment_pb2_grpc, two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.errors import Unavailable
@@ -33,7 +33,7 @@ class PaymentProcess:
     """`python -m payment` on a port of its own; the same data at each start."""
 
     def __init__(self, directory: Path, **settings: str) -> None:
-        (self.port,) = free_ports(1)
+        (self.port,) = reserve_ports(1)
         self._settings = {
             "NODE_ID": "payment-service",
             "BIND_HOST": "127.0.0.1",

@@ -8,8 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from bookstore.ports import reserve_ports
 from tests.support.journal import Journal
-from tests.support.raft_cluster import WAIT_S_MAX, free_ports
+from tests.support.raft_cluster import WAIT_S_MAX
 from utils.pb import raft_pb2 as pb
 from utils.raft.config import RaftConfig
 from utils.raft.io.node import RaftNode
@@ -58,7 +59,7 @@ async def running_target(
     cluster_id: str = "bookstore",
     credentials: Credentials | None = None,
 ) -> AsyncIterator[Target]:
-    ports = free_ports(3)
+    ports = reserve_ports(3)
     peers = {node_id: f"127.0.0.1:{port}" for node_id, port in zip(node_ids, ports, strict=True)}
     config = RaftConfig(
         node_id=node_ids[0],

@@ -11,10 +11,11 @@ from unittest.mock import AsyncMock
 import grpc
 import pytest
 
+from bookstore.ports import reserve_ports
 from tests.integration.raft.target import Target, leader_says, running_target
 from tests.support.identities import Identities
 from tests.support.journal import Journal
-from tests.support.raft_cluster import WAIT_S_MAX, free_ports
+from tests.support.raft_cluster import WAIT_S_MAX
 from utils.pb import raft_pb2 as pb, raft_pb2_grpc
 from utils.raft.config import RaftConfig
 from utils.raft.core.messages import AppendEntriesRequest, RaftMessage
@@ -102,7 +103,7 @@ async def test_three_nodes_elect_a_leader_and_agree_while_their_certificates_are
 ) -> None:
     # The last one that stops would wait for somebody to take over.
     monkeypatch.setattr(RaftNode, "_hand_over", AsyncMock())
-    peers = {node: f"127.0.0.1:{port}" for node, port in zip(NODES, free_ports(3), strict=True)}
+    peers = {node: f"127.0.0.1:{port}" for node, port in zip(NODES, reserve_ports(3), strict=True)}
     async with contextlib.AsyncExitStack() as stack:
         nodes, machines = {}, {}
         for name in NODES:

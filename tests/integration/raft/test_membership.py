@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from bookstore.ports import reserve_ports
 from tests.integration.raft.traffic import TIMEOUT_S, addresses, others_than, traffic_on
 from tests.support.journal import Journal
-from tests.support.raft_cluster import RaftCluster, free_ports, raft_cluster
+from tests.support.raft_cluster import RaftCluster, raft_cluster
 from utils.raft.core.configuration import Remove
 from utils.raft.errors import NotLeaderError
 
@@ -17,7 +18,7 @@ async def move(cluster: RaftCluster[Journal], *node_ids: str) -> dict[str, str]:
     """They stop, and start at other ports; each is told of the new ones. Where everybody is then."""
     for node_id in node_ids:
         await cluster.stop(cluster.members[node_id])
-    ports = dict(zip(node_ids, free_ports(len(node_ids)), strict=True))
+    ports = dict(zip(node_ids, reserve_ports(len(node_ids)), strict=True))
     peers = cluster.configs[node_ids[0]].peers | {node_id: f"127.0.0.1:{port}" for node_id, port in ports.items()}
     for node_id, port in ports.items():
         cluster.configs[node_id] = dataclasses.replace(cluster.configs[node_id], port=port, peers=peers)

@@ -12,9 +12,10 @@ from pathlib import Path
 import pytest
 
 from bookstore import cluster as command_line
+from bookstore.ports import reserve_ports
 from tests.integration.raft.traffic import addresses, others_than, traffic_on
 from tests.support.journal import Journal
-from tests.support.raft_cluster import Member, free_ports, raft_cluster
+from tests.support.raft_cluster import Member, raft_cluster
 from utils.raft.core.ready import RaftRole
 from utils.rpc.errors import ServiceError
 
@@ -148,7 +149,7 @@ async def test_operators_see_how_far_each_node_is_hand_leadership_on_and_hear_wh
         await shown(first, lambda rows: rows["node_4"][_ROLE] == "does")
         for member in others_than(cluster, first):
             await cluster.stop(member)
-        [port] = free_ports(1)
+        [port] = reserve_ports(1)
         nobody = await cluster_command(f"127.0.0.1:{port}", "status")
         assert nobody == (1, f"no node answers at 127.0.0.1:{port}")
         monkeypatch.setattr(command_line, "TIMEOUT_S", 1.0)

@@ -7,9 +7,9 @@ import signal
 import sys
 from pathlib import Path
 
+from bookstore.ports import reserve_ports
 from tests.integration.order_queue.queue_cluster import TIMEOUT_S, QueueProcesses, eventually, queue_processes
 from tests.integration.raft.target import leader_says, running_target
-from tests.support.raft_cluster import free_ports
 from utils.raft.core.ready import RaftRole
 
 _ROOT = Path(__file__).parents[3]
@@ -61,7 +61,7 @@ async def test_the_service_in_the_readme_runs_as_it_is_written(tmp_path: Path) -
     readme = (_ROOT / "utils/raft/README.md").read_text()
     found = re.search(r"```python\n(import.*?)```", readme, flags=re.DOTALL)
     assert found is not None
-    [port] = free_ports(1)
+    [port] = reserve_ports(1)
     settings = {
         "PYTHONPATH": str(_ROOT),
         "NODE_ID": "locks_1",

@@ -4,7 +4,6 @@ import asyncio
 import json
 import os
 import signal
-import socket
 import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -13,6 +12,7 @@ import grpc
 import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
+from bookstore.system import free_ports
 from tests.integration.trio.trio import Caller
 from utils.pb import order_pb2
 from utils.verification.events import FRAUD_DETECTION, SUGGESTIONS, TRANSACTION_VERIFICATION
@@ -22,13 +22,6 @@ SERVICES = (TRANSACTION_VERIFICATION, FRAUD_DETECTION)
 # Fields whose digits may be any, by chance those of a card.
 NUMBERS_OF_OTHERS = {"timestamp", "order_id", "run", "address", "port"}
 SECRET_CARD = order_pb2.PaymentCard(number="4012 8888 8888 1881", expiration_date="12/39", cvv="739")
-
-
-def free_port() -> int:
-    with socket.socket() as listener:
-        listener.bind(("127.0.0.1", 0))
-        port: int = listener.getsockname()[1]
-        return port
 
 
 async def start_process(service: str, log: Path | None, **environment: str) -> asyncio.subprocess.Process:
@@ -50,7 +43,7 @@ async def until_serving(address: str) -> None:
 
 @pytest.fixture
 async def ports() -> dict[str, int]:
-    return {service: free_port() for service in (*SERVICES, SUGGESTIONS)}
+    return free_ports((*SERVICES, SUGGESTIONS))
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.raft_cluster import free_ports
+from bookstore.ports import reserve_ports
 from utils.db_client import client as db_client
 from utils.db_client.client import DatabaseClient
 from utils.pb import database_pb2 as pb, database_pb2_grpc
@@ -101,7 +101,7 @@ async def test_an_answer_of_known_age_is_preferred() -> None:
 
 
 async def test_nodes_that_are_away_are_passed_over() -> None:
-    nobody = [f"127.0.0.1:{port}" for port in free_ports(2)]
+    nobody = [f"127.0.0.1:{port}" for port in reserve_ports(2)]
     server = RpcServer("127.0.0.1:0", node_id="db-node3")
     database_pb2_grpc.add_DatabaseServiceServicer_to_server(Node(), server)  # type: ignore[arg-type]
     await server.start()

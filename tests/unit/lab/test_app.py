@@ -7,7 +7,7 @@ import httpx
 import pytest
 
 from bookstore.faults import Fault, FaultKind
-from tests.e2e.waiting import eventually
+from tests.support.waiting import eventually
 from tests.unit.lab.conftest import FakeLab
 
 KILL = {"kind": "kill", "process": "order_queue_1", "duration_s": 3}

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from tests.support.raft_cluster import free_ports
+from bookstore.ports import reserve_ports
 from utils.raft.io.suspicion import Suspicion
 
 _WAIT_S_MAX = 20.0
@@ -18,7 +18,7 @@ def address_of(server: asyncio.Server) -> str:
 async def test_a_peer_at_whose_address_nobody_listens_is_suspected() -> None:
     suspected: asyncio.Queue[str] = asyncio.Queue()
     suspicion = Suspicion(suspected.put_nowait)
-    [port] = free_ports(1)
+    [port] = reserve_ports(1)
     suspicion.stream_ended("node_2", f"127.0.0.1:{port}")
     async with asyncio.timeout(_WAIT_S_MAX):
         assert await suspected.get() == "node_2"

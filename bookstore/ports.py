@@ -1,0 +1,57 @@
+"""Reserves TCP ports for servers that are started later, or are restarted on the same port.
+
+Probing a port and binding it later is a race with everybody else who probes. So a port is reserved by a lock on the
+byte with its number, in a file that all of the user's processes share. The kernel releases it when the process ends.
+"""
+
+import fcntl
+import functools
+import os
+import random
+import socket
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+# The ephemeral ports of outgoing connections begin at 32768 on Linux, and at 49152 on macOS.
+RESERVABLE: Final = range(20_000, 32_000)
+
+
+def reserve_ports(count: int) -> list[int]:
+    """Returns free ports that no other caller gets while this process lives. Raises RuntimeError if none is left."""
+    ports: list[int] = []
+    while len(ports) < count:
+        port = next(_untried(), None)
+        if port is None:
+            raise RuntimeError(f"no port from {RESERVABLE[0]} to {RESERVABLE[-1]} is free")
+        if _lock(port) and not is_in_use(port):
+            ports.append(port)
+    return ports
+
+
+def is_in_use(port: int) -> bool:
+    """Returns whether a server listens on this port of the loopback interface."""
+    with socket.socket() as probe:
+        probe.settimeout(1)
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+@functools.cache
+def _untried() -> Iterator[int]:
+    # A process never conflicts with its own locks, so it must try each port only once.
+    return iter(random.SystemRandom().sample(RESERVABLE, len(RESERVABLE)))
+
+
+@functools.cache
+def _lock_file() -> int:
+    path = Path(tempfile.gettempdir()) / f"bookstore-ports-{os.getuid()}.lock"
+    return os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)
+
+
+def _lock(port: int) -> bool:
+    try:
+        fcntl.lockf(_lock_file(), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
+    except (BlockingIOError, PermissionError):
+        return False
+    return True

@@ -1,0 +1,48 @@
+"""The one way in which tests poll, for a condition that no event announces."""
+
+import asyncio
+import inspect
+import time
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+from tests.support.speed import PATIENCE
+
+T = TypeVar("T")
+
+TIMEOUT_S = 30.0
+# The pause grows, so a condition that holds soon is seen soon, and a long wait costs little CPU.
+_PAUSE_S_FIRST, _PAUSE_S_MAX = 0.001, 0.05
+
+
+def eventually(condition: Callable[[], T | None], what: str, timeout_s: float = TIMEOUT_S) -> T:
+    """Returns the first true result of `condition`. Raises AssertionError, naming `what`, after the timeout."""
+    pause_s = _pauses(time.monotonic, what, timeout_s)
+    while not (result := condition()):
+        time.sleep(pause_s())
+    return result
+
+
+async def eventually_async(
+    condition: Callable[[], Awaitable[T | None] | T | None], what: str, timeout_s: float = TIMEOUT_S
+) -> T:
+    """Like `eventually`, on the clock of the event loop, which may be virtual. `condition` may be a coroutine."""
+    pause_s = _pauses(asyncio.get_running_loop().time, what, timeout_s)
+    while True:
+        result = condition()
+        if inspect.isawaitable(result):
+            result = await result
+        if result:
+            return result
+        await asyncio.sleep(pause_s())
+
+
+def _pauses(now: Callable[[], float], what: str, timeout_s: float) -> Callable[[], float]:
+    began = now()
+
+    def pause_s() -> float:
+        waited_s = now() - began
+        assert waited_s < timeout_s * PATIENCE, f"not within {timeout_s} s: {what}"
+        return min(max(_PAUSE_S_FIRST, waited_s / 4), _PAUSE_S_MAX)
+
+    return pause_s
