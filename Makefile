@@ -58,7 +58,8 @@ test-fast: setup ## Runs the tests that start no whole bookstore, for daily work
 check: setup ## Checks style, types, import rules and generated code
 	@$(VENV)/bin/ruff format --check .
 	@$(VENV)/bin/ruff check .
-	@$(VENV)/bin/mypy .
+	@$(VENV)/bin/mypy
+	@$(VENV)/bin/mypy --platform darwin --cache-dir .mypy_cache/darwin
 	@$(VENV)/bin/lint-imports
 	@$(PYTHON) -m bookstore.protobuf --check
 

@@ -16,7 +16,7 @@ import msgspec
 from benchmarks.raft.load import Figures, Load, drive
 from benchmarks.raft.our_node import METHOD
 from benchmarks.raft.worker import Answer, Order
-from tests.support.raft_cluster import free_ports
+from bookstore.ports import reserve_ports
 
 WAIT_S_MAX = 60.0
 SNAPSHOT_ENTRIES = 10_000
@@ -132,7 +132,7 @@ class OurCluster(WorkerCluster):
     name = "ours"
 
     def __init__(self, directory: Path, *, snapshots: bool) -> None:
-        nodes = {f"node_{number}": port for number, port in enumerate(free_ports(3), start=1)}
+        nodes = {f"node_{number}": port for number, port in enumerate(reserve_ports(3), start=1)}
         settings = {
             "BIND_HOST": "127.0.0.1",
             "RAFT_PEERS": ",".join(f"{name}=127.0.0.1:{port}" for name, port in nodes.items()),
@@ -155,7 +155,7 @@ class PySyncObjCluster(WorkerCluster):
     name = "pysyncobj"
 
     def __init__(self, directory: Path, *, snapshots: bool) -> None:
-        addresses = [f"127.0.0.1:{port}" for port in free_ports(3)]
+        addresses = [f"127.0.0.1:{port}" for port in reserve_ports(3)]
         settings = {"logCompactionMinEntries": SNAPSHOT_ENTRIES if snapshots else NEVER, "logCompactionMinTime": NEVER}
         workers = {}
         for address in addresses:

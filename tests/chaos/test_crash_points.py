@@ -13,15 +13,15 @@ from bookstore.system import PAYMENT
 from tests.chaos.processes import Processes
 from tests.chaos.run import LUCK, Plan, new_seed, play
 from tests.chaos.schedule import Fault, Kind, Target
-from tests.support.turns import in_turns
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
 
 CALM_ORDERS = 10
+# The cases are split into parts, so that each test ends well within its timeout.
 PARTS = 3
 
 
-@pytest.mark.parametrize("part", in_turns(range(PARTS), PARTS))
+@pytest.mark.parametrize("part", range(PARTS))
 def test_whoever_dies_where_breaks_no_promise(tmp_path: Path, part: int) -> None:
     victims = {str(point): cluster for cluster in (*CLUSTERS, PAYMENT) for point in points_of(cluster)}
     # As an order and then its refund meet them, so that everybody has come back before it is their turn again.

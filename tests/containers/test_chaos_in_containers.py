@@ -1,4 +1,4 @@
-"""A part of the kinds of faults, once each, on the containers that already run, and then some by a new seed."""
+"""Each kind of fault once, on the containers that already run, and then some faults by a new seed."""
 
 import itertools
 from pathlib import Path
@@ -10,17 +10,17 @@ from tests.chaos.run import Plan, new_seed, play
 from tests.chaos.schedule import LEADER, Fault, Kind, Target, schedule
 from tests.containers.compose import Compose
 from tests.containers.machines import Containers
-from tests.support.turns import in_turns
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 
 DURATION_S = 3.0
 CALM_ORDERS = 10
 BY_SEED = 2
+# The cases are split into parts, so that each test ends well within its timeout.
 PARTS = 3
 
 
-@pytest.mark.parametrize("part", in_turns(range(PARTS), PARTS))
+@pytest.mark.parametrize("part", range(PARTS))
 def test_faults_of_containers_break_no_promise(compose: Compose, tmp_path: Path, part: int) -> None:
     machines = Containers(compose)
     leaders = itertools.cycle(Target(cluster, LEADER) for cluster in CLUSTERS)

@@ -9,7 +9,6 @@ import pytest
 
 from tests.containers.compose import BUILD_TIMEOUT_S, Compose, docker, docker_logs, is_ready
 from tests.containers.customers import CLIENTS, DB_NODES, PLENTY, bookstore, checkout, customers, stock
-from tests.support.turns import in_turns
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
@@ -99,7 +98,7 @@ STOPPED = (
 )
 
 
-@pytest.mark.parametrize("service", in_turns(STOPPED, 4))
+@pytest.mark.parametrize("service", STOPPED)
 def test_a_service_that_is_stopped_under_load_ends_in_time_and_loses_nothing(compose: Compose, service: str) -> None:
     container = compose.container(service)
     with customers("The Great Gatsby") as ordering:

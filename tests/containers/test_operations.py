@@ -5,7 +5,6 @@ import pytest
 from bookstore.shop_client import CLUSTERS
 from tests.containers.compose import Compose, docker
 from tests.containers.customers import CLIENTS, PLENTY, bookstore, checkout, customers, stock
-from tests.support.turns import in_turns, turn
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 
@@ -45,7 +44,7 @@ def test_every_node_takes_a_snapshot(compose: Compose) -> None:
     assert cluster("db_node", "snapshot").count("a snapshot of the entries up to") == 3
 
 
-@pytest.mark.parametrize("name", in_turns(list(FIRST_PORTS), 3))
+@pytest.mark.parametrize("name", list(FIRST_PORTS))
 def test_a_node_whose_disk_is_lost_is_replaced_while_customers_order(compose: Compose, name: str) -> None:
     kept_by = leader(name)
     lost = next(node for node in CLUSTERS[name] if node != kept_by)
@@ -66,7 +65,6 @@ def running(compose: Compose) -> dict[str, str]:
     return {service: container["Id"] for service, container in found if container["State"]["Running"]}
 
 
-@turn(0, of=2)
 def test_a_rolling_upgrade_fails_no_order(compose: Compose) -> None:
     # As after an upgrade that brings a new process.
     new_volume = "chown root /granted/lab && rm -r /granted/lab/*"

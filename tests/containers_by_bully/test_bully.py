@@ -9,13 +9,12 @@ from bookstore.shop_client import runtime
 from tests.containers.compose import ROOT, Compose, docker_is_there
 from tests.containers.customers import checkout
 from tests.support.needs import skip_without
-from tests.support.turns import turn
 from tests.support.waiting import eventually
 from utils.pb import order_executor_pb2, order_executor_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 
-pytestmark = [turn(0, of=3), pytest.mark.system, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 
 PORTS = range(50061, 50065)
 TIMEOUT_S = 120

@@ -8,10 +8,9 @@ import pytest
 from tests.containers.compose import ORCHESTRATOR_URL, Compose, docker_is_there, is_ready
 from tests.containers.customers import CLIENTS, PLENTY, checkout, customers, stock
 from tests.support.needs import skip_without
-from tests.support.turns import turn
 from tests.support.waiting import eventually
 
-pytestmark = [turn(1, of=3), pytest.mark.system, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 
 TITLE = "Harry Potter"
 TIMEOUT_S = 240

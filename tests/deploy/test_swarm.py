@@ -20,10 +20,9 @@ from bookstore.system import free_ports
 from deploy.compose_file import ROOT
 from tests.containers.compose import Compose, docker
 from tests.support.needs import skip_without
-from tests.support.turns import turn
 from tests.support.waiting import eventually
 
-pytestmark = [turn(2, of=3), pytest.mark.system, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 
 DEPLOY_TIMEOUT_S = 900
 ASK_ETCD = """

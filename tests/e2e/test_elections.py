@@ -14,10 +14,9 @@ from bookstore.system import BULLY_EXECUTORS, PAYMENT, nodes_of
 from tests.e2e.customers_log import CustomersLog
 from tests.e2e.shop_http import shop_http
 from tests.support.shop import executor_leader
-from tests.support.turns import turn
 from tests.support.waiting import eventually
 
-pytestmark = [turn(1, of=3), pytest.mark.system]
+pytestmark = [pytest.mark.system]
 
 ORDERS = 40
 

@@ -16,10 +16,9 @@ from tests.e2e.customers_log import CustomersLog
 from tests.e2e.shop_http import shop_http
 from tests.support.etcd import EtcdMembers, needs_etcd
 from tests.support.shop import executor_leader
-from tests.support.turns import turn
 from tests.support.waiting import eventually
 
-pytestmark = [turn(0, of=3), pytest.mark.system, needs_etcd]
+pytestmark = [pytest.mark.system, needs_etcd]
 
 ORDERS = 80
 

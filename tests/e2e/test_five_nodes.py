@@ -11,10 +11,9 @@ from bookstore.running import RunningSystem
 from bookstore.shop_client import CLUSTERS, order_body
 from tests.e2e.shop_http import shop_http
 from tests.support.shop import captures, leader
-from tests.support.turns import turn
 from tests.support.waiting import eventually
 
-pytestmark = [turn(2, of=3), pytest.mark.system]
+pytestmark = [pytest.mark.system]
 
 
 @pytest.fixture

@@ -8,7 +8,6 @@ from playwright.sync_api import Browser, Page, expect
 
 from bookstore.running import RunningSystem
 from tests.support.chromium import SCREENSHOTS, launched_chromium, needs_chromium, new_page
-from tests.support.turns import in_turns
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, needs_chromium]
@@ -64,7 +63,7 @@ def test_a_killed_leader_is_replaced_and_an_order_is_approved_meanwhile(page: Pa
     page.screenshot(path=SCREENSHOTS / "lab-live.png", full_page=True)
 
 
-@pytest.mark.parametrize("name", in_turns(EXPERIMENTS, 4))
+@pytest.mark.parametrize("name", EXPERIMENTS)
 def test_an_experiment_ends_with_all_promises_kept(page: Page, name: str) -> None:
     experiment = page.locator(f"#experiment-{name}")
     experiment.locator("summary").click()

@@ -12,7 +12,6 @@ from tests.linearizability.history import History
 from tests.linearizability.models import Read, RegisterModel, Write
 from tests.linearizability.processes import WAIT_S_MAX
 from tests.linearizability.report import Report
-from tests.support.turns import in_turns
 from utils.pb import database_pb2 as pb
 from utils.rpc.cluster import ClusterChannel
 
@@ -21,7 +20,7 @@ pytestmark = pytest.mark.slow
 RUNS = (register.run, queue.run)
 
 
-@pytest.mark.parametrize("run", in_turns(RUNS, 2), ids=lambda run: run.__module__.rpartition(".")[2])
+@pytest.mark.parametrize("run", RUNS, ids=lambda run: run.__module__.rpartition(".")[2])
 async def test_what_clients_are_told_is_linearizable(tmp_path: Path, run: Callable[..., Awaitable[Report]]) -> None:
     print(await run(tmp_path, seed=1))
 

@@ -20,7 +20,6 @@ from tests.model.scenarios import (
     world_of,
 )
 from tests.orders import planted_commit
-from tests.support.turns import in_turns, turn
 from utils.two_phase_commit.coordinator import Coordinator
 from utils.two_phase_commit.messages import Attempt, Decision, Vote
 from utils.two_phase_commit.participant import ParticipantCore
@@ -45,7 +44,7 @@ def test_code_and_model_agree_and_keep_the_promises_in_every_state(scenario: Sce
 
 @pytest.mark.slow
 @pytest.mark.timeout(3_600)
-@pytest.mark.parametrize("scenario", in_turns(LONG, len(LONG)), ids=lambda scenario: scenario.name)
+@pytest.mark.parametrize("scenario", LONG, ids=lambda scenario: scenario.name)
 def test_code_and_model_agree_in_every_state_of_the_long_scenarios(scenario: Scenario) -> None:
     expect_no_fault(scenario)
 
@@ -68,8 +67,8 @@ def test_a_second_wall_is_not_missed_while_the_first_stands(rule: Rule, scenario
     "scenario",
     [
         ONE_LEADER,
-        pytest.param(TWO_LEADERS, marks=[pytest.mark.slow, pytest.mark.timeout(1_800), turn(0, 6)]),
-        pytest.param(BULLY, marks=[pytest.mark.slow, pytest.mark.timeout(1_800), turn(3, 6)]),
+        pytest.param(TWO_LEADERS, marks=[pytest.mark.slow, pytest.mark.timeout(1_800)]),
+        pytest.param(BULLY, marks=[pytest.mark.slow, pytest.mark.timeout(1_800)]),
     ],
     ids=lambda scenario: scenario.name,
 )

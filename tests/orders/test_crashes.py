@@ -19,7 +19,6 @@ from order_executor.leader_epoch import LeaderEpoch
 from payment.payments import PaymentState
 from tests.orders.services import Database, Log, Payment, Queue, Trap
 from tests.simulation.loop import SimulatedLoop
-from tests.support.turns import in_turns
 from utils.db_client.keys import stock_key
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 from utils.domain.order_record import OrderRecord, OrderState
@@ -34,6 +33,7 @@ LOST = "The Last Copy"
 PRICE_CENTS = 1_250
 VIRTUAL_S_MAX = 600
 PAIRS = tuple(itertools.product(POINTS, repeat=2))
+# The cases are split into parts, so that each test ends well within its timeout.
 PARTS = 11
 
 
@@ -169,7 +169,7 @@ def test_one_crash_breaks_no_promise(point: Point) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("part", in_turns(range(PARTS), PARTS))
+@pytest.mark.parametrize("part", range(PARTS))
 def test_two_crashes_break_no_promise(part: int) -> None:
     for first, second in PAIRS[part::PARTS]:
         try:

@@ -10,8 +10,8 @@ import pytest
 from tests.orders import planted as on_an_orders_way
 from tests.simulation import planted as in_raft, planting
 from tests.simulation.planting import PlantedBug
-from tests.support.turns import in_turns
 
+# The cases are split into parts, so that each test ends well within its timeout.
 PARTS = 8
 
 
@@ -26,7 +26,7 @@ def test_every_planted_bug_names_a_test_that_is_there() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("part", in_turns(range(PARTS), PARTS))
+@pytest.mark.parametrize("part", range(PARTS))
 @pytest.mark.parametrize(
     ("command", "bugs"),
     [
