@@ -9,7 +9,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any, Final
 from wsgiref.types import WSGIApplication, WSGIEnvironment
 
@@ -24,6 +24,8 @@ Receive = Callable[[], Awaitable[dict[str, Any]]]
 Send = Callable[[dict[str, Any]], Awaitable[None]]
 
 BODY_BYTES_MAX: Final = 256 * 1024
+# How much of a refused body is read and discarded, so that its sender can read the answer.
+DISCARDED_BYTES_MAX: Final = 16 * 1024 * 1024
 # Few orders are larger than 16 KB. Only 64 larger bodies are read at once, so that a flood of them fits into memory.
 _LARGE_BODY_BYTES: Final = 16 * 1024
 _LARGE_BODIES_MAX: Final = 64
@@ -70,10 +72,19 @@ class Edge:
 
     async def __call__(self, scope: dict[str, Any], receive: Receive, send: Send) -> None:
         """ASGI 3, for scopes of type "http"."""
+        is_still_sending = False
         self._open += 1
         self._is_idle.clear()
         try:
-            answer = await self._answer(scope, receive)
+            try:
+                body = await self._body(scope, receive)
+            except Problem as problem:
+                is_still_sending = isinstance(problem, BodyTooLarge | Overloaded)
+                answer = await self._refusal(scope, problem)
+                # Otherwise the rest of the body would be read as the next request.
+                answer.headers.append(("Connection", "close"))
+            else:
+                answer = await self._answer(scope, body)
             headers = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in answer.headers]
             await send({"type": "http.response.start", "status": answer.status, "headers": headers})
             await send({"type": "http.response.body", "body": answer.body, "more_body": False})
@@ -81,15 +92,21 @@ class Edge:
             self._open -= 1
             if not self._open:
                 self._is_idle.set()
+        if is_still_sending:
+            await self._discard_body(receive)
 
-    async def _answer(self, scope: dict[str, Any], receive: Receive) -> WsgiResponse:
-        try:
-            body = await self._body(scope, receive)
-        except Problem as problem:
-            answer = await self._refusal(scope, problem)
-            # Otherwise the rest of the body would be read as the next request.
-            answer.headers.append(("Connection", "close"))
-            return answer
+    async def _discard_body(self, receive: Receive) -> None:
+        """Delays the close, as RFC 9112, section 9.6, recommends.
+
+        Closing with unread data resets the connection, and a client that is still writing never reads its answer.
+        """
+        discarded = 0
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._body_timeout_s):
+                while discarded <= DISCARDED_BYTES_MAX and (message := await receive()).get("more_body"):
+                    discarded += len(message["body"])
+
+    async def _answer(self, scope: dict[str, Any], body: bytes) -> WsgiResponse:
         variables = environ(scope, body)
         if scope["path"] == _LIVENESS_PATH:
             return run_app(self._app, variables)

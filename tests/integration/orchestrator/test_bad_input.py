@@ -3,10 +3,11 @@
 import contextlib
 import json
 import re
+from http.client import HTTPConnection
 
 import pytest
 
-from orchestrator.edge import BODY_BYTES_MAX
+from orchestrator.edge import BODY_BYTES_MAX, DISCARDED_BYTES_MAX
 from tests.integration.orchestrator.conftest import Orchestrator
 from tests.unit.orchestrator.fakes import body
 from tests.unit.orchestrator.test_json_body import NOT_A_BODY
@@ -103,3 +104,22 @@ def test_a_body_of_the_largest_size_is_read(orchestrator: Orchestrator) -> None:
     content = json.dumps(body()).encode()
     status, _, _ = exchange(orchestrator, post(content + b" " * (BODY_BYTES_MAX - len(content))))
     assert status == 200
+
+
+@pytest.mark.parametrize("is_chunked", [False, True], ids=["with a length", "in chunks"])
+def test_a_client_that_writes_its_whole_body_before_it_reads_gets_the_413(
+    orchestrator: Orchestrator, is_chunked: bool
+) -> None:
+    """Python's own client works like this. The body is larger than the buffers of both sockets."""
+    parts = [b" " * 1_000_000] * 15
+    with contextlib.closing(HTTPConnection(orchestrator.url.removeprefix("http://"), timeout=30)) as client:
+        client.request("POST", "/checkout", iter(parts) if is_chunked else b"".join(parts))
+        answer = client.getresponse()
+        assert (answer.status, json.load(answer)["error"]["code"]) == (413, "body_too_large")
+
+
+def test_a_body_without_an_end_is_not_discarded_for_ever(orchestrator: Orchestrator) -> None:
+    with orchestrator.connect() as connection:
+        connection.sendall(post(b"", f"Content-Length: {10**12}"))
+        with pytest.raises(ConnectionError):
+            connection.sendall(b" " * 4 * DISCARDED_BYTES_MAX)
