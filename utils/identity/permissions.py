@@ -106,6 +106,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     # Served by every process. Each call on a multiplexed stream needs its own permission.
     "bookstore.v1.MultiplexService": {"Exchange": SERVICES},
     "bookstore.v1.IntrospectionService": {"GetCounters": (OPERATOR,)},
+    "grpc.reflection.v1alpha.ServerReflection": {"ServerReflectionInfo": (OPERATOR,)},
     "grpc.health.v1.Health": {
         "Check": (SAME, ORCHESTRATOR, OPERATOR),
         "Watch": (OPERATOR,),

@@ -8,6 +8,7 @@ from typing import Any, NoReturn
 
 import grpc
 from grpc_health.v1 import health, health_pb2, health_pb2_grpc
+from grpc_reflection.v1alpha import reflection, reflection_pb2_grpc
 
 from utils.config import ConfigError
 from utils.identity.certificate import Certificate
@@ -77,6 +78,9 @@ class RpcServer:
 
     async def start(self) -> None:
         """Starts to answer calls. The health service reports NOT_SERVING until `set_serving(True)`."""
+        # It copies the list of services, which is complete only now.
+        describing = reflection.aio.ReflectionServicer([*self._services, reflection.SERVICE_NAME])
+        reflection_pb2_grpc.add_ServerReflectionServicer_to_server(describing, self)
         await self.set_serving(False)
         await self._grpc_server.start()
         log.info("serving", address=self._bind_address, port=self.port)

@@ -6,19 +6,20 @@ from importlib import import_module
 import pytest
 from google.protobuf.descriptor import FileDescriptor
 from grpc_health.v1 import health_pb2
+from grpc_reflection.v1alpha import reflection_pb2
 
 import utils.pb
 from utils.identity.permissions import OPERATOR, SAME, SERVICES, TABLE, may_call
 from utils.identity.spiffe import Identity
 
 # Other programs serve the protocols outside of this package, such as that of etcd.
-OURS = ("bookstore.", "grpc.health.")
+OURS = ("bookstore.", "grpc.health.", "grpc.reflection.")
 
 
 def methods() -> set[str]:
     names = [module.name for module in pkgutil.iter_modules(utils.pb.__path__) if module.name.endswith("_pb2")]
     ours: list[FileDescriptor] = [import_module(f"utils.pb.{name}").DESCRIPTOR for name in names]
-    files = [health_pb2.DESCRIPTOR, *ours]
+    files = [health_pb2.DESCRIPTOR, reflection_pb2.DESCRIPTOR, *ours]
     return {
         f"/{service.full_name}/{method.name}"
         for file in files
