@@ -1,11 +1,13 @@
 """Starts a bookstore on this machine, and keeps the shop."""
 
 import argparse
+import importlib.metadata
 import io
 import os
 import shutil
 import signal
 import sys
+import tomllib
 from pathlib import Path
 
 import psutil
@@ -26,6 +28,7 @@ def main() -> None:
             # A terminal without accents should show a title with question marks, and not end the command.
             stream.reconfigure(errors="replace")
     parser = argparse.ArgumentParser(prog=hints.PROGRAM, description=__doc__)
+    parser.add_argument("--version", action="version", version=f"bookstore {_version()}")
     parser.add_argument(
         "--data-dir",
         type=Path,
@@ -60,6 +63,14 @@ def main() -> None:
         is_ours = str(error.filename).startswith(str(data_directory))
         hint = ": use the account that owns it, or name another folder with --data-dir" if is_ours else ""
         sys.exit(f"{error.filename}: {error.strerror}{hint}")
+
+
+def _version() -> str:
+    # In a checkout the package is not installed, so it has no metadata.
+    project = Path(__file__).parent.with_name("pyproject.toml")
+    if project.exists():
+        return str(tomllib.loads(project.read_text(encoding="utf-8"))["project"]["version"])
+    return importlib.metadata.version("bookstore")
 
 
 def _down(data_directory: Path, _: argparse.Namespace) -> None:
