@@ -1,6 +1,9 @@
 #!/usr/bin/env bash
-# Pulls the image debian:trixie-slim. If no registry answers, builds it from Debian's packages, which needs root and the
-# package mmdebstrap.
+# Pulls the image debian:trixie-slim. If no registry answers, builds a substitute from Debian's packages, which needs root
+# and the package mmdebstrap.
+#
+# The substitute must provide nothing that the official image lacks, or it would hide what a Dockerfile forgets. So it has
+# only Debian's required packages, no variables, and none of the files that the slim image excludes.
 set -euo pipefail
 image=debian:trixie-slim
 
@@ -12,13 +15,12 @@ if ! command -v mmdebstrap >/dev/null; then
     echo "mmdebstrap is missing: install it (apt-get install mmdebstrap) and try again" >&2
     exit 1
 fi
+options=(--dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/'{doc,info,locale,man}'/*')
 certificates=/etc/ssl/certs/ca-certificates.crt
-changes=()
-hooks=()
 if [ -f "$certificates" ]; then
-    # A machine without a registry often has a proxy with its own certificate. Downloads in a build must trust it, too.
-    hooks=(--customize-hook="copy-in $certificates /etc/ssl/certs/")
-    changes=(--change "ENV SSL_CERT_FILE=$certificates" --change "ENV PIP_CERT=$certificates")
+    # A machine without a registry often has a proxy with its own certificate. An image trusts the certificates in this
+    # folder only if its Dockerfile installs ca-certificates.
+    folder=/usr/local/share/ca-certificates
+    options+=(--customize-hook="mkdir -p \"\$1$folder\"" --customize-hook="upload $certificates $folder/host.crt")
 fi
-mmdebstrap --quiet --variant=minbase --include=ca-certificates "${hooks[@]}" trixie - \
-    | docker import "${changes[@]}" - "$image"
+mmdebstrap --quiet --variant=minbase "${options[@]}" trixie - | docker import - "$image"

@@ -2,8 +2,10 @@
 # module each container runs. The target `suggestions` adds sentence-transformers on Debian's torch for the CPU.
 FROM debian:trixie-slim AS uv
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends python3 python3-venv \
+    && apt-get install --yes --no-install-recommends ca-certificates python3 python3-venv \
     && rm -rf /var/lib/apt/lists/*
+# Otherwise uv and the client of the model hub would trust only their own certificates, and not that of a proxy.
+ENV SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
 WORKDIR /app
 COPY pyproject.toml uv.lock docker/uv.txt ./
 RUN python3 -m venv /opt/uv && /opt/uv/bin/pip install --no-cache-dir --require-hashes --requirement uv.txt
@@ -13,9 +15,10 @@ ENV UV_PROJECT_ENVIRONMENT=/opt/venv UV_PYTHON_DOWNLOADS=never UV_NO_CACHE=1 UV_
 FROM uv AS packages
 RUN /opt/uv/bin/uv sync --quiet --locked --no-default-groups --no-install-package py-rattler --python /usr/bin/python3
 
+# The base image has no root certificates, and calls to generative AI need them.
 FROM debian:trixie-slim AS runtime
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends python3 \
+    && apt-get install --yes --no-install-recommends ca-certificates python3 \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 10001 bookstore \
     && install --directory --owner=bookstore /data
@@ -30,7 +33,6 @@ COPY . .
 RUN python3 -m compileall -q /app
 USER bookstore
 
-# Torch is installed before the code is copied, so that a change of the code does not install it again.
 FROM uv AS packages-torch
 RUN /opt/uv/bin/uv venv --quiet --system-site-packages --python /usr/bin/python3 /opt/venv \
     && /opt/uv/bin/uv sync --quiet --locked --no-default-groups --group torch --no-install-package py-rattler
@@ -46,8 +48,8 @@ COPY suggestions/__init__.py suggestions/encoder.py suggestions/model.py suggest
 RUN mkdir /opt/hub \
     && (/opt/venv/bin/python -m suggestions.model || echo "The image gets no model: build it again with --no-cache.")
 
+# Torch takes minutes to install, so it comes before everything that changes with the code or the lock file.
 FROM runtime AS runtime-torch
-COPY --from=packages-torch /opt/venv /opt/venv
 # With the BLAS that Debian's torch installs, a vector takes ten times as long.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends python3-torch libopenblas0-pthread \
@@ -55,6 +57,7 @@ RUN apt-get update \
 
 FROM runtime-torch AS suggestions
 ENV HF_HOME=/opt/hub HF_HUB_OFFLINE=1
+COPY --from=packages-torch /opt/venv /opt/venv
 COPY --from=model /opt/hub /opt/hub
 COPY --from=services /app /app
 USER bookstore
