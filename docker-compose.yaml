@@ -1,5 +1,6 @@
 # The whole bookstore in containers: run `docker compose up --build` and open http://localhost:8080.
 # If no image registry answers, run docker/base-image.sh first.
+# GRPC_PORT_PREFIX=250 moves the published gRPC ports from 500xx to 250xx.
 
 # For every container. These are upper limits; docs/measurements.md says what the containers really use.
 x-contained: &contained
@@ -217,56 +218,56 @@ services:
     <<: *order-queue
     environment: {<<: *order-queue-environment, NODE_ID: order_queue_1}
     volumes: [order_queue_1:/data, order_queue_secrets:/run/secrets:ro, order_queue_1_identity:/run/identity:ro]
-    ports: ["127.0.0.1:50071:50054"]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}71:50054"]
   order_queue_2:
     <<: *order-queue
     environment: {<<: *order-queue-environment, NODE_ID: order_queue_2}
     volumes: [order_queue_2:/data, order_queue_secrets:/run/secrets:ro, order_queue_2_identity:/run/identity:ro]
-    ports: ["127.0.0.1:50072:50054"]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}72:50054"]
   order_queue_3:
     <<: *order-queue
     environment: {<<: *order-queue-environment, NODE_ID: order_queue_3}
     volumes: [order_queue_3:/data, order_queue_secrets:/run/secrets:ro, order_queue_3_identity:/run/identity:ro]
-    ports: ["127.0.0.1:50073:50054"]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}73:50054"]
 
   order_executor_1:
     <<: *order-executor
     environment: {<<: *order-executor-environment, NODE_ID: order_executor_1}
     volumes: [order_executor_1:/data, order_executor_1_identity:/run/identity:ro]
-    ports: ["127.0.0.1:50061:50051"]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}61:50051"]
   order_executor_2:
     <<: *order-executor
     environment: {<<: *order-executor-environment, NODE_ID: order_executor_2}
     volumes: [order_executor_2:/data, order_executor_2_identity:/run/identity:ro]
-    ports: ["127.0.0.1:50062:50051"]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}62:50051"]
   order_executor_3:
     <<: *order-executor
     environment: {<<: *order-executor-environment, NODE_ID: order_executor_3}
     volumes: [order_executor_3:/data, order_executor_3_identity:/run/identity:ro]
-    ports: ["127.0.0.1:50063:50051"]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}63:50051"]
   # Only for `--env-file docker/bully.env`.
   order_executor_4:
     <<: *order-executor
     profiles: [bully]
     environment: {<<: *order-executor-environment, NODE_ID: order_executor_4}
     volumes: [order_executor_4:/data, order_executor_4_identity:/run/identity:ro]
-    ports: ["127.0.0.1:50064:50051"]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}64:50051"]
 
   db-node1:
     <<: *db-node
     environment: {<<: *db-node-environment, NODE_ID: db-node1, DB_NODE_ID: db-node1, DB_ROLE: primary}
     volumes: [db-node1:/data, db-node1_identity:/run/identity:ro]
-    ports: ["127.0.0.1:50066:50052"]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}66:50052"]
   db-node2:
     <<: *db-node
     environment: {<<: *db-node-environment, NODE_ID: db-node2, DB_NODE_ID: db-node2, DB_ROLE: replica}
     volumes: [db-node2:/data, db-node2_identity:/run/identity:ro]
-    ports: ["127.0.0.1:50067:50052"]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}67:50052"]
   db-node3:
     <<: *db-node
     environment: {<<: *db-node-environment, NODE_ID: db-node3, DB_NODE_ID: db-node3, DB_ROLE: replica}
     volumes: [db-node3:/data, db-node3_identity:/run/identity:ro]
-    ports: ["127.0.0.1:50068:50052"]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}68:50052"]
 
   payment-service:
     <<: *service
@@ -290,7 +291,7 @@ services:
     environment: {<<: *addresses, NODE_ID: transaction_verification, PORT: 50052}
     volumes: [transaction_verification_identity:/run/identity:ro]
     networks: [verification]
-    ports: ["127.0.0.1:50052:50052"]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}52:50052"]
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "timeout", "--signal=KILL", "8", "python", "-m", "utils.health_check", "localhost:50052"]
@@ -308,7 +309,7 @@ services:
       GOOGLE_MODEL: ${GOOGLE_MODEL:-gemini-flash-lite-latest}
     volumes: [fraud_detection_secrets:/run/secrets:ro, fraud_detection_identity:/run/identity:ro]
     networks: [verification]
-    ports: ["127.0.0.1:50051:50051"]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}51:50051"]
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "timeout", "--signal=KILL", "8", "python", "-m", "utils.health_check", "localhost:50051"]
@@ -339,7 +340,7 @@ services:
       GOOGLE_MODEL: ${GOOGLE_MODEL:-gemini-flash-lite-latest}
     volumes: [suggestions_secrets:/run/secrets:ro, suggestions_identity:/run/identity:ro]
     networks: [verification, book_vectors, stock]
-    ports: ["127.0.0.1:50053:50053"]
+    ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}53:50053"]
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "timeout", "--signal=KILL", "8", "python", "-m", "utils.health_check", "localhost:50053"]

@@ -27,7 +27,8 @@ UPGRADE_TIMEOUT_S = 1_500
 # Disks that can be filled without filling the machine's.
 FILES = ("docker-compose.yaml", "docker/small-volumes.yaml")
 # The classic builder is what every engine has; luck has no place in a test.
-SETTINGS = {"DOCKER_BUILDKIT": "0", **LUCK}
+# The usual gRPC ports are ephemeral ones, which any connection may have taken, so they are moved to 160xx.
+SETTINGS = {"DOCKER_BUILDKIT": "0", "GRPC_PORT_PREFIX": "160", **LUCK}
 
 
 class Compose:

@@ -18,7 +18,7 @@ from tests.containers.compose import ORCHESTRATOR_URL, ROOT
 CLIENTS = 8
 THINK_S = 0.2
 PLENTY = 1_000_000
-DB_NODES = "127.0.0.1:50066,127.0.0.1:50067,127.0.0.1:50068"
+DB_NODES = "127.0.0.1:16066,127.0.0.1:16067,127.0.0.1:16068"
 ANSWER_TIMEOUT_S = 60
 ORDERS_TIMEOUT_S = 240
 # One for all: each client of httpx reads all certificates of the machine, which costs more than an order.

@@ -13,7 +13,7 @@ from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 
-ORDER_QUEUE = "127.0.0.1:50071,127.0.0.1:50072,127.0.0.1:50073"
+ORDER_QUEUE = "127.0.0.1:16071,127.0.0.1:16072,127.0.0.1:16073"
 
 LARGEST_DIFFERENCE = """
 from suggestions.model import fetch
@@ -47,6 +47,12 @@ def test_a_shopkeeper_sells_a_new_book_and_packs_it_from_the_host(
     assert "A New Book" in (tmp_path / "orders.csv").read_text()
     assert "erased" in bookstore(*orders, "erase", "ada.lovelace@example.com")
     bookstore(*books, "remove", "A New Book")
+
+
+@pytest.mark.parametrize("service", ["fraud_detection", "suggestions"])
+def test_the_callers_of_generative_ai_have_root_certificates(compose: Compose, service: str) -> None:
+    roots = "import ssl; print(ssl.create_default_context().get_ca_certs())"
+    assert "Google Trust Services" in compose("exec", "-T", service, "python", "-c", roots)
 
 
 def test_both_encoders_give_the_same_vectors(compose: Compose) -> None:

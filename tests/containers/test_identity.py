@@ -144,7 +144,7 @@ def test_a_service_is_let_in_for_its_own_calls_alone(
 
 
 def test_the_operator_asks_the_containers_from_the_host(compose: Compose) -> None:
-    nodes = "127.0.0.1:50071,127.0.0.1:50072,127.0.0.1:50073"
+    nodes = "127.0.0.1:16071,127.0.0.1:16072,127.0.0.1:16073"
     assert "leads in term" in bookstore("cluster", "--nodes", nodes, "status", "order_queue")
 
 

@@ -9,7 +9,7 @@ from tests.containers.customers import CLIENTS, PLENTY, bookstore, checkout, cus
 pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 
 # As published on loopback.
-FIRST_PORTS = {"order_queue": 50071, "order_executor": 50061, "db_node": 50066}
+FIRST_PORTS = {"order_queue": 16071, "order_executor": 16061, "db_node": 16066}
 PORTS_INSIDE = {"order_queue": 50054, "order_executor": 50051, "db_node": 50052}
 
 
@@ -44,7 +44,7 @@ def test_every_node_takes_a_snapshot(compose: Compose) -> None:
     assert cluster("db_node", "snapshot").count("a snapshot of the entries up to") == 3
 
 
-@pytest.mark.parametrize("name", list(FIRST_PORTS))
+@pytest.mark.parametrize("name", FIRST_PORTS)
 def test_a_node_whose_disk_is_lost_is_replaced_while_customers_order(compose: Compose, name: str) -> None:
     kept_by = leader(name)
     lost = next(node for node in CLUSTERS[name] if node != kept_by)

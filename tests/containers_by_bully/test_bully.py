@@ -16,7 +16,7 @@ from utils.rpc.errors import ServiceError
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 
-PORTS = range(50061, 50065)
+PORTS = range(16061, 16065)
 TIMEOUT_S = 120
 SETTINGS = ROOT / "docker/bully.env"
 
