@@ -101,7 +101,7 @@ def test_all_other_connections_are_refused(directory: Path) -> None:
         for policy in policies.values()
         for pod in pods(directory)
         if pod.selected_by(policy["spec"]["podSelector"])
-        and any("ipBlock" in peer for rule in policy["spec"].get("egress", ()) for peer in rule["to"])
+        and any("ipBlock" in peer for rule in policy["spec"].get("egress", ()) for peer in rule.get("to", ()))
     }
     assert outside == {"fraud-detection", "suggestions"}
     from_anywhere = {
@@ -115,3 +115,14 @@ def test_all_other_connections_are_refused(directory: Path) -> None:
         if port["port"] in pod.ports
     }
     assert from_anywhere == {("frontend", "page"), ("orchestrator", "rest")}
+
+
+@everywhere
+def test_only_dns_is_allowed_to_any_address(directory: Path) -> None:
+    to_anywhere = [
+        (policy["spec"]["podSelector"], rule)
+        for policy in of_kind(directory, "NetworkPolicy").values()
+        for rule in policy["spec"].get("egress", ())
+        if not rule.get("to")
+    ]
+    assert to_anywhere == [({}, {"ports": [{"port": 53, "protocol": "UDP"}, {"port": 53, "protocol": "TCP"}]})]

@@ -8,6 +8,8 @@ spec:
   podSelector: {}
   policyTypes: [Ingress, Egress]
 ---
+# DNS is allowed to any address. NodeLocal DNSCache and Cloud DNS answer outside the pod network, where no selector
+# matches, and at addresses that differ between clusters.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: names}
@@ -15,10 +17,7 @@ spec:
   podSelector: {}
   policyTypes: [Egress]
   egress:
-    - to:
-        - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kube-system}}
-          podSelector: {matchLabels: {k8s-app: kube-dns}}
-      ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
