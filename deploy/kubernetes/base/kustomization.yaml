@@ -43,14 +43,15 @@ patches:
     target:
       kind: StatefulSet
       name: db-node|order-queue|order-executor|payment-service|fraud-detection|suggestions|transaction-verification
-  # Each pod has a volume of its own.
+  # Each pod has a volume of its own. ReadWriteOncePod would need a CSI driver. ReadWriteOnce lets two pods on one machine
+  # mount a volume, so each process locks its data.
   - target: {kind: StatefulSet, name: db-node|order-queue|order-executor|payment-service|postgres}
     patch: |-
       - op: add
         path: /spec/volumeClaimTemplates
         value:
           - metadata: {name: data}
-            spec: {accessModes: [ReadWriteOncePod], resources: {requests: {storage: 10Gi}}}
+            spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 10Gi}}}
   # The image has another user: see docker/postgres.Dockerfile.
   - target: {kind: StatefulSet, name: postgres}
     patch: |-

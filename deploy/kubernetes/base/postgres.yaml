@@ -21,6 +21,8 @@ spec:
       containers:
         - name: postgres
           image: bookstore-postgres
+          # PostgreSQL's own lock file relies on process ids, so it cannot detect a server in another container.
+          command: [flock, --verbose, --nonblock, --no-fork, /data/lock, postgres.sh]
           ports: [{name: postgres, containerPort: 5432}]
           env:
             - {name: POSTGRES_PASSWORD_FILE, value: /run/secrets/postgres_password}
