@@ -1,0 +1,95 @@
+"""A real API server accepts the manifests, applied as deploy/kubernetes/README.md says, and admits their pods."""
+
+import json
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from deploy.compose_file import ROOT
+from tests.deploy.api_server import Kubectl, KubectlError, api_server, needs_kubernetes
+from tests.deploy.kustomization import Object
+from tests.deploy.manifests import BASE, KUBERNETES, OVERLAYS, of_kind
+
+pytestmark = [pytest.mark.slow, needs_kubernetes]
+
+
+@pytest.fixture
+def kubectl(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kubectl]:
+    """Each test has a server of its own, because only a controller can delete a namespace."""
+    with api_server(tmp_path_factory.mktemp("kubernetes")) as kubectl:
+        kubectl("apply", "--filename", BASE / "namespace.yaml")
+        # Pods need this account, which a controller would create.
+        kubectl("create", "serviceaccount", "default")
+        yield kubectl
+
+
+def stored(kubectl: Kubectl, kinds: str) -> dict[str, Object]:
+    """Returns the server's objects by name."""
+    return {found["metadata"]["name"]: found for found in json.loads(kubectl("get", kinds, "--output=json"))["items"]}
+
+
+def create(kubectl: Kubectl, objects: list[Object]) -> None:
+    kubectl("create", "--filename=-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+
+
+def replica_of(workload: Object) -> list[Object]:
+    """Returns a Pod and its claims, as the workload's controller would create them."""
+    name, template = workload["metadata"]["name"], workload["spec"]["template"]
+    claims, volumes = [], list(template["spec"]["volumes"])
+    for claim in workload["spec"].get("volumeClaimTemplates", ()):
+        volume = claim["metadata"]["name"]
+        claims.append(claim | {"metadata": {"name": f"{volume}-{name}"}})
+        volumes.append({"name": volume, "persistentVolumeClaim": {"claimName": f"{volume}-{name}"}})
+    metadata, spec = template["metadata"] | {"name": name}, template["spec"] | {"volumes": volumes}
+    return [{"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}, *claims]
+
+
+@pytest.mark.parametrize("directory", [BASE, *OVERLAYS], ids=lambda path: path.name)
+def test_the_manifests_apply_and_their_pods_are_admitted(kubectl: Kubectl, directory: Path, tmp_path: Path) -> None:
+    command = [sys.executable, "-m", "deploy.kubernetes.secrets", tmp_path]
+    secrets = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
+    # The second round is an update, which must not touch immutable fields.
+    for _ in range(2):
+        kubectl("apply", "--filename=-", stdin=secrets)
+        kubectl("apply", "--kustomize", directory)
+
+    # Pod security is enforced on Pods only, not on their templates.
+    workloads = stored(kubectl, "statefulsets,deployments")
+    create(kubectl, [found for workload in workloads.values() for found in replica_of(workload)])
+
+    pods = stored(kubectl, "pods")
+    assert pods.keys() == of_kind(directory, "StatefulSet", "Deployment").keys()
+    volumes = [volume for pod in pods.values() for volume in pod["spec"]["volumes"]]
+    mounted = {volume["secret"]["secretName"] for volume in volumes if "secret" in volume}
+    assert mounted == stored(kubectl, "secrets").keys()
+    assert {tuple(claim["spec"]["accessModes"]) for claim in stored(kubectl, "pvc").values()} == {("ReadWriteOnce",)}
+
+
+def test_a_privileged_pod_is_refused(kubectl: Kubectl) -> None:
+    kubectl("apply", "--kustomize", BASE)
+    (pod,) = replica_of(stored(kubectl, "deployments")["frontend"])
+    pod["spec"]["containers"][0]["securityContext"] |= {"privileged": True, "allowPrivilegeEscalation": True}
+    with pytest.raises(KubectlError, match='forbidden: violates PodSecurity "restricted:latest": privileged'):
+        create(kubectl, [pod])
+    assert stored(kubectl, "pods") == {}
+
+
+def test_a_deployment_keeps_read_write_once_pod_with_the_documented_patch(kubectl: Kubectl, tmp_path: Path) -> None:
+    overlay = shutil.copytree(KUBERNETES, tmp_path / "kubernetes") / "overlays" / "production"
+    (patch,) = re.findall(r"```yaml\n(.*?)```", (KUBERNETES / "README.md").read_text(), re.DOTALL)
+    with (overlay / "kustomization.yaml").open("a") as kustomization:
+        kustomization.write(patch)
+    kubectl("apply", "--kustomize", overlay)
+
+    with pytest.raises(KubectlError, match=r"updates to statefulset spec .* are forbidden"):
+        kubectl("apply", "--kustomize", KUBERNETES / "overlays" / "production")
+    kubectl("apply", "--kustomize", overlay)
+
+    sets = stored(kubectl, "statefulsets").values()
+    claims = [claim for found in sets for claim in found["spec"].get("volumeClaimTemplates", ())]
+    assert {tuple(claim["spec"]["accessModes"]) for claim in claims} == {("ReadWriteOncePod",)}
