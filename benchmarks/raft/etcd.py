@@ -29,7 +29,7 @@ class EtcdCluster:
     """Uses etcd's defaults: a heartbeat every 100 ms, an election timeout of 1,000 ms."""
 
     name = "etcd"
-    proposers = "one Python client (grpc.aio), a unary RPC each, which bounds it"
+    proposers = "one Python client (grpc.aio), a unary RPC for each command"
 
     def __init__(self, directory: Path, *, snapshots: bool) -> None:
         directory.mkdir(parents=True)

@@ -18,6 +18,9 @@ from benchmarks.raft.load import Figures
 Cluster = OurCluster | PySyncObjCluster | EtcdCluster
 
 IN_FLIGHT = (1, 16, 64, 1024)
+# Our cluster also gets this load as unary RPCs, which is how etcd gets all loads.
+_RPCS_IN_FLIGHT = 64
+_RPC_LOAD = f"{_RPCS_IN_FLIGHT} unary RPCs"
 ROUNDS = 3
 _WARM_UP_S = 0.5
 _TRIES = 10
@@ -41,14 +44,16 @@ async def compare(systems: Sequence[type[Cluster]], directory: Path, seconds: fl
             print(f"{system.name}: round {number} of {ROUNDS} is over", flush=True)
     ours, *rivals = rounds
     results: dict[str, Any] = {name: _medians(rates) for name, rates in rounds.items()}
-    results["ratios"] = {rival: _ratios(rounds[ours], rounds[rival]) for rival in rivals}
-    for name in rounds:
+    results["ratios"] = {rival: ratios(rounds[ours], rounds[rival], rival) for rival in rivals}
+    for system in systems:
+        name = system.name
+        print(f"{name}, proposers: {system.proposers}")
         for load, rate in results[name].items():
             ratio = results["ratios"].get(name, {}).get(load)
             print(
                 f"{name}, {load} in flight: {rate['commits_per_s']:.0f} commits/s, p50 {rate['p50_ms']} ms, "
                 f"p99 {rate['p99_ms']} ms, {rate['cpu_us_per_commit']:.0f} µs of CPU for a commit"
-                + (f"; {ours} does {ratio:.2f} times as many" if ratio else "")
+                + (f"; under the same kind of load, {ours} does {ratio:.2f} times as many" if ratio else "")
             )
     return results
 
@@ -73,7 +78,7 @@ async def steady_load(
 async def _measure(cluster: Cluster, seconds: float) -> dict[str, Rate]:
     loads = {str(in_flight): (cluster.load, in_flight) for in_flight in IN_FLIGHT}
     if isinstance(cluster, OurCluster):
-        loads["64 unary RPCs"] = (cluster.unary_load, 64)
+        loads[_RPC_LOAD] = (cluster.unary_load, _RPCS_IN_FLIGHT)
     rates = {}
     try:
         await cluster.start()
@@ -95,16 +100,20 @@ def _medians(rounds: Sequence[dict[str, Rate]]) -> dict[str, dict[str, float]]:
     }
 
 
-def _ratios(ours: Sequence[dict[str, Rate]], rival: Sequence[dict[str, Rate]]) -> dict[str, float]:
-    """The median over the rounds, by load."""
+def ratios(ours: Sequence[dict[str, Rate]], rival: Sequence[dict[str, Rate]], rival_name: str) -> dict[str, float]:
+    """Returns the median over the rounds, for each load of the rival that our cluster got in the same way.
+
+    An RPC costs more than a commit, so a load of RPCs is never compared with calls inside a process.
+    """
+    alike = {str(_RPCS_IN_FLIGHT): _RPC_LOAD} if rival_name == EtcdCluster.name else {load: load for load in rival[0]}
     return {
         load: round(
             statistics.median(
-                mine[load].commits_per_s / its[load].commits_per_s for mine, its in zip(ours, rival, strict=True)
+                mine[our_load].commits_per_s / its[load].commits_per_s for mine, its in zip(ours, rival, strict=True)
             ),
             2,
         )
-        for load in rival[0]
+        for load, our_load in alike.items()
     }
 
 

@@ -12,7 +12,7 @@ from benchmarks.raft import cluster as module
 from benchmarks.raft.cluster import OurCluster, PySyncObjCluster
 from benchmarks.raft.etcd import EtcdCluster
 from benchmarks.raft.phases import Runner
-from benchmarks.raft.rates import Cluster
+from benchmarks.raft.rates import Cluster, Rate, ratios
 from tests.support.etcd import needs_etcd
 
 pytestmark = pytest.mark.slow
@@ -33,6 +33,16 @@ async def test_load_failover_and_restart_are_measured(tmp_path: Path, make: type
     finally:
         await cluster.kill()
     assert await runner.restart_s(make(tmp_path / "restarted", snapshots=False), "without snapshot") > 0
+
+
+def test_ratios_compare_only_loads_of_the_same_kind() -> None:
+    def one_round(commits_per_s: dict[str, float]) -> list[dict[str, Rate]]:
+        return [{load: Rate(1, rate, 1, 1, 1) for load, rate in commits_per_s.items()}]
+
+    ours = one_round({"1": 200, "64": 8000, "64 unary RPCs": 500})
+    rival = one_round({"1": 100, "64": 2000})
+    assert ratios(ours, rival, PySyncObjCluster.name) == {"1": 2, "64": 4}
+    assert ratios(ours, rival, EtcdCluster.name) == {"64": 0.25}
 
 
 def test_snapshots_of_pysyncobj_hold_its_state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
