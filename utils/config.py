@@ -1,4 +1,4 @@
-"""Reads the settings of a process from the environment into a frozen dataclass. `os.environ` is read nowhere else.
+"""Reads the settings of a process from the environment into a frozen dataclass.
 
     @dataclass(frozen=True)
     class Config:
@@ -8,7 +8,8 @@
 
     config = from_environment(Config)
 
-Instead of a variable you can set `<NAME>_FILE` to the path of a file with its value, as for Docker's secrets.
+Instead of a variable you can set `<NAME>_FILE` to the path of a file with its value, as for Docker's secrets. This
+does not apply to variables that the launcher or a library, such as the OpenTelemetry SDK, reads directly.
 """
 
 import dataclasses
