@@ -1,5 +1,5 @@
 # Each target installs what it needs. It takes only Python 3.11+, make and a package registry.
-.PHONY: bench-growth bench-telemetry sbom audit help setup up down reset status test test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-compose last-copy sim planted model linearizability golden
+.PHONY: bench-growth bench-telemetry sbom audit help setup up down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-compose last-copy sim planted model linearizability golden
 .DEFAULT_GOAL := help
 
 export UV_PYTHON_DOWNLOADS := never
@@ -14,7 +14,7 @@ PYTHON := $(VENV)/bin/python
 UV := $(shell command -v uv 2>/dev/null || echo $(VENV)-uv/bin/uv)
 
 help: ## Shows what each target does
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/\1|\2/' | awk -F'|' '{printf "  make %-13s %s\n", $$1, $$2}'
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/\1|\2/' | awk -F'|' '{printf "  make %-16s %s\n", $$1, $$2}'
 
 setup: $(VENV)/.complete ## Installs Python packages and PostgreSQL into .venv
 
@@ -46,9 +46,19 @@ FIRST_TESTS := tests/promises tests/scenarios tests/unit
 test: setup ## Tests every promise of the README on a running bookstore, and each part alone: a few minutes
 	@echo "Testing every promise of the README on a bookstore of its own, and each part alone..."
 	@$(PYTEST) -n 2 $(FIRST_TESTS)
-	@echo "All of these passed, less what is listed as skipped. 'make test-all' runs the rest: services together, containers, faults."
+	@echo "All of these passed, less what is listed as skipped. 'make test-integration' is the next step of CI."
 
-test-all: setup ## Runs the tests that 'make test' leaves out: up to an hour (TURNS=all runs those of other commits, too)
+# CI runs these after `make test`. They cover every service, and need neither Docker nor a random seed.
+INTEGRATION_TESTS := \
+	tests/integration tests/formats tests/page/test_ordering.py tests/page/test_course_template.py tests/page/test_absence.py \
+	$(addprefix tests/e2e/test_,checkout.py fulfilment.py macos.py openapi.py refunds.py story.py) \
+	$(addprefix tests/deploy/test_,kubernetes_callers.py kubernetes_meaning.py laptops.py stack.py) \
+	tests/model tests/orders tests/secrets tests/simulation
+
+test-integration: setup ## Tests services together, the page in a browser, and faults: a fixed choice that CI runs
+	@$(PYTEST) -n 3 -m "not slow" $(INTEGRATION_TESTS)
+
+test-all: setup ## Runs every test that 'make test' leaves out, with containers: over an hour
 	@echo "Testing services together, the page, faults and containers; the first images take minutes to build..."
 	@$(PYTEST) -n 3 $(addprefix --ignore=,$(FIRST_TESTS)) tests
 

@@ -16,7 +16,9 @@ LUCK = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_BANK_SUCCESS_RATE": "0"}
 
 
 # How long an example takes says something of the machine, and nothing of the code.
-settings.register_profile("any machine", deadline=None)
+# Every run tries the same examples. `pytest --hypothesis-profile=random` tries new ones.
+settings.register_profile("random", deadline=None, derandomize=False)
+settings.register_profile("any machine", deadline=None, derandomize=True)
 settings.load_profile("any machine")
 
 # These publish ports that are the same everywhere, so one of them runs at a time.

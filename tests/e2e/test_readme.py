@@ -72,7 +72,7 @@ def test_every_command_exists() -> None:
             subprocess.run([*command.split(), "--dry-run"], cwd=ROOT, check=True, capture_output=True)
 
 
-def test_the_gate_calls_the_test_command_of_the_readme() -> None:
+def test_ci_calls_the_test_command_of_the_readme() -> None:
     assert "make test" in (ROOT / ".ci/run").read_text().splitlines()
 
 

@@ -10,8 +10,9 @@ from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
 
 from tests.support.needs import needs
 
-CHROMIUM: Final = shutil.which("chromium")
-needs_chromium = needs("chromium", is_there=bool(CHROMIUM), otherwise="chromium is not installed (Debian: chromium)")
+_PROGRAMS: Final = ("chromium", "google-chrome", "/Applications/Google Chrome.app/Contents/MacOS/Google Chrome")
+CHROMIUM: Final = next(filter(None, map(shutil.which, _PROGRAMS)), None)
+needs_chromium = needs("chromium", is_there=bool(CHROMIUM), otherwise="neither Chromium nor Chrome is installed")
 
 # For every action, and for whatever a page is expected to show. A machine that builds images meanwhile is very slow.
 TIMEOUT_MS: Final = 180_000

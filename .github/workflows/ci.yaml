@@ -1,0 +1,37 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  ci:
+    strategy:
+      fail-fast: false
+      matrix:
+        # Both runners come with Google Chrome.
+        include:
+          - {os: ubuntu-24.04, must_run: chromium etcd}
+          - {os: macos-15, must_run: chromium}
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 45
+    env:
+      MUST_RUN: ${{ matrix.must_run }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      - if: runner.os == 'Linux'
+        run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends etcd-server
+      - run: .ci/run
+      # A vulnerability that becomes known is no fault of the change at hand.
+      - if: runner.os == 'Linux'
+        run: make audit
+        continue-on-error: true
