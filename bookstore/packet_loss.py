@@ -12,10 +12,11 @@ import itertools
 import os
 import socket
 import struct
-import sys
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final, Self
+
+from utils import portability
 
 _PIDFD_GETFD: Final = 438
 _SO_ATTACH_FILTER, _SO_DETACH_FILTER = 26, 27
@@ -37,8 +38,8 @@ class PacketLoss:
 
     def __enter__(self) -> Self:
         """The loss begins. Raises OSError if it is not possible here."""
-        if sys.platform != "linux":
-            raise OSError("only Linux can drop the packets of a process")
+        if reason := portability.why_no_packet_loss():
+            raise OSError(reason)
         try:
             self.spread()
             far_ends = {(there, here) for here, there in map(_ports, self._sockets) if there}
@@ -91,7 +92,7 @@ def _filter(share: float) -> bytes:
 def _tcp_sockets(pid: int, known: set[str]) -> Iterator[socket.socket]:
     """Yields duplicates of the sockets that are not `known`, and adds them to it. None if the process is gone."""
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        process = os.pidfd_open(pid)
+        process = portability.open_pidfd(pid)
         try:
             for file in Path(f"/proc/{pid}/fd").iterdir():
                 with contextlib.suppress(FileNotFoundError):

@@ -10,6 +10,7 @@ import psutil
 
 from bookstore.postgres_programs import PostgresError, programs
 from bookstore.system import HOST, POSTGRES, ProcessSpec, secret
+from utils import portability
 from utils.raft.io.files import OsFiles
 
 USER = "bookstore"
@@ -38,6 +39,7 @@ def prepare(data_directory: Path, port: int) -> ProcessSpec:
         "-c", "unix_socket_directories=",
         "-c", "shared_buffers=32MB",
         "-c", "max_connections=50",
+        *portability.postgres_sync_options(),
     )  # fmt: skip
     return ProcessSpec(POSTGRES, command, _environment(), port, "postgres")
 
@@ -87,7 +89,7 @@ def _stop_leftover(files: Path) -> None:
 
 def _works_in(process: psutil.Process, directory: Path) -> bool:
     try:
-        return process.name().startswith("postgres") and Path(process.cwd()) == directory
+        return process.name().startswith("postgres") and Path(process.cwd()) == directory.resolve()
     except psutil.Error:
         # It has ended, or belongs to another user.
         return False
@@ -95,15 +97,13 @@ def _works_in(process: psutil.Process, directory: Path) -> bool:
 
 def _environment() -> dict[str, str]:
     """Leaves out the user's settings, such as LD_LIBRARY_PATH for another PostgreSQL, or a locale that is missing."""
-    return {"PATH": os.environ.get("PATH", os.defpath)}
+    # Without a locale, macOS looks one up in a second thread, and the server refuses to start with threads.
+    return {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C"}
 
 
 def _not_as_root() -> tuple[str, ...]:
-    """Returns a prefix for commands. PostgreSQL refuses to run as root, so root runs it in a user namespace.
-
-    There, another user owns root's files. The namespace resets PR_SET_PDEATHSIG, which ends the server with its parent,
-    so `setpriv` sets it again.
-    """
-    if os.geteuid() != 0:
-        return ()
-    return ("unshare", "--user", "--map-user=65534", "--map-group=65534", "setpriv", "--pdeathsig", "INT")
+    """Returns a prefix for PostgreSQL's commands. Raises PostgresError."""
+    try:
+        return portability.not_as_root()
+    except PermissionError:
+        raise PostgresError("PostgreSQL does not run as root: start the bookstore without sudo") from None

@@ -2,11 +2,9 @@
 
 import asyncio
 import contextlib
-import ctypes
 import os
 import shutil
 import signal
-import sys
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -14,6 +12,7 @@ from pathlib import Path
 from bookstore.health import Prober
 from bookstore.last_words import problem_of
 from bookstore.system import ProcessSpec, environment_now
+from utils.portability import cut_beginning, die_with_parent, killed_if_orphaned
 
 RESTART_DELAY_S_FIRST = 0.2
 RESTART_DELAY_S_MAX = 10.0
@@ -22,14 +21,12 @@ STEADY_AFTER_S = 20.0
 STOP_TIMEOUT_S = 10.0
 PROBE_INTERVAL_S_STARTING = 0.25
 PROBE_INTERVAL_S_STEADY = 2.0
-# A multiple of the block size, as _cut_beginning needs it.
+# A multiple of the block size, as cut_beginning needs it.
 LOG_BYTES_MAX = 10 * 1024 * 1024
 LOG_INTERVAL_S = 5.0
 
 # Enough for a traceback.
 _LAST_WORDS_BYTES = 64 * 1024
-_PR_SET_PDEATHSIG = 1
-_FALLOC_FL_COLLAPSE_RANGE = 8
 
 
 @dataclass
@@ -101,8 +98,9 @@ class Supervisor:
                     preexec_fn=die_with_parent,
                 )
             supervised.process, supervised.pid = process, process.pid
-            self._on_change()
-            supervised.exit_status = await process.wait()
+            with killed_if_orphaned(process.pid):
+                self._on_change()
+                supervised.exit_status = await process.wait()
             supervised.pid, supervised.healthy = None, False
             if supervised.exit_status > 0:
                 supervised.problem = problem_of(supervised.spec, _written_after(began_at, self._log(supervised)))
@@ -141,18 +139,10 @@ def _shorten(path: Path) -> None:
     while path.exists() and path.stat().st_size > LOG_BYTES_MAX:
         with path.open("r+b") as log, path.with_suffix(".log.1").open("wb") as older:
             older.write(log.read(LOG_BYTES_MAX))
-            if not _cut_beginning(log.fileno(), LOG_BYTES_MAX):
+            if not cut_beginning(log.fileno(), LOG_BYTES_MAX):
                 # On such a file system, a line that is written just now is lost.
                 shutil.copyfileobj(log, older)
                 log.truncate(0)
-
-
-def _cut_beginning(descriptor: int, length: int) -> bool:
-    """Returns False if the file system cannot do it. ext4 and XFS can, for a multiple of their block size."""
-    if sys.platform != "linux":
-        return False
-    fallocate = ctypes.CDLL(None).fallocate
-    return bool(fallocate(descriptor, _FALLOC_FL_COLLAPSE_RANGE, ctypes.c_long(0), ctypes.c_long(length)) == 0)
 
 
 async def _terminate(supervised: Supervised) -> None:
@@ -169,12 +159,6 @@ async def _terminate(supervised: Supervised) -> None:
     except TimeoutError:
         process.kill()
         await process.wait()
-
-
-def die_with_parent() -> None:
-    """Runs in the child. Linux then kills it when the supervisor dies."""
-    if sys.platform == "linux":
-        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
 def _written_after(position: int, path: Path) -> str:

@@ -1,12 +1,8 @@
 """`python -m orchestrator`: serves the REST interface."""
 
 import asyncio
-import contextlib
 import os
-import resource
-import socket
 import threading
-from pathlib import Path
 
 from granian.constants import HTTPModes, Interfaces
 from granian.http import HTTP1Settings
@@ -18,6 +14,7 @@ from orchestrator.config import OrchestratorConfig
 from orchestrator.deadline import LatestEnd
 from orchestrator.edge import Edge
 from orchestrator.origins import accept_host_aliases
+from utils import portability
 from utils.config import from_environment
 from utils.observe.logging import configure_logging, get_logger
 from utils.rpc.service import run_service
@@ -49,7 +46,7 @@ async def main(stopping: asyncio.Event) -> None:
     config = from_environment(OrchestratorConfig)
     configure_logging("orchestrator", config.node_id)
     _check_port(config.bind_host, config.port)
-    _allow_open_files(config.http_connections + _OTHER_FILES)
+    portability.allow_open_files(config.http_connections + _OTHER_FILES)
     latest = LatestEnd()
     app, closing = compose(config, latest)
     edge = Edge(
@@ -102,35 +99,13 @@ def _check_port(host: str, port: int) -> None:
 async def _time_out_stalled_clients(port: int, timeout_s: float) -> None:
     """Has the kernel close the connection of a client that stops reading its answer. The server has no such timeout.
 
-    Connections inherit the kernel's timeout from the listening socket. The server does not expose that socket, so this
-    function looks for it among the open files until the server has opened it.
+    The server does not expose its listening socket, so this function looks for it until the server has opened it.
     """
-    while (listening := _listening(port)) is None:  # noqa: ASYNC110 the server does not signal it
-        await asyncio.sleep(0.01)
-    with listening:
-        listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(timeout_s * 1_000))
-
-
-def _listening(port: int) -> socket.socket | None:
-    """Returns a duplicate of this process's socket that listens on the port, or None."""
-    for file in Path("/proc/self/fd").iterdir():
-        # The file may have been closed since.
-        with contextlib.suppress(OSError):
-            if not str(file.readlink()).startswith("socket:"):
-                continue
-            found = socket.socket(fileno=os.dup(int(file.name)))
-            if found.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN) and found.getsockname()[1] == port:
-                return found
-            found.close()
-    return None
-
-
-def _allow_open_files(count: int) -> None:
-    """Raises the limit to `count`, or as far as this process is allowed to."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = count if hard == resource.RLIM_INFINITY else min(count, hard)
-    if soft != resource.RLIM_INFINITY and soft < wanted:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+    try:
+        while not portability.set_send_timeout(port, timeout_s):  # noqa: ASYNC110 the server does not signal it
+            await asyncio.sleep(0.01)
+    except NotImplementedError as error:
+        log.warning("ANSWER_TIMEOUT_S is not enforced on this system", why=str(error))
 
 
 def _end_within(timeout_s: float) -> None:

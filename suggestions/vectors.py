@@ -5,7 +5,6 @@ model's files.
 """
 
 import asyncio
-import contextlib
 import os
 import sys
 from collections.abc import Sequence
@@ -16,6 +15,7 @@ import msgspec
 
 from suggestions.encoder import EncoderError
 from suggestions.minilm import MiniLmEncoder
+from utils import portability
 
 NICENESS: Final = 19
 # Between sessions. With 19, a busy machine would not compute at all.
@@ -45,9 +45,7 @@ async def compute_vectors(model: Path, texts: Sequence[str]) -> list[list[float]
 def _yield_to_others() -> None:
     """Takes only the processor time that nobody else wants."""
     os.nice(NICENESS)
-    # Linux may share the time between sessions first, and then niceness counts within a session only.
-    with contextlib.suppress(OSError):
-        Path("/proc/self/autogroup").write_text(str(SESSION_NICENESS))
+    portability.set_session_niceness(SESSION_NICENESS)
 
 
 if __name__ == "__main__":

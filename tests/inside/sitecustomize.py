@@ -2,6 +2,10 @@
 
 import os
 
+if "FAKE_MACOS_EVENTS" in os.environ:
+    from tests.inside import macos
+
+    macos.install()
 if "INNER_FAULTS" in os.environ:
     from bookstore import inner_faults
 

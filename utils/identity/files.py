@@ -10,6 +10,7 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
+from utils import portability
 from utils.config import ConfigError
 from utils.identity.certificate import Certificate, read_certificate
 from utils.observe.logging import get_logger
@@ -125,5 +126,5 @@ def write_file(path: Path, data: bytes, *, mode: int) -> None:
     with os.fdopen(descriptor, "wb") as file:
         file.write(data)
         file.flush()
-        os.fsync(descriptor)
+        portability.sync(descriptor)
     partial.rename(path)

@@ -9,6 +9,7 @@ from typing import Any
 
 import uvloop
 
+from utils import portability
 from utils.config import ConfigError, from_environment
 from utils.formats import FormatTooNewError
 from utils.identity.config import TlsConfig
@@ -37,6 +38,7 @@ def run_service(main: Callable[[asyncio.Event], Coroutine[Any, Any, None]]) -> N
 
     # A core file would contain card numbers and keys.
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    portability.allow_open_files()
     try:
         uvloop.run(run())
     except ConfigError as error:

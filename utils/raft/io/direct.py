@@ -9,6 +9,7 @@ first body is a Hello, and all others are a RaftMessage. With certificates, both
 """
 
 import asyncio
+import contextlib
 import socket
 import ssl
 from collections.abc import Sequence
@@ -94,7 +95,7 @@ class DirectListener:
     def _accept(self, listener: socket.socket) -> None:
         try:
             accepted, _ = listener.accept()
-        except BlockingIOError:
+        except (BlockingIOError, ConnectionAbortedError):
             # The peer has given up already.
             return
         except OSError as error:
@@ -105,7 +106,9 @@ class DirectListener:
             return
         accepted.setblocking(False)
         # This side only reads, so it would never notice that the peer's machine is gone.
-        accepted.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        # macOS refuses options for a connection that was reset already. The greeting then fails, and closes it.
+        with contextlib.suppress(OSError):
+            accepted.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         greeting = asyncio.create_task(self._greet(accepted))
         self._greetings.add(greeting)
         greeting.add_done_callback(self._greetings.discard)

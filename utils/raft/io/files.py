@@ -5,6 +5,7 @@ import os
 from pathlib import Path
 from typing import Protocol
 
+from utils import portability
 from utils.observe.counters import count
 
 
@@ -39,7 +40,7 @@ class Files(Protocol):
         """Returns the matching files, sorted by name."""
 
     def read(self, path: Path, bytes_max: int = -1) -> bytes:
-        """Reads the whole file or its first bytes, from the disk and not from the page cache."""
+        """Reads the whole file or its first bytes, from the disk and not from the page cache (on Linux)."""
 
     def create(self, path: Path) -> File:
         """Creates the file, or empties it."""
@@ -69,11 +70,11 @@ class OsFile:
 
     def sync(self) -> None:
         count("disk.syncs")
-        os.fsync(self._descriptor)
+        portability.sync(self._descriptor)
 
     def sync_data(self) -> None:
         count("disk.syncs")
-        os.fdatasync(self._descriptor)
+        portability.sync_data(self._descriptor)
 
     def close(self) -> None:
         os.close(self._descriptor)
@@ -101,8 +102,8 @@ class OsFiles:
     def read(self, path: Path, bytes_max: int = -1) -> bytes:
         with path.open("rb") as file:
             # After a failed sync, the page cache may show data as written that the disk does not have.
-            os.fsync(file.fileno())
-            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+            portability.sync(file.fileno())
+            portability.drop_page_cache(file.fileno())
             return file.read(bytes_max)
 
     def create(self, path: Path) -> File:
@@ -120,6 +121,6 @@ class OsFiles:
     def sync_directory(self, path: Path) -> None:
         descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            os.fsync(descriptor)
+            portability.sync(descriptor)
         finally:
             os.close(descriptor)

@@ -62,6 +62,9 @@ class Journal:
         self.database = sqlite3.connect(path, isolation_level=None, check_same_thread=False, timeout=0)
         try:
             self.database.execute("PRAGMA locking_mode = EXCLUSIVE")
+            # On macOS only F_FULLFSYNC flushes the drive's cache. Other systems ignore these two settings.
+            self.database.execute("PRAGMA fullfsync = ON")
+            self.database.execute("PRAGMA checkpoint_fullfsync = ON")
             self.database.execute("PRAGMA journal_mode = WAL")
             self.database.execute("PRAGMA synchronous = FULL")
             for name, function in functions.items():

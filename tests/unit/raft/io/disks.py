@@ -1,12 +1,18 @@
 """What tests of a node's disk have in common."""
 
 import contextlib
+import fcntl
+import os
 import resource
 import threading
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from unittest import mock
+
+import pytest
 
 from tests.unit.raft.io.memory import MemoryStorage
+from utils import portability
 from utils.raft.core.messages import EntryKind, LogEntry, RaftSnapshot
 from utils.raft.core.ready import HardState
 from utils.raft.io.storage import FileStorage, StoredState
@@ -48,6 +54,12 @@ def files_up_to(bytes_max: int) -> Iterator[None]:
         yield
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+
+
+def break_call(monkeypatch: pytest.MonkeyPatch, call: str, number: int) -> None:
+    """Makes the function `call` of `os` fail with this errno. On macOS, every sync is a call of fcntl instead."""
+    module, name = (fcntl, "fcntl") if call.endswith("sync") and not portability.is_linux() else (os, call)
+    monkeypatch.setattr(module, name, mock.Mock(side_effect=OSError(number, "the disk says so")))
 
 
 class HeldStorage(MemoryStorage):

@@ -6,22 +6,21 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.platforms import needs_linux
+from utils import portability
 from utils.raft.io.files import OsFiles
 
 _SIZE = 64 * 1024
 
 
 def test_each_new_directory_is_durable_in_the_one_it_lies_in(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    synced: list[str] = []
-
-    def sync(descriptor: int) -> None:
-        synced.append(Path(f"/proc/self/fd/{descriptor}").readlink().name)
-
-    monkeypatch.setattr(os, "fsync", sync)
+    synced: list[int] = []
+    monkeypatch.setattr(portability, "sync", lambda descriptor: synced.append(os.fstat(descriptor).st_ino))
     OsFiles().make_directory(tmp_path / "node_1" / "raft")
-    assert synced[-2:] == [tmp_path.name, "node_1"]
+    assert synced[-2:] == [tmp_path.stat().st_ino, (tmp_path / "node_1").stat().st_ino]
 
 
+@needs_linux("posix_fadvise")
 def test_what_is_read_is_what_the_disk_has(tmp_path: Path) -> None:
     """After a failed sync the page cache may show what was never written: reading drops it first."""
     path = tmp_path / "file"

@@ -2,14 +2,13 @@
 
 import asyncio
 import errno
-import os
 from collections.abc import Sequence
 from pathlib import Path
 from unittest import mock
 
 import pytest
 
-from tests.unit.raft.io.disks import HeldStorage, entry, storage_in
+from tests.unit.raft.io.disks import HeldStorage, break_call, entry, storage_in
 from tests.unit.raft.io.memory import MemoryStorage
 from utils.raft.core.messages import LogBase, PreVoteResponse, RaftMessage, RaftSnapshot
 from utils.raft.core.ready import Compaction, HardState, Ready
@@ -113,7 +112,7 @@ async def test_a_failed_write_or_sync_ends_the_process_before_anything_is_acknow
     storage.open()
     written: list[Sequence[Ready]] = []
     writer = LogWriter(storage, written.append, lambda _: None)
-    monkeypatch.setattr(os, call, mock.Mock(side_effect=OSError(number, "the disk says so")))
+    break_call(monkeypatch, call, number)
     writer.start()
     writer.put(_ready(1, HardState(1)))
     assert await ended.get() == (74, "the log cannot be written")

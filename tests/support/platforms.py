@@ -1,0 +1,28 @@
+"""Skips the tests that macOS cannot run."""
+
+import socket
+
+import pytest
+
+from tests.support.needs import needs
+from utils.portability import is_linux
+
+
+def needs_linux(what: str) -> pytest.MarkDecorator:
+    """`what` names the feature that other systems lack."""
+    return pytest.mark.skipif(not is_linux(), reason=f"only Linux has {what}")
+
+
+def _is_local(address: str) -> bool:
+    try:
+        socket.create_server((address, 0)).close()
+    except OSError:
+        return False
+    return True
+
+
+needs_loopback_aliases = needs(
+    "loopback-aliases",
+    is_there=all(_is_local(f"127.0.0.{number}") for number in (2, 3, 4)),
+    otherwise="127.0.0.2 to 127.0.0.4 are not local addresses (macOS: `sudo ifconfig lo0 alias 127.0.0.2`, for each)",
+)

@@ -1,0 +1,176 @@
+"""Everything that the bookstore does differently on Linux and on macOS. docs/operations.md lists the effects.
+
+No other module of the product asks which system it runs on. Each check is written as `sys.platform == ...`, so that
+`mypy --platform darwin` finds a call that macOS lacks.
+"""
+
+import contextlib
+import ctypes
+import errno
+import fcntl
+import os
+import resource
+import signal
+import socket
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+# macOS starts a process with a limit of 256 open files. This is enough for every process but the orchestrator.
+OPEN_FILES: Final = 1024
+
+# OPEN_MAX. macOS may refuse a higher soft limit, even if it reports no hard limit.
+_MACOS_OPEN_FILES_MAX: Final = 10_240
+_UNSUPPORTED: Final = frozenset({errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL})
+_FALLOC_FL_COLLAPSE_RANGE: Final = 8
+_PR_SET_PDEATHSIG: Final = 1
+
+
+def is_linux() -> bool:
+    return sys.platform == "linux"
+
+
+def sync(descriptor: int) -> None:
+    """Makes a file or a directory durable, even across a power cut. Raises OSError."""
+    if sys.platform == "darwin":
+        # There, fsync leaves the data in the drive's volatile cache.
+        try:
+            fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
+        except OSError as error:
+            # Some file systems, such as SMB, lack F_FULLFSYNC. After any other error, a second sync could report
+            # success for data that is lost.
+            if error.errno not in _UNSUPPORTED:
+                raise
+            os.fsync(descriptor)
+    else:
+        os.fsync(descriptor)
+
+
+def sync_data(descriptor: int) -> None:
+    """Like `sync`, but may leave out metadata that no reader needs, such as times."""
+    if sys.platform == "linux":
+        os.fdatasync(descriptor)
+    else:
+        sync(descriptor)
+
+
+def drop_page_cache(descriptor: int) -> None:
+    """Makes the next read of a synced file come from the disk. It does nothing on macOS, which lacks posix_fadvise."""
+    if sys.platform == "linux":
+        os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def cut_beginning(descriptor: int, length: int) -> bool:
+    """Atomically removes the first `length` bytes of a file. Returns False if the file system cannot do it.
+
+    ext4 and XFS can, for a multiple of their block size.
+    """
+    if not is_linux():
+        return False
+    fallocate = ctypes.CDLL(None).fallocate
+    return bool(fallocate(descriptor, _FALLOC_FL_COLLAPSE_RANGE, ctypes.c_long(0), ctypes.c_long(length)) == 0)
+
+
+def allow_open_files(count: int = OPEN_FILES) -> None:
+    """Raises the limit to `count`, or as far as this process is allowed to. Children inherit it."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = count if hard == resource.RLIM_INFINITY else min(count, hard)
+    if sys.platform == "darwin":
+        wanted = min(wanted, _MACOS_OPEN_FILES_MAX)
+    if soft != resource.RLIM_INFINITY and soft < wanted:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+
+
+def set_send_timeout(port: int, timeout_s: float) -> bool:
+    """Has the kernel close each connection to this process's `port` whose peer accepts no data for `timeout_s`.
+
+    Connections inherit the timeout from the listening socket. Returns False if there is no such socket yet.
+
+    Raises NotImplementedError on macOS. It has PERSIST_TIMEOUT and TCP_RXT_CONNDROPTIME in place of TCP_USER_TIMEOUT,
+    but accepted connections do not inherit them.
+    """
+    if sys.platform == "linux":
+        if (listening := _listening(port)) is None:
+            return False
+        with listening:
+            listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(timeout_s * 1_000))
+        return True
+    raise NotImplementedError("only Linux has TCP_USER_TIMEOUT")
+
+
+def _listening(port: int) -> socket.socket | None:
+    """Returns a duplicate of this process's socket that listens on the port, or None. It works on Linux only."""
+    for file in Path("/proc/self/fd").iterdir():
+        # The file may have been closed since.
+        with contextlib.suppress(OSError):
+            if not str(file.readlink()).startswith("socket:"):
+                continue
+            found = socket.socket(fileno=os.dup(int(file.name)))
+            if found.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN) and found.getsockname()[1] == port:
+                return found
+            found.close()
+    return None
+
+
+def why_no_packet_loss() -> str:
+    """Returns why bookstore/packet_loss.py cannot work here, or "" if it can."""
+    return "" if is_linux() else "only Linux can drop the packets of a process"
+
+
+def open_pidfd(pid: int) -> int:
+    """Returns a descriptor that refers to the process. Raises OSError, always so on macOS."""
+    if sys.platform == "linux":
+        return os.pidfd_open(pid)
+    raise OSError(errno.ENOSYS, "only Linux has pidfd_open")
+
+
+def die_with_parent() -> None:
+    """Runs in the child, as `preexec_fn`. Linux then kills it when its parent dies. See also `killed_if_orphaned`."""
+    if is_linux():
+        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+
+
+@contextlib.contextmanager
+def killed_if_orphaned(pid: int) -> Iterator[None]:
+    """Runs in the parent. If it dies within the block, its child `pid` is killed. Linux has `die_with_parent` for that.
+
+    macOS has no parent-death signal. There, a shell waits for the end of a pipe that only this process holds open.
+    """
+    if is_linux():
+        yield
+        return
+    command = ("/bin/sh", "-c", 'read -r _; kill -KILL "$0"', str(pid))
+    # In a session of its own, Ctrl-C does not reach it.
+    with subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True) as watchdog:
+        try:
+            yield
+        finally:
+            watchdog.kill()
+            watchdog.wait()
+
+
+def set_session_niceness(niceness: int) -> None:
+    """Linux may share the CPU between sessions first (autogroups). A process's niceness then counts only within one."""
+    if is_linux():
+        with contextlib.suppress(OSError):
+            Path("/proc/self/autogroup").write_text(str(niceness))
+
+
+def not_as_root() -> tuple[str, ...]:
+    """Returns a prefix for a command that refuses to run as root. Raises PermissionError for root on macOS.
+
+    Root runs the command in a user namespace, where another user owns root's files. The namespace resets the
+    parent-death signal, so `setpriv` sets it again.
+    """
+    if os.geteuid() != 0:
+        return ()
+    if not is_linux():
+        raise PermissionError("only Linux has user namespaces")
+    return ("unshare", "--user", "--map-user=65534", "--map-group=65534", "setpriv", "--pdeathsig", "INT")
+
+
+def postgres_sync_options() -> tuple[str, ...]:
+    """Returns the options that make PostgreSQL's commits durable. On macOS it does not use F_FULLFSYNC by default."""
+    return ("-c", "wal_sync_method=fsync_writethrough") if sys.platform == "darwin" else ()
