@@ -8,6 +8,7 @@ import shlex
 import shutil
 import signal
 import sys
+import tempfile
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
@@ -38,6 +39,7 @@ from bookstore.system import (
     write_durably,
 )
 from bookstore.table import process_table
+from utils import portability
 from utils.config import ConfigError, from_environment
 
 # With a full disk, clusters would lose their leaders.
@@ -70,6 +72,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     """If the bookstore cannot start, exits with status 1 and a message."""
     # Only this user may read data and logs.
     os.umask(0o077)
+    portability.allow_open_files()
     for number in _stop_signals():
         signal.signal(number, signal.default_int_handler)
     try:
@@ -179,6 +182,20 @@ def _check_owner(data_directory: Path) -> None:
         )
 
 
+def _check_permissions(data_directory: Path) -> None:
+    """PostgreSQL refuses a directory that others can use, and they could read the secrets, too."""
+    # The data directory itself may have any mode. A new directory shows whether the file system keeps modes.
+    probe = Path(tempfile.mkdtemp(dir=data_directory))
+    mode = probe.stat().st_mode & 0o777
+    probe.rmdir()
+    if mode != 0o700:
+        raise CannotStart(
+            f"a directory in {data_directory} cannot have mode 0700 (it gets {mode:04o}), which PostgreSQL and the "
+            "secrets need. Under WSL, this happens on Windows drives such as /mnt/c. Choose another file system with "
+            f"--data-dir: `{hints.PROGRAM} --data-dir ~/bookstore-data up`"
+        )
+
+
 def _check_machine(data_directory: Path, ports: Mapping[str, int]) -> None:
     free_bytes = shutil.disk_usage(data_directory).free
     if free_bytes < DISK_BYTES_MIN:
@@ -186,6 +203,7 @@ def _check_machine(data_directory: Path, ports: Mapping[str, int]) -> None:
             f"only {free_bytes // 2**20} MB are free below {data_directory}, and the bookstore wants "
             f"{DISK_BYTES_MIN // 2**20} MB: make room, or choose another place with --data-dir"
         )
+    _check_permissions(data_directory)
     taken = ports_in_use(ports)
     if len(taken) == len(ports):
         raise CannotStart(

@@ -1,12 +1,10 @@
 """`up` keeps a bookstore running on a full disk, and without one of its nodes."""
 
 import asyncio
-import contextlib
 import errno
+import io
 import os
-from collections.abc import Iterator
 from pathlib import Path
-from typing import TextIO
 
 import pytest
 from rich.console import Console
@@ -27,16 +25,14 @@ async def reports_until(event: asyncio.Event, supervisor: Supervisor, changed: a
     report.cancel()
 
 
-@pytest.fixture
-def full_disk() -> Iterator[TextIO]:
-    # Closing it writes what is left, and fails as well.
-    with contextlib.suppress(OSError), Path("/dev/full").open("w") as file:
-        yield file
+class FileOnFullDisk(io.StringIO):
+    """Like /dev/full, which macOS lacks."""
+
+    def write(self, text: str) -> int:
+        raise OSError(errno.ENOSPC, "No space left on device")
 
 
-async def test_a_bookstore_runs_on_when_the_disk_is_full(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, full_disk: TextIO
-) -> None:
+async def test_a_bookstore_runs_on_when_the_disk_is_full(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     written = asyncio.Event()
     failures = [OSError(errno.ENOSPC, "No space left on device")]
 
@@ -47,7 +43,7 @@ async def test_a_bookstore_runs_on_when_the_disk_is_full(
 
     monkeypatch.setattr(state, "write_state", write)
     monkeypatch.setattr(up, "WRITE_AGAIN_S", 0.01)
-    monkeypatch.setattr(up, "console", Console(file=full_disk))
+    monkeypatch.setattr(up, "console", Console(file=FileOnFullDisk()))
     changed = asyncio.Event()
     changed.set()
     supervisor = Supervisor([ProcessSpec("page", (), {}, 1, "http")], tmp_path, Prober(""), changed.set)
@@ -60,6 +56,23 @@ def test_data_of_another_user_are_refused(monkeypatch: pytest.MonkeyPatch, tmp_p
     monkeypatch.setattr(os, "geteuid", lambda: tmp_path.stat().st_uid + 1)
     with pytest.raises(up.CannotStart, match=f"chown -R {os.geteuid()} {tmp_path}"):
         up._check_owner(tmp_path)
+
+
+def test_a_file_system_without_modes_is_refused(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setattr(up, "DISK_BYTES_MIN", 0)
+    monkeypatch.setattr(up, "ports_in_use", lambda _: {})
+    tmp_path.chmod(0o777)
+    up._check_machine(tmp_path, {"frontend": 1})
+    make_directory = os.mkdir
+
+    def as_on_a_windows_drive(path: str, _mode: int) -> None:
+        make_directory(path)
+        Path(path).chmod(0o777)
+
+    monkeypatch.setattr(os, "mkdir", as_on_a_windows_drive)
+    with pytest.raises(up.CannotStart, match=r"cannot have mode 0700 \(it gets 0777\).*WSL.*--data-dir"):
+        up._check_machine(tmp_path, {"frontend": 1})
+    assert list(tmp_path.iterdir()) == []
 
 
 def test_a_second_shop_learns_how_to_start_beside_the_first(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
