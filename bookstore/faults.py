@@ -21,6 +21,7 @@ from bookstore.environment import with_own
 from bookstore.packet_loss import PacketLoss
 from bookstore.supervisor import Supervised
 from bookstore.system import HOST
+from utils import portability
 from utils.node_status import ask_status
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
@@ -60,8 +61,16 @@ class Fault(msgspec.Struct, frozen=True):
     point: str = ""
 
 
+def unavailable_faults() -> dict[FaultKind, str]:
+    """Returns the faults that this operating system cannot cause, each with the reason."""
+    reason = portability.why_no_packet_loss()
+    return dict.fromkeys((FaultKind.CUT, FaultKind.DEAFEN, FaultKind.SLOW), reason) if reason else {}
+
+
 def check(fault: Fault) -> None:
     """Raises ValueError if this process cannot have this fault."""
+    if reason := unavailable_faults().get(fault.kind):
+        raise ValueError(f"this fault is unavailable: {reason}")
     points = [str(point) for point in inner_faults.points_of(inner_faults.cluster_of(fault.process))]
     if fault.kind is FaultKind.DISK and not points:
         raise ValueError(f"{fault.process} writes nothing that an order waits for")

@@ -9,7 +9,7 @@ from typing import Any, Final
 import httpx
 import uvicorn
 
-from bookstore.faults import Faults
+from bookstore.faults import Faults, unavailable_faults
 from lab.app import Views, lab_app
 from lab.board import Audience, Board
 from lab.clusters import ClusterWatch, watch_queue
@@ -48,6 +48,7 @@ async def run(
 ) -> None:
     """Serves the page until SIGTERM. `watches` run only while somebody sees what they put on the board."""
     board.put("limits", faults.limits)
+    board.put("unavailable", unavailable_faults())
     board.put("clusters", {cluster: list(nodes) for cluster, nodes in places.nodes.items()})
     database = DatabaseClient(list(places.nodes["db_node"].values()))
     shop_url = f"http://{places.orchestrator}"

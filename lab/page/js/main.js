@@ -3,7 +3,7 @@
 import { showClusters, showElections, showNews, showNode } from "./clusters.js";
 import { showCustomers } from "./customers.js";
 import { showExperiment } from "./experiments.js";
-import { showFaults, showLimits, showProcesses } from "./processes.js";
+import { showFaults, showLimits, showProcesses, showUnavailable } from "./processes.js";
 import { showPromise, showQueue } from "./promises.js";
 import { Recording } from "./recording.js";
 import { ask, byId, setText } from "./page.js";
@@ -13,6 +13,7 @@ const VIEWS = {
   elections: showElections,
   news: showNews,
   limits: showLimits,
+  unavailable: showUnavailable,
   processes: showProcesses,
   faults: showFaults,
   customers: showCustomers,

@@ -43,6 +43,15 @@ export function showLimits(value) {
   if (limits) for (const answer of document.querySelectorAll(".answer")) answer.hidden = false;
 }
 
+/** Disables the faults that the bookstore's operating system cannot cause. `reasons` says why, by kind. */
+export function showUnavailable(reasons) {
+  for (const [kind, [, effect]] of Object.entries(FAULTS)) {
+    const description = byId(`fault-${kind}`);
+    description.previousElementSibling.disabled = kind in reasons;
+    setText(description, kind in reasons ? `Unavailable: ${reasons[kind]}.` : effect);
+  }
+}
+
 export function showProcesses(value) {
   for (const process of value) {
     processes[process.name] = process;

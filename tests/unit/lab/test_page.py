@@ -8,10 +8,13 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect
 
-from bookstore.faults import Fault, FaultKind, check
+from bookstore.faults import Fault, FaultKind, check, unavailable_faults
+from tests.inside.macos import DARWIN
 from tests.support.chromium import SCREENSHOTS, launched_chromium, needs_chromium, new_page
+from tests.support.waiting import eventually
 from tests.unit.lab import scenes
 from tests.unit.lab.conftest import FakeLab
+from utils import portability
 
 pytestmark = [pytest.mark.slow, needs_chromium]
 
@@ -92,6 +95,21 @@ def test_a_process_is_offered_the_points_that_it_comes_to(page: Page) -> None:
 
 
 @pytest.mark.parametrize("page", ["desktop"], indirect=True)
+def test_faults_that_need_linux_are_shown_as_unavailable(
+    page: Page, lab: FakeLab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(portability, "sys", DARWIN)
+    lab.put({"unavailable": unavailable_faults()})
+    page.locator("#order_queue_2").click()
+    disabled = page.get_by_role("dialog").get_by_role("button", disabled=True)
+    expect(disabled).to_have_text(["Cut it off", "Make it deaf", "Slow network"])
+    expect(disabled.first).to_have_accessible_description("Unavailable: only Linux can drop the packets of a process.")
+    SCREENSHOTS.mkdir(parents=True, exist_ok=True)
+    page.screenshot(path=SCREENSHOTS / "lab-unavailable-faults.png")
+    assert [violation["id"] for violation in Axe().run(page).response["violations"]] == []
+
+
+@pytest.mark.parametrize("page", ["desktop"], indirect=True)
 def test_everything_works_by_keyboard_and_only_changes_are_drawn(page: Page, lab: FakeLab) -> None:
     page.locator("#db-node1").press("Enter")
     page.get_by_label("The fault lasts").select_option("30 s")
@@ -99,7 +117,7 @@ def test_everything_works_by_keyboard_and_only_changes_are_drawn(page: Page, lab
     expect(page.get_by_role("dialog")).to_have_count(0)
     page.get_by_role("button", name="One order").press("Enter")
     page.get_by_role("button", name="End all faults").press("Enter")
-    page.wait_for_timeout(200)
+    eventually(lambda: len(lab.asked) >= 3, "the lab has received three requests")
     assert lab.asked == [Fault(FaultKind.PAUSE, "db-node1", 30), "order", "heal"]
 
     # Nothing that counts seconds.
