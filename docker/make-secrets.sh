@@ -1,6 +1,6 @@
 #!/bin/sh
 # Creates the secrets at the first start, and copies to each service those that it needs. Each service has a volume of its
-# own for them.
+# own for them. deploy/secret_files.py also runs this on the host, so it must work with the BSD tools of macOS.
 set -eu
 umask 077
 # deploy/secret_files.py sets other directories.
@@ -9,7 +9,7 @@ granted=${GRANTED_DIR:-/granted}
 google_api_key=${GOOGLE_API_KEY_FILE:-/run/google_api_key}
 for name in order_id_key fraud_key postgres_password; do
     if [ ! -s "$secrets/$name" ]; then
-        head --bytes=32 /dev/urandom | od -An -tx1 | tr -d ' \n' >"$secrets/$name.partial"
+        od -An -v -N32 -tx1 /dev/urandom | tr -d ' \n' >"$secrets/$name.partial"
         # After a power cut, data that was made with a secret needs the same secret.
         sync "$secrets/$name.partial"
         mv "$secrets/$name.partial" "$secrets/$name"
@@ -26,7 +26,7 @@ grant() {
     service=$1
     mkdir -p "$granted/$service"
     shift
-    (cd "$secrets" && install --mode=0444 --target-directory="$granted/$service" "$@")
+    (cd "$secrets" && install -m 0444 "$@" "$granted/$service")
     sync "$granted/$service"/* "$granted/$service"
 }
 grant orchestrator order_id_key

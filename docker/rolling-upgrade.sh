@@ -6,17 +6,24 @@
 # It takes the same environment as `docker compose up`, with COMPOSE_PROJECT_NAME and COMPOSE_FILE. The leader of each
 # cluster comes last. Before each step, all nodes must follow their leader. If something is not healthy after 5 minutes, it
 # stops with an error.
+#
+# It must work with bash 3.2, which macOS has. There, `set -u` takes an empty array for an unset variable.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 patience_s=300
 
 if docker compose version >/dev/null 2>&1; then compose=(docker compose); else compose=(docker-compose); fi
 
+# Reads the lines that are not empty into the array with this name.
+read_lines() {
+    IFS=$'\n' read -r -d '' -a "$1" || true
+}
+
 label() {
     docker inspect --format "{{index .Config.Labels \"com.docker.compose.$2\"}}" "$1"
 }
 
-mapfile -t containers < <("${compose[@]}" ps --quiet)
+read_lines containers < <("${compose[@]}" ps --quiet)
 [ ${#containers[@]} -gt 0 ] || { echo "No bookstore of this project runs." >&2; exit 1; }
 project=$(label "${containers[0]}" project)
 
@@ -46,7 +53,8 @@ sys.exit(bool(some_follow) or not all(part["ready"] for part in parts.values()))
 healthy() {
     local id question
     id=$(running "$1")
-    mapfile -t question < <(docker inspect --format '{{range .Config.Healthcheck.Test}}{{println .}}{{end}}' "$id" | sed '/^$/d')
+    read_lines question < <(docker inspect --format '{{range .Config.Healthcheck.Test}}{{println .}}{{end}}' "$id")
+    [ ${#question[@]} -gt 1 ] || return
     docker exec "$id" "${question[@]:1}" >/dev/null 2>&1 || return
     [[ $1 != etcd_* ]] || docker exec "$id" etcd.sh etcdctl endpoint health
 }
@@ -78,20 +86,23 @@ replace() {
 
 # Prints the services of a cluster with its leader at the end.
 leader_last() {
-    local leader
+    local leader name
     leader=$(whole | sed -n 's/.*: \([^ ]*\) leads .*/\1/p' | grep -xF -f <(printf '%s\n' "$@") || true)
-    printf '%s\n' "$@" | grep -vxF "$leader" || true
+    for name; do
+        [ "$name" = "$leader" ] || echo "$name"
+    done
     echo "$leader"
 }
 
 # What only prepares, watches, tests or loads the bookstore is not replaced.
-mapfile -t parts < <(for id in $(running); do label "$id" service; done \
+read_lines parts < <(for id in $(running); do label "$id" service; done \
     | grep -vxE "secrets|certificates|chaos|load|lab|grafana" | sort -u)
-for name in "$@"; do
+[ ${#parts[@]} -gt 0 ] || { echo "No bookstore of this project runs." >&2; exit 1; }
+for name; do
     [[ " ${parts[*]} " = *" $name "* ]] || { echo "No part of the bookstore that runs is \"$name\"." >&2; exit 1; }
 done
 # Compose could not start these again.
-mapfile -t unknown < <(printf '%s\n' "${parts[@]}" | grep -vxF -f <("${compose[@]}" config --services) || true)
+read_lines unknown < <(printf '%s\n' "${parts[@]}" | grep -vxF -f <("${compose[@]}" config --services) || true)
 if [ ${#unknown[@]} -gt 0 ]; then
     echo "Compose does not know ${unknown[*]} now: set COMPOSE_FILE and COMPOSE_PROFILES as for \`up\`." >&2
     exit 1
@@ -105,10 +116,11 @@ first="authority postgres etcd_[0-9]+ db-node[0-9]+ order_queue_[0-9]+ order_exe
 last="fraud_detection suggestions transaction_verification orchestrator frontend"
 others=$(printf '%s\n' "${wanted[@]}" | grep -vxE "$(echo "$first $last" | tr ' ' '|')" || true)
 for pattern in $first $others $last; do
-    mapfile -t members < <(printf '%s\n' "${wanted[@]}" | grep -xE "$pattern" || true)
-    [ ${#members[@]} -le 1 ] || mapfile -t members < <(leader_last "${members[@]}")
+    read_lines members < <(printf '%s\n' "${wanted[@]}" | grep -xE "$pattern" || true)
+    [ ${#members[@]} -gt 0 ] || continue
+    [ ${#members[@]} -eq 1 ] || read_lines members < <(leader_last "${members[@]}")
     for member in "${members[@]}"; do
-        [ -z "$member" ] || replace "$member"
+        replace "$member"
     done
 done
 await "the bookstore" whole
