@@ -1,0 +1,85 @@
+"""The bookstore works without what only Linux has. tests/inside/macos.py removes that from every process."""
+
+import os
+import signal
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+import httpx
+import psutil
+import pytest
+
+from bookstore.running import RunningSystem
+from bookstore.shop_client import CLUSTERS, order_body
+from bookstore.system import ORCHESTRATOR, PAYMENT, PORTS
+from tests import inside
+from tests.e2e.shop_http import shop_http
+from tests.inside import macos
+from tests.support.waiting import eventually
+from utils import portability
+
+pytestmark = [pytest.mark.system, pytest.mark.skipif(not portability.is_linux(), reason="macOS needs no imitation")]
+
+
+@pytest.fixture
+def mac(tmp_path: Path) -> Iterator[RunningSystem]:
+    settings = {**inside.SETTINGS, macos.VARIABLE: str(tmp_path / "events"), "PAYMENT_CARD_SUCCESS_RATE": "1"}
+    # The supervisor does not pass PYTHONPATH on, so each process gets its own.
+    with RunningSystem(tmp_path / "data", settings, dict.fromkeys(PORTS, inside.SETTINGS)) as system:
+        yield system
+
+
+def test_the_bookstore_runs_on_macos(mac: RunningSystem, tmp_path: Path) -> None:
+    """All checks share one start, which takes most of the time."""
+    an_order_is_approved(mac)
+    every_sync_is_full_and_nobody_uses_linux(tmp_path / "events")
+    the_limit_of_open_files_is_raised(mac)
+    what_needs_linux_is_said_to_be_unavailable(mac)
+    no_process_outlives_a_killed_supervisor(mac)
+
+
+def an_order_is_approved(mac: RunningSystem) -> None:
+    with shop_http(mac) as http:
+        assert http.post("/checkout", json=order_body(("1984", 1))).json()["status"] == "Order Approved"
+
+
+def every_sync_is_full_and_nobody_uses_linux(events: Path) -> None:
+    writers = ["supervisor", *(node for nodes in CLUSTERS.values() for node in nodes)]
+    expected = {f"{writer} F_FULLFSYNC {kind}" for writer in writers for kind in ("file", "directory")}
+    # SQLite syncs the file of the journal by itself.
+    expected.add(f"{PAYMENT} F_FULLFSYNC directory")
+    assert set(events.read_text().splitlines()) == expected
+
+
+def the_limit_of_open_files_is_raised(mac: RunningSystem) -> None:
+    for process in mac.state.processes:
+        assert psutil.Process(process.pid).rlimit(psutil.RLIMIT_NOFILE)[0] >= portability.OPEN_FILES, process.name
+
+
+def what_needs_linux_is_said_to_be_unavailable(mac: RunningSystem) -> None:
+    assert "ANSWER_TIMEOUT_S is not enforced" in (mac.data_directory / "logs" / f"{ORCHESTRATOR}.log").read_text()
+    with httpx.Client(base_url=mac.state.lab, timeout=60, trust_env=False) as lab:
+        refused = lab.post("faults", json={"kind": "cut", "process": "order_queue_1", "duration_s": 3})
+        assert refused.status_code == 400
+        assert "only Linux" in refused.json()["error"]
+        with lab.stream("GET", "events") as events:
+            assert '"unavailable": {"cut": "only Linux' in next(line for line in events.iter_lines() if line)
+
+
+def no_process_outlives_a_killed_supervisor(mac: RunningSystem) -> None:
+    children = psutil.Process(mac.state.pid).children()
+    os.kill(mac.state.pid, signal.SIGKILL)
+    try:
+        eventually(lambda: not any(map(_runs, children)), "the supervisor's children have ended")
+    finally:
+        for child in children:
+            with suppress(psutil.NoSuchProcess):
+                child.kill()
+
+
+def _runs(process: psutil.Process) -> bool:
+    try:
+        return process.status() != psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return False
