@@ -1,6 +1,5 @@
 """Has faults happen to the machines, one at a time, and writes down when they did."""
 
-import time
 from collections.abc import Callable
 
 from bookstore.shop_client import CLUSTERS
@@ -9,10 +8,10 @@ from tests.chaos.machines import Machines
 from tests.chaos.observer import Observer
 from tests.chaos.schedule import LEADER, Fault, Kind, Target
 from tests.chaos.shop_door import ShopDoor
+from tests.support.waiting import eventually
 
 # Generous: the machine may have much else to do.
 RECOVERY_TIMEOUT_S = 120.0
-_POLL_S = 0.05
 
 
 class Injector:
@@ -61,11 +60,10 @@ class Injector:
         self._wait(self._machines.unhealthy, "healthy")
 
     def _wait(self, missing: Callable[[], list[str]], what: str) -> None:
-        deadline = time.monotonic() + RECOVERY_TIMEOUT_S
-        while found := missing():
-            if time.monotonic() > deadline:
-                raise TimeoutError(f"not {what} after {RECOVERY_TIMEOUT_S:.0f} s: {found}")
-            time.sleep(_POLL_S)
+        try:
+            eventually(lambda: not missing(), f"everything is {what}", RECOVERY_TIMEOUT_S)
+        except AssertionError as error:
+            raise TimeoutError(f"not {what} after {RECOVERY_TIMEOUT_S:.0f} s: {missing()}") from error
 
     def _node(self, target: Target) -> str:
         return self._observer.leader(target.cluster) if target.node == LEADER else target.node

@@ -17,6 +17,7 @@ from bookstore.shop_client import CLUSTERS
 from bookstore.system import DB_NODES, ORCHESTRATOR, PAYMENT, QUEUE_NODES, TRIO
 from tests.chaos.evidence import Capture, Evidence, HandOut, Record, Shelved
 from tests.chaos.machines import Machines
+from tests.support.waiting import eventually
 from utils.pb import (
     database_pb2,
     database_pb2_grpc,
@@ -36,7 +37,6 @@ RPC_TIMEOUT_S = 20.0
 LEADER_TIMEOUT_S = 30.0
 _STATUS_TIMEOUT_S = 1.0
 _REFUND_WAIT_MS = 5_000
-_POLL_S = 0.1
 _SETTLE_POLL_S = 0.5
 _PAGE = 500
 # Payment is asked for so many orders at once.
@@ -70,14 +70,16 @@ class Observer:
 
         Raises TimeoutError when there is none for 30 s.
         """
-        deadline = time.monotonic() + LEADER_TIMEOUT_S
         nodes = CLUSTERS[cluster]
-        while time.monotonic() < deadline:
+
+        def find() -> str | None:
             terms = self._runtime.run(_all(self._term_led(self._machines.address(node)) for node in nodes))
-            if max(terms) > 0:
-                return nodes[terms.index(max(terms))]
-            time.sleep(_POLL_S)
-        raise TimeoutError(f"{cluster} has no leader for {LEADER_TIMEOUT_S:.0f} s")
+            return nodes[terms.index(max(terms))] if max(terms) > 0 else None
+
+        try:
+            return eventually(find, f"{cluster} has a leader", LEADER_TIMEOUT_S)
+        except AssertionError as error:
+            raise TimeoutError(f"{cluster} has no leader for {LEADER_TIMEOUT_S:.0f} s") from error
 
     def stock_the_shelf(self, copies: dict[str, int], prices_cents: dict[str, int]) -> None:
         """Writes each title's price and stock, before anybody orders."""

@@ -18,6 +18,7 @@ from tests.chaos.cuts import CLIENTS, CUTS, EVERYBODY, ways
 from tests.chaos.machines import Harm
 from tests.chaos.schedule import Kind
 from tests.support.network import NetworkThread
+from tests.support.waiting import eventually
 
 _END_TIMEOUT_S = 60.0
 # Orders go by all the time; a cluster may have to elect somebody first.
@@ -86,11 +87,10 @@ class Processes(RunningSystem):
     def _crash(self, points: list[str], _duration_s: float) -> None:
         (point,) = points
         inner_faults.arm(self._points, point)
-        deadline = time.monotonic() + _CRASH_TIMEOUT_S
-        while not inner_faults.has_sprung(self._points):
-            if time.monotonic() > deadline:
-                raise TimeoutError(f"nobody came to {point} in {_CRASH_TIMEOUT_S:.0f} s")
-            time.sleep(_POLL_S)
+        try:
+            eventually(lambda: inner_faults.has_sprung(self._points), f"a process comes to {point}", _CRASH_TIMEOUT_S)
+        except AssertionError as error:
+            raise TimeoutError(f"nobody came to {point} in {_CRASH_TIMEOUT_S:.0f} s") from error
 
     def _keep_away(self, nodes: list[str], duration_s: float) -> None:
         ends_at = time.monotonic() + duration_s

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import httpx
+import psutil
 import pytest
 
 from bookstore.postgres import database_url
@@ -25,6 +26,7 @@ from tests.secrets.tables import tables_of
 from tests.support.fake_generative_ai import FakeGenerativeAi, says
 from tests.support.otlp import OtlpReceiver
 from tests.support.waiting import eventually
+from utils import portability
 from utils.rpc.blocking import BlockingRuntime
 
 pytestmark = pytest.mark.system
@@ -241,7 +243,7 @@ def test_no_secret_is_left_anywhere(tmp_path: Path) -> None:
                 shop.send(name, "GET", name)
             database = tables_of(database_url(system.data_directory, system.state.process(POSTGRES).port))
             commands = [
-                (f"command line of {process.name}", Path(f"/proc/{process.pid}/cmdline").read_bytes())
+                (f"command line of {process.name}", os.fsencode("\0".join(psutil.Process(process.pid).cmdline())))
                 for process in system.state.processes
                 if process.pid
             ]
@@ -268,6 +270,9 @@ def ids_in(told: bytes) -> set[str]:
 
 def assert_no_core_files(system: RunningSystem) -> None:
     """The memory of a process that crashes holds what it was just checking."""
+    if not portability.is_linux():
+        # Only Linux shows the limits of another process.
+        return
     for process in system.state.processes:
         if process.pid and process.name != POSTGRES:
             assert resource.prlimit(process.pid, resource.RLIMIT_CORE) == (0, 0), process.name

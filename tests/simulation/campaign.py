@@ -50,7 +50,7 @@ def run(first_seed: int, seeds: int) -> Findings:
     """Plays seeds from `first_seed` on until `seeds` of them count."""
     findings = Findings()
     began = shown = time.monotonic()
-    cores = len(os.sched_getaffinity(0))
+    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
     with multiprocessing.Pool(cores, initializer=gc.disable, maxtasksperchild=_TASKS_PER_PROCESS) as pool:
         tasks = itertools.islice(itertools.count(first_seed, _SEEDS_PER_TASK), _tasks_max(seeds))
         for outcomes, cpu_s in pool.imap_unordered(_play, tasks):

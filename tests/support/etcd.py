@@ -15,10 +15,10 @@ import pytest
 from bookstore.ports import reserve_ports
 from tests.support.needs import needs
 from tests.support.network import Network
+from tests.support.waiting import eventually_async
 
 # Generous: reached only when something is broken.
 WAIT_S_MAX = 30.0
-_LOOK_AGAIN_S = 0.05
 _NODE = "node"
 
 needs_etcd = needs("etcd", is_there=bool(shutil.which("etcd")), otherwise="etcd is not installed (Debian: etcd-server)")
@@ -57,19 +57,23 @@ class EtcdMembers:
 
     async def leader(self) -> str:
         """Waits until there is one."""
-        async with asyncio.timeout(WAIT_S_MAX):
-            while True:
-                for name in self._processes:
-                    status = await self._status(name)
-                    if status.get("leader", "nobody") == status.get("header", {}).get("member_id"):
-                        return name
-                await asyncio.sleep(_LOOK_AGAIN_S)
+
+        async def find() -> str | None:
+            for name in self._processes:
+                status = await self._status(name)
+                if status.get("leader", "nobody") == status.get("header", {}).get("member_id"):
+                    return name
+            return None
+
+        return await eventually_async(find, "etcd has a leader", WAIT_S_MAX)
 
     async def healthy(self, name: str) -> None:
         """Waits until this member follows the leader, or leads."""
-        async with asyncio.timeout(WAIT_S_MAX):
-            while "leader" not in await self._status(name):  # noqa: ASYNC110 another process tells nobody
-                await asyncio.sleep(_LOOK_AGAIN_S)
+
+        async def knows_leader() -> bool:
+            return "leader" in await self._status(name)
+
+        await eventually_async(knows_leader, f"{name} knows the leader", WAIT_S_MAX)
 
     async def _status(self, name: str) -> dict[str, Any]:
         """Empty if it does not answer; zeros are left out."""
@@ -90,7 +94,8 @@ class EtcdMembers:
         """Returns when it is silent: on a busy machine it could else answer once more."""
         process = self._processes[name]
         process.send_signal(signal.SIGSTOP)
-        os.waitid(os.P_PID, process.pid, os.WSTOPPED)
+        # Unlike os.waitid, this exists on macOS. It also returns only when all threads have stopped.
+        os.waitpid(process.pid, os.WUNTRACED)
 
     def resume(self, name: str) -> None:
         self._processes[name].send_signal(signal.SIGCONT)

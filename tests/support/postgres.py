@@ -4,20 +4,24 @@ import os
 import signal
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
+import psutil
 import psycopg
 
 from bookstore.postgres_programs import programs
+from tests.support.waiting import eventually
+from utils import portability
 
 START_TIMEOUT_S = 20.0
+# A socket's path has at most 103 bytes on macOS, and PostgreSQL's name for it takes 14 of them.
+_DIRECTORY_BYTES_MAX = 89
 # PostgreSQL refuses to run as root: it gets a user namespace in which the same user has another number, so that
-# nobody's files change hands. It ends with the process that started it, however that ends.
+# nobody's files change hands. It ends with the process that started it, however that ends (on Linux).
 _AS_ANOTHER_USER = ("unshare", "--user", "--map-user=65534", "--map-group=65534")
-_WITH_PARENT = ("setpriv", "--pdeathsig", "QUIT")
+_WITH_PARENT = ("setpriv", "--pdeathsig", "QUIT") if portability.is_linux() else ()
 _SETTINGS = ("-c", "listen_addresses=", "-c", "fsync=off", "-c", "shared_buffers=16MB")
 
 
@@ -34,22 +38,29 @@ class PostgresServer:
         data = self.directory / "data"
         log = self.directory / "postgres.log"
         prefix = _AS_ANOTHER_USER if os.geteuid() == 0 else ()
+        # On macOS the server refuses to start without a valid locale.
+        environment = {**os.environ, "LC_ALL": "C"}
         with log.open("ab") as output:
             if not data.exists():
                 settings = ("--auth=trust", "--username=bookstore", "--encoding=UTF8", "--no-locale", "--no-sync")
                 subprocess.run(
-                    (*prefix, programs() / "initdb", "-D", data, *settings), stdout=output, stderr=output, check=True
+                    (*prefix, programs() / "initdb", "-D", data, *settings),
+                    env=environment,
+                    stdout=output,
+                    stderr=output,
+                    check=True,
                 )
             self._process = subprocess.Popen(
                 (*prefix, *_WITH_PARENT, programs() / "postgres", "-D", data, "-k", self.directory, *_SETTINGS),
+                env=environment,
                 stdout=output,
                 stderr=output,
             )
-        deadline = time.monotonic() + START_TIMEOUT_S
-        while not self._answers():
-            if self._process.poll() is not None or time.monotonic() > deadline:
-                raise RuntimeError(f"PostgreSQL did not start:\n{log.read_text()}")
-            time.sleep(0.02)
+        process = self._process
+        with suppress(AssertionError):
+            eventually(lambda: process.poll() is not None or self._answers(), "PostgreSQL answers", START_TIMEOUT_S)
+        if not self._answers():
+            raise RuntimeError(f"PostgreSQL did not start:\n{log.read_text()}")
 
     def stop(self) -> None:
         """Ends it and every connection at once; the data stays."""
@@ -69,8 +80,7 @@ class PostgresServer:
 
     def _pids(self) -> list[int]:
         assert self._process is not None
-        children = Path(f"/proc/{self._process.pid}/task/{self._process.pid}/children").read_text()
-        return [self._process.pid, *map(int, children.split())]
+        return [self._process.pid, *(child.pid for child in psutil.Process(self._process.pid).children())]
 
     def _answers(self) -> bool:
         try:
@@ -83,7 +93,8 @@ class PostgresServer:
 @contextmanager
 def running_postgres() -> Iterator[PostgresServer]:
     # Not tmp_path: a socket's path has a limit that pytest's nested names exceed.
-    with tempfile.TemporaryDirectory(prefix="bookstore-") as directory:
+    fits = len(os.fsencode(f"{tempfile.gettempdir()}/bookstore-12345678")) <= _DIRECTORY_BYTES_MAX
+    with tempfile.TemporaryDirectory(prefix="bookstore-", dir=None if fits else "/tmp") as directory:
         server = PostgresServer(Path(directory))
         server.start()
         try:

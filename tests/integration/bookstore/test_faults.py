@@ -4,6 +4,7 @@ import asyncio
 import os
 import socket
 import sys
+import time
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
@@ -13,6 +14,10 @@ from bookstore.faults import Fault, FaultKind, Faults
 from bookstore.supervisor import Supervised, Supervisor
 from bookstore.system import HOST, ProcessSpec, free_ports
 from tests.integration.bookstore.test_supervisor import WAIT_S, AlwaysHealthy
+from tests.support.platforms import needs_linux
+from tests.support.waiting import eventually_async
+
+needs_packet_loss = needs_linux("socket filters")
 
 NAME = "echo"
 ECHO = """
@@ -52,12 +57,13 @@ class Echo:
         return self.faults.active[NAME]
 
     async def connect(self) -> socket.socket:
-        async with asyncio.timeout(WAIT_S):
-            while True:
-                try:
-                    return socket.create_connection((HOST, self.port))
-                except ConnectionRefusedError:
-                    await asyncio.sleep(0.02)
+        def connected() -> socket.socket | None:
+            try:
+                return socket.create_connection((HOST, self.port))
+            except ConnectionRefusedError:
+                return None
+
+        return await eventually_async(connected, "the process listens", WAIT_S)
 
 
 def hears(connection: socket.socket, timeout_s: float) -> bool:
@@ -88,14 +94,18 @@ async def test_a_killed_process_comes_back_at_once(echo: Echo) -> None:
 
 
 async def test_a_process_is_kept_down_for_its_time(echo: Echo) -> None:
+    began = time.monotonic()
     await echo.begin(FaultKind.DOWN, 1)
-    await asyncio.sleep(0.5)
-    assert echo.process.pid is None
     await echo.until(lambda: echo.process.pid is not None)
+    # Without the fault, it would be restarted after 0.2 s.
+    assert time.monotonic() - began > 0.9
     assert not echo.faults.active
 
 
-@pytest.mark.parametrize("kind", [FaultKind.PAUSE, FaultKind.CUT, FaultKind.DEAFEN])
+@pytest.mark.parametrize(
+    "kind",
+    [FaultKind.PAUSE, *(pytest.param(kind, marks=needs_packet_loss) for kind in (FaultKind.CUT, FaultKind.DEAFEN))],
+)
 async def test_a_silent_process_answers_after_its_time(echo: Echo, kind: FaultKind) -> None:
     with await echo.connect() as connection:
         assert hears(connection, WAIT_S)
@@ -106,6 +116,7 @@ async def test_a_silent_process_answers_after_its_time(echo: Echo, kind: FaultKi
         assert hears(connection, WAIT_S)
 
 
+@needs_packet_loss
 async def test_the_next_fault_replaces_the_last_one_and_heal_ends_all(echo: Echo) -> None:
     await echo.begin(FaultKind.PAUSE, 60)
     await echo.begin(FaultKind.CUT, 60)

@@ -6,8 +6,7 @@ import signal
 import socket
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 import pytest
@@ -15,6 +14,7 @@ import pytest
 from bookstore import postgres
 from bookstore.running import RunningSystem
 from bookstore.system import HOST, free_ports, ports_in_use
+from tests.support.waiting import eventually
 
 WAIT_S = 60
 PROXIES = ("http_proxy", "https_proxy", "all_proxy", "grpc_proxy")
@@ -52,19 +52,12 @@ def test_a_damaged_node_is_mended_by_the_commands_that_it_shows(tmp_path: Path) 
         with log.open("r+b") as file:
             file.write(b"not what was written")
         os.kill(system.pid("db-node2"), signal.SIGKILL)
-        until(lambda: "cannot start" in system.state.process("db-node2").problem)
+        eventually(lambda: "cannot start" in system.state.process("db-node2").problem, "the damage is found", WAIT_S)
         _, *commands = system.state.process("db-node2").problem.splitlines()
         for command in commands:
             subprocess.run(command, shell=True, timeout=WAIT_S, check=True)
-        until(lambda: system.state.process("db-node2").healthy)
+        eventually(lambda: system.state.process("db-node2").healthy, "the node is healthy", WAIT_S)
         assert not system.state.process("db-node2").problem
-
-
-def until(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + WAIT_S
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
 
 
 @contextlib.contextmanager
@@ -84,9 +77,8 @@ def preparing(tmp_path: Path) -> Iterator[tuple[subprocess.Popen[str], list[str]
     ) as bookstore:
         signal.signal(signal.SIGHUP, outside)
         try:
-            while not (tmp_path / "begun").exists():
-                assert bookstore.poll() is None
-                time.sleep(0.02)
+            eventually(lambda: (tmp_path / "begun").exists() or bookstore.poll() is not None, "initdb runs", WAIT_S)
+            assert bookstore.poll() is None
             yield bookstore, command
         finally:
             bookstore.kill()
@@ -130,6 +122,5 @@ def test_postgres_starts_if_another_process_has_the_pid_in_its_lock_file(tmp_pat
         (tmp_path / "postgres" / "postmaster.pid").write_text(f"{somebody.pid}\n")
         spec = postgres.prepare(tmp_path, port)
         with running(*spec.command, environment=spec.environment) as server:
-            while not ports_in_use({"postgres": port}):
-                assert server.poll() is None
-                time.sleep(0.02)
+            # `running` asserts that the server has not ended.
+            eventually(lambda: ports_in_use({"postgres": port}) or server.poll() is not None, "it listens", WAIT_S)

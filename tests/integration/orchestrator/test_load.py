@@ -14,6 +14,7 @@ import pytest
 
 from tests.integration.orchestrator.cluster import Cluster, Held, outcome
 from tests.integration.orchestrator.conftest import Orchestrator, running_orchestrator
+from tests.support.platforms import needs_linux, needs_loopback_aliases
 from tests.unit.orchestrator.fakes import body
 from utils.pb import fraud_detection_pb2 as fraud, order_queue_pb2 as queue
 
@@ -60,6 +61,7 @@ def test_connections_without_a_request_are_closed_and_make_room(cluster: Cluster
         assert {connection.recv(65_536) for connection in silent} == {b""}
 
 
+@needs_linux("TCP_USER_TIMEOUT")
 def test_clients_that_take_no_answer_are_cut_off(cluster: Cluster, tmp_path: Path) -> None:
     """They ask for more than fits on the way to them, on all the connections that there are."""
     with (
@@ -79,6 +81,7 @@ def refusal(connection: socket.socket) -> tuple[int, str]:
     return int(head.split()[1]), json.loads(content)["error"]["code"]
 
 
+@needs_loopback_aliases
 def test_a_greedy_address_gets_429_and_all_together_503_while_others_are_served(
     cluster: Cluster, tmp_path: Path
 ) -> None:

@@ -12,6 +12,8 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from tests.integration.rpc.payment_double import PaymentDouble
 from tests.support.identities import Identities
+from tests.support.platforms import needs_loopback_aliases
+from tests.support.waiting import eventually_async
 from utils.config import ConfigError
 from utils.identity.config import TlsConfig
 from utils.identity.files import TlsFiles
@@ -143,6 +145,7 @@ async def test_a_server_of_a_strange_authority_is_not_talked_to(identities: Iden
     await server.stop(0)
 
 
+@needs_loopback_aliases
 async def test_a_server_at_a_host_that_its_certificate_does_not_name_is_not_talked_to(
     identities: Identities,
 ) -> None:
@@ -238,11 +241,9 @@ class Calls:
     async def go_on(self, count: int = 20) -> None:
         """Waits for so many more calls. Raises the error of a failed one."""
         until = self.count + count
-        async with asyncio.timeout(60):
-            while self.count < until:
-                if self._task.done():
-                    self._task.result()
-                await asyncio.sleep(0.01)
+        await eventually_async(lambda: self.count >= until or self._task.done(), f"{count} more calls succeed", 60)
+        if self._task.done():
+            self._task.result()
 
     async def end(self) -> None:
         self._task.cancel()
