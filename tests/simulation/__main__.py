@@ -11,8 +11,6 @@ import json
 import secrets
 import sys
 
-import structlog
-
 from tests.simulation import campaign, planting
 from tests.simulation.planted import PLANTED_BUGS
 from tests.simulation.simulation import Simulation
@@ -27,8 +25,7 @@ def main() -> int:
     parser.add_argument("--new-base", action="store_true", help="begin at a seed that nobody has played before")
     parser.add_argument("--planted", nargs="*", metavar="NAME", help="only plant bugs: all, or these")
     arguments = parser.parse_args()
-    # The nodes log as in production; only a broken invariant is worth reading here.
-    structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(50))
+    campaign.silence_logs()
     if arguments.planted is not None:
         kills = planting.plant_all(PLANTED_BUGS, arguments.planted)
         return 0 if all(kill.is_killed for kill in kills) else 1

@@ -10,6 +10,8 @@ import sys
 import time
 from collections.abc import Iterator
 
+import structlog
+
 from tests.simulation.simulation import Report, Simulation, SimulationFailed
 
 _SEEDS_PER_TASK = 5
@@ -51,7 +53,7 @@ def run(first_seed: int, seeds: int) -> Findings:
     findings = Findings()
     began = shown = time.monotonic()
     cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
-    with multiprocessing.Pool(cores, initializer=gc.disable, maxtasksperchild=_TASKS_PER_PROCESS) as pool:
+    with multiprocessing.Pool(cores, initializer=_prepare_worker, maxtasksperchild=_TASKS_PER_PROCESS) as pool:
         tasks = itertools.islice(itertools.count(first_seed, _SEEDS_PER_TASK), _tasks_max(seeds))
         for outcomes, cpu_s in pool.imap_unordered(_play, tasks):
             findings.cpu_s += cpu_s
@@ -64,6 +66,17 @@ def run(first_seed: int, seeds: int) -> Findings:
                 break
         pool.terminate()
     return findings
+
+
+def silence_logs() -> None:
+    """The nodes log as in production, but only a broken invariant is worth reading here."""
+    structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(50))
+
+
+def _prepare_worker() -> None:
+    # On macOS a worker is spawned, not forked, so it inherits no settings.
+    silence_logs()
+    gc.disable()
 
 
 def _tasks_max(seeds: int) -> int:
