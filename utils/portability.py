@@ -1,7 +1,8 @@
 """Everything that the bookstore does differently on Linux and on macOS. docs/operations.md lists the effects.
 
-No other module of the product asks which system it runs on. Each check is written as `sys.platform == ...`, so that
-`mypy --platform darwin` finds a call that macOS lacks.
+No other module of the product asks which system it runs on. Checks are written as `sys.platform == ...`, so that
+`mypy --platform darwin` finds a call that macOS lacks. They also look for the call itself, because some builds of
+Python for Linux lack it, too.
 """
 
 import contextlib
@@ -50,7 +51,7 @@ def sync(descriptor: int) -> None:
 
 def sync_data(descriptor: int) -> None:
     """Like `sync`, but may leave out metadata that no reader needs, such as times."""
-    if sys.platform == "linux":
+    if sys.platform == "linux" and hasattr(os, "fdatasync"):
         os.fdatasync(descriptor)
     else:
         sync(descriptor)
@@ -58,7 +59,7 @@ def sync_data(descriptor: int) -> None:
 
 def drop_page_cache(descriptor: int) -> None:
     """Makes the next read of a synced file come from the disk. It does nothing on macOS, which lacks posix_fadvise."""
-    if sys.platform == "linux":
+    if sys.platform == "linux" and hasattr(os, "posix_fadvise"):
         os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
 
 
@@ -91,7 +92,7 @@ def set_send_timeout(port: int, timeout_s: float) -> bool:
     Raises NotImplementedError on macOS. It has PERSIST_TIMEOUT and TCP_RXT_CONNDROPTIME in place of TCP_USER_TIMEOUT,
     but accepted connections do not inherit them.
     """
-    if sys.platform == "linux":
+    if sys.platform == "linux" and hasattr(socket, "TCP_USER_TIMEOUT"):
         if (listening := _listening(port)) is None:
             return False
         with listening:
@@ -116,12 +117,12 @@ def _listening(port: int) -> socket.socket | None:
 
 def why_no_packet_loss() -> str:
     """Returns why bookstore/packet_loss.py cannot work here, or "" if it can."""
-    return "" if is_linux() else "only Linux can drop the packets of a process"
+    return "" if is_linux() and hasattr(os, "pidfd_open") else "only Linux can drop the packets of a process"
 
 
 def open_pidfd(pid: int) -> int:
     """Returns a descriptor that refers to the process. Raises OSError, always so on macOS."""
-    if sys.platform == "linux":
+    if sys.platform == "linux" and hasattr(os, "pidfd_open"):
         return os.pidfd_open(pid)
     raise OSError(errno.ENOSYS, "only Linux has pidfd_open")
 

@@ -16,7 +16,7 @@ jobs:
         # Both runners come with Google Chrome.
         include:
           - {os: ubuntu-24.04, must_run: chromium etcd}
-          - {os: macos-15, must_run: chromium}
+          - {os: macos-15, must_run: chromium loopback-aliases}
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
     env:
@@ -30,6 +30,8 @@ jobs:
           python-version: "3.13"
       - if: runner.os == 'Linux'
         run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends etcd-server
+      - if: runner.os == 'macOS'
+        run: for host in 2 3 4; do sudo ifconfig lo0 alias "127.0.0.$host"; done
       - run: .ci/run
       # A vulnerability that becomes known is no fault of the change at hand.
       - if: runner.os == 'Linux'

@@ -2,7 +2,6 @@
 
 import asyncio
 import errno
-import os
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from unittest import mock
@@ -10,7 +9,7 @@ from unittest import mock
 import pytest
 
 from tests.support.journal import Journal
-from tests.unit.raft.io.disks import HeldStorage, entry, storage_in
+from tests.unit.raft.io.disks import HeldStorage, break_call, entry, storage_in
 from utils.raft.core.core import RaftCore
 from utils.raft.core.messages import RaftSnapshot
 from utils.raft.errors import ProposalRefusedError
@@ -95,7 +94,7 @@ async def test_a_failed_write_or_sync_of_a_snapshot_ends_the_process_before_the_
     storage = storage_in(tmp_path)
     storage.open()
     desk = Desk(storage)
-    monkeypatch.setattr(os, call, mock.Mock(side_effect=OSError(number, "the disk says so")))
+    break_call(monkeypatch, call, number)
     desk.apply(20)
     assert await ended.get() == (74, "a snapshot cannot be written or read")
     await desk.applier.stop()
