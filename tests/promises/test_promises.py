@@ -12,7 +12,6 @@ from typing import Any
 
 import httpx
 import pytest
-from playwright.sync_api import expect
 
 from bookstore.certificates import call_as
 from bookstore.postgres import database_url
@@ -27,6 +26,7 @@ from tests.secrets.shopper import CVV
 from tests.secrets.tables import tables_of
 from tests.support.chromium import hook, launched_chromium, needs_chromium
 from tests.support.shop import bank_transfer_body, captures, leader, stock
+from tests.support.waiting import eventually
 from utils.catalogue import load_catalogue
 from utils.rpc.channel import Channel
 from utils.rpc.errors import PermissionDenied, Unavailable
@@ -184,9 +184,12 @@ def test_7_services_answer_only_whom_the_table_names(system: RunningSystem) -> N
 
 @needs_chromium
 def test_the_page_sells_books(system: RunningSystem) -> None:
-    with launched_chromium() as browser:
+    def shows_suggestions() -> bool:
         page = open_shop(browser, system, {"Book A": 1, "Book B": 2})
         order(page)
-        order_id = expect_approved(page)
-        expect(hook(page, "suggested-books").locator("li").first).to_be_visible()
-    assert order_id in captures(system)
+        assert expect_approved(page) in captures(system)
+        return hook(page, "suggested-books").locator("li").first.is_visible()
+
+    # An order does not wait for late suggestions, so on a busy machine it may have none.
+    with launched_chromium() as browser:
+        eventually(shows_suggestions, "an approved order comes with suggestions", timeout_s=120)

@@ -17,6 +17,7 @@ import pytest
 from frontend import server as module
 from frontend.server import PAGE, PageServer, talks_to
 from tests.support.plain_socket import answered
+from tests.support.waiting import TIMEOUT_S
 from tests.unit.frontend.serving import served
 from utils.web_page import security_headers
 
@@ -116,7 +117,7 @@ def test_head_has_the_headers_alone(http: httpx.Client) -> None:
 )
 def test_nothing_else_is_served(server: PageServer, path: str) -> None:
     # A plain socket: clients tidy paths up.
-    with socket.create_connection(("127.0.0.1", server.port), timeout=5) as connection:
+    with socket.create_connection(("127.0.0.1", server.port), timeout=TIMEOUT_S) as connection:
         connection.sendall(f"GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n".encode())
         answer = connection.makefile("rb").read()
     assert answer.startswith(b"HTTP/1.1 404 ")
@@ -124,7 +125,7 @@ def test_nothing_else_is_served(server: PageServer, path: str) -> None:
 
 
 def test_what_is_no_http_is_refused(server: PageServer) -> None:
-    told = answered("127.0.0.1", server.port, b"no such method HTTP/1.1\r\n\r\n", timeout_s=5)
+    told = answered("127.0.0.1", server.port, b"no such method HTTP/1.1\r\n\r\n", timeout_s=TIMEOUT_S)
     assert b" 400 " in told.splitlines()[0]
 
 
@@ -138,7 +139,7 @@ def test_silent_clients_do_not_keep_others_out(monkeypatch: pytest.MonkeyPatch) 
     with served(8081) as server, contextlib.ExitStack() as silent:
         for _ in range(5):
             silent.enter_context(socket.create_connection(("127.0.0.1", server.port)))
-        answer = httpx.get(f"http://127.0.0.1:{server.port}/healthz", trust_env=False, timeout=5)
+        answer = httpx.get(f"http://127.0.0.1:{server.port}/healthz", trust_env=False, timeout=TIMEOUT_S)
         assert answer.json() == {"status": "ok"}
 
 

@@ -2,6 +2,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 LOG_AND_GO_ON = """
 from utils.observe.logging import configure_logging, get_logger
 configure_logging("a service", "a node")
@@ -11,6 +13,7 @@ print("went on")
 """
 
 
+@pytest.mark.skipif(not Path("/dev/full").exists(), reason="this platform has no /dev/full")
 def test_a_process_goes_on_though_the_disk_of_its_log_is_full() -> None:
     with Path("/dev/full").open("w") as full:
         ended = subprocess.run(

@@ -15,6 +15,7 @@ from orchestrator.clients.trio import Finding, Service, ServiceResult, TrioClien
 from orchestrator.problems import OrderNotFound
 from orchestrator.schemas import PricedCheckout
 from orchestrator.story import OrderStory
+from tests.support.waiting import TIMEOUT_S
 from utils.catalogue.details import BookDetails
 from utils.clocks.story import Story
 from utils.clocks.vector_clock import VectorClock
@@ -103,7 +104,7 @@ class FakeTrio(TrioClient):
             if script.answer is None:
                 self._hanging += 1
                 self._changed.notify_all()
-            elif not self._changed.wait_for(lambda: self._hanging >= self._hanging_first, timeout=5):
+            elif not self._changed.wait_for(lambda: self._hanging >= self._hanging_first, timeout=TIMEOUT_S):
                 raise AssertionError(f"{self._hanging} calls hang, not {self._hanging_first}")
         if isinstance(script.answer, Finding):
             call.set_result(script.answer)

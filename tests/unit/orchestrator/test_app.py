@@ -32,7 +32,7 @@ FRAUD = Verdict((Reason("fraud_domain", "We suspect fraud.", "/user/contact"),),
 class Shop:
     """The application with everything behind it in memory."""
 
-    def __init__(self) -> None:
+    def __init__(self, **limits: Any) -> None:
         self.queue = FakeQueue()
         self.verifier = FakeVerifier(PASSED)
         self.database = FakeDatabase(
@@ -50,7 +50,7 @@ class Shop:
             verifier=self.verifier,
             queue=self.queue,
             sealer=SEALER,
-            limits=CheckoutLimits(wait_s=0.1, accept_s=0.1),
+            limits=CheckoutLimits(**limits),
         )
         routes = Routes(checkout, self.shelf, Discovery(self.guide), self.stories, lambda: self.components)
         self.app: Flask = create_app(routes, cors_origins=[PAGE])
@@ -121,7 +121,8 @@ def test_a_rejection_after_acceptance_suggests_nothing(shop: Shop) -> None:
     assert (told["status"], told["suggestedBooks"], told["amountCents"]) == ("Order Rejected", [], 1999)
 
 
-def test_an_order_that_takes_longer_is_told_as_pending(shop: Shop) -> None:
+def test_an_order_that_takes_longer_is_told_as_pending() -> None:
+    shop = Shop(wait_s=0.1)
     shop.queue.on_wait = lambda record: None  # type: ignore[method-assign]
     answer = shop.post()
     assert answer.status_code == 504
@@ -215,7 +216,8 @@ def test_a_malformed_key_is_400(shop: Shop, key: str) -> None:
     assert (answer.status_code, answer.get_json()["error"]["code"]) == (400, "idempotency_key_invalid")
 
 
-def test_an_unconfirmed_order_is_503_with_its_id_and_says_when_to_retry(shop: Shop) -> None:
+def test_an_unconfirmed_order_is_503_with_its_id_and_says_when_to_retry() -> None:
+    shop = Shop(accept_s=0.1)
     shop.queue.before = fail_first(10**9, "enqueue", GONE)
     answer = shop.post()
     assert (answer.status_code, answer.get_json()["error"]["code"]) == (503, "order_unconfirmed")

@@ -1,6 +1,7 @@
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -19,6 +20,7 @@ from orchestrator.problems import (
 )
 from orchestrator.schemas import PricedCheckout
 from orchestrator.verification import Verdict
+from tests.support.waiting import TIMEOUT_S
 from tests.unit.orchestrator.fakes import (
     BOOK,
     CARD_NUMBER,
@@ -75,6 +77,10 @@ class Shop:
             limits=CheckoutLimits(**{"wait_s": 5.0, "accept_s": 5.0, **limits}),
             sleep=self.pauses.append,
         )
+
+    def use_virtual_time(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        """Only the pauses between tries then count against a deadline, however slow the machine is."""
+        monkeypatch.setattr("orchestrator.deadline.time", SimpleNamespace(monotonic=lambda: sum(self.pauses)))
 
     def order(self, key: str | None = None, **changes: Any) -> OrderRecord:
         return self.checkout.accept(self.checkout.begin(key), body(**changes))
@@ -203,8 +209,9 @@ def test_an_enqueue_of_unknown_outcome_is_sent_again_and_makes_one_order(error: 
     assert len(shop.pauses) == 2
 
 
-def test_an_enqueue_that_stays_unknown_is_told_as_that_with_the_order_s_id() -> None:
-    shop = Shop(accept_s=0.05)
+def test_an_enqueue_that_stays_unknown_is_told_as_that_with_the_order_s_id(monkeypatch: pytest.MonkeyPatch) -> None:
+    shop = Shop()
+    shop.use_virtual_time(monkeypatch)
     shop.queue.after = fail_first(10**9, "enqueue", GONE)
     with pytest.raises(OrderUnconfirmed) as told:
         shop.order("key")
@@ -226,8 +233,9 @@ def test_a_full_queue_is_told_at_once() -> None:
     assert shop.queue.calls == ["enqueue"]
 
 
-def test_a_queue_that_fills_after_an_unknown_outcome_leaves_it_unknown() -> None:
-    shop = Shop(accept_s=0.05)
+def test_a_queue_that_fills_after_an_unknown_outcome_leaves_it_unknown(monkeypatch: pytest.MonkeyPatch) -> None:
+    shop = Shop()
+    shop.use_virtual_time(monkeypatch)
 
     def lost_then_full(_method: str, number: int) -> None:
         raise GONE if number == 1 else ResourceExhausted("full")
@@ -329,19 +337,19 @@ def test_requests_with_one_key_at_the_same_time_are_one_order() -> None:
 
     def meanwhile() -> None:
         verifying.set()
-        assert go_on.wait(5)
+        assert go_on.wait(TIMEOUT_S)
 
     shop.verifier.meanwhile = meanwhile
     with ThreadPoolExecutor(6) as clients:
         first = clients.submit(shop.order, "key")
-        assert verifying.wait(5)
+        assert verifying.wait(TIMEOUT_S)
         others = [clients.submit(shop.order, "key") for _ in range(4)]
         other_body = clients.submit(shop.order, "key", userComment="another")
         with pytest.raises(KeyReused):
-            other_body.result(5)
+            other_body.result(TIMEOUT_S)
         assert not any(other.done() for other in others)
         go_on.set()
-        assert {future.result(5).order_id for future in (first, *others)} == {first.result().order_id}
+        assert {future.result(TIMEOUT_S).order_id for future in (first, *others)} == {first.result().order_id}
     assert len(shop.verifier.orders) == 1
     assert shop.queue.calls.count("enqueue") == 1
 
@@ -387,11 +395,11 @@ def test_the_question_for_the_outcome_waits_for_a_request_that_runs_here() -> No
 
         def meanwhile() -> None:
             questions.append(client.submit(shop.checkout.outcome, "key"))
-            assert asked.wait(5)
+            assert asked.wait(TIMEOUT_S)
 
         shop.verifier.meanwhile = meanwhile
         record = shop.order("key")
-        assert questions[0].result(5) == record
+        assert questions[0].result(TIMEOUT_S) == record
     assert record.state is OrderState.PENDING
 
 
@@ -441,18 +449,18 @@ def test_one_more_than_may_wait_is_told_at_once_that_it_is_pending() -> None:
 
     def on_wait(record: OrderRecord) -> None:
         waiting.set()
-        assert go_on.wait(5)
+        assert go_on.wait(TIMEOUT_S)
         shop.queue.end(record.order_id, OrderState.APPROVED)
 
     shop.queue.on_wait = on_wait  # type: ignore[method-assign]
     with ThreadPoolExecutor(1) as client:
         first = client.submit(shop.order_and_wait)
-        assert waiting.wait(5)
+        assert waiting.wait(TIMEOUT_S)
         second = shop.order_and_wait()
         assert second.state is OrderState.PENDING
         assert shop.checkout.order(second.order_id, wait_s=5.0).state is OrderState.PENDING
         go_on.set()
-        assert first.result(5).state is OrderState.APPROVED
+        assert first.result(TIMEOUT_S).state is OrderState.APPROVED
     assert shop.checkout.order(second.order_id, wait_s=5.0).state is OrderState.APPROVED
 
 

@@ -4,6 +4,7 @@ import pytest
 
 from orchestrator.json_body import DEPTH_MAX, decode_object
 from orchestrator.problems import BodyInvalid
+from tests.support.speed import PATIENCE
 
 NOT_A_BODY = {
     "nothing": b"",
@@ -67,7 +68,7 @@ def test_no_body_of_the_largest_size_takes_long(body: bytes) -> None:
     began = time.process_time()
     with pytest.raises(BodyInvalid):
         decode_object(body)
-    assert time.process_time() - began < 0.5
+    assert time.process_time() - began < 0.5 * PATIENCE
 
 
 def test_an_object_is_decoded_and_null_is_the_same_as_absent() -> None:

@@ -8,6 +8,7 @@ from orchestrator.part import part_of
 from orchestrator.problems import BookNotFound, ComponentUnavailable, QueryInvalid
 from orchestrator.shelf import Shelf
 from orchestrator.titles import Titles
+from tests.support.waiting import TIMEOUT_S
 from tests.unit.orchestrator.fakes import FakeDatabase
 from utils.catalogue import CatalogueBook
 from utils.catalogue.details import BookDetails
@@ -132,7 +133,7 @@ def test_the_shelf_follows_the_database_through_its_absence(
     database: FakeDatabase, monitored: tuple[Shelf, threading.Semaphore]
 ) -> None:
     shelf, tried = monitored
-    assert tried.acquire(timeout=5)
+    assert tried.acquire(timeout=TIMEOUT_S)
     database.failure = GONE
     _tries(tried, 3)
     assert shelf.price_cents("Book A") == 1000
@@ -147,7 +148,7 @@ def _tries(tried: threading.Semaphore, count: int) -> None:
     while tried.acquire(blocking=False):
         pass
     for _ in range(count):
-        assert tried.acquire(timeout=5)
+        assert tried.acquire(timeout=TIMEOUT_S)
 
 
 def test_the_shelf_follows_the_shopkeeper(

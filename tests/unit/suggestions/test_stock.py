@@ -6,6 +6,7 @@ import pytest
 
 from suggestions import stock as module
 from suggestions.stock import StockWatcher
+from tests.support.waiting import TIMEOUT_S
 from utils.db_client.client import DatabaseClient, DatabaseEntry, StaleEntries
 from utils.db_client.keys import stock_key
 from utils.rpc.errors import Unavailable
@@ -76,7 +77,7 @@ async def test_it_reads_on_after_a_failure(monkeypatch: pytest.MonkeyPatch) -> N
     database.away = True
     stock = StockWatcher(database)
     running = asyncio.create_task(stock.run())
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(TIMEOUT_S):
         for _ in range(3):
             await database.reads.acquire()
         database.away = False

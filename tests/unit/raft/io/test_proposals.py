@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.waiting import TIMEOUT_S
 from tests.unit.raft.core.support import Bench
 from utils.raft.core.core import RaftCore
 from utils.raft.errors import NotLeaderError, OutcomeUnknownError, ProposalDroppedError, ProposalRefusedError
@@ -33,7 +34,7 @@ async def test_a_follower_proposes_nothing_and_says_who_leads() -> None:
 
 async def _outcome(proposal: Proposal) -> Any:
     try:
-        return await asyncio.wait_for(proposal.future, 5)
+        return await asyncio.wait_for(proposal.future, TIMEOUT_S)
     except Exception as error:  # noqa: BLE001 the outcome
         return type(error)
 
