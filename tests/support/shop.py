@@ -7,6 +7,7 @@ from typing import Any
 from bookstore.running import RunningSystem
 from bookstore.shop_client import RPC_TIMEOUT_S, database_of, order_body, runtime, with_channel
 from bookstore.system import PAYMENT
+from tests.support.waiting import eventually_async
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import STOCK_PREFIX
 from utils.pb import (
@@ -64,7 +65,7 @@ def stock(system: RunningSystem) -> dict[str, int]:
 
 
 def leader(system: RunningSystem, cluster: str) -> str:
-    """Waits for a leader that is ready. Raises TimeoutError after 30 s."""
+    """Waits for a leader that is ready."""
 
     async def ask(channel: Any) -> int | None:
         stub = raft_pb2_grpc.RaftServiceStub(channel)
@@ -75,10 +76,7 @@ def leader(system: RunningSystem, cluster: str) -> str:
 
 
 def executor_leader(system: RunningSystem) -> tuple[str, int]:
-    """Waits for a leader of the executors, however they elect it, and returns it with its epoch.
-
-    Raises TimeoutError after 30 s.
-    """
+    """Waits for a leader of the executors, however they elect it, and returns it with its epoch."""
 
     async def ask(channel: Any) -> int | None:
         stub = order_executor_pb2_grpc.OrderExecutorServiceStub(channel)
@@ -98,14 +96,10 @@ def _find_leader(system: RunningSystem, cluster: str, ask: Callable[[Any], Await
         except ServiceError:
             return None
 
-    async def find() -> tuple[int, str]:
-        async with asyncio.timeout(30):
-            while True:
-                nodes = system.state.nodes(cluster)
-                terms = await asyncio.gather(*map(term_of, nodes))
-                if leaders := [(term, node) for term, node in zip(terms, nodes, strict=True) if term is not None]:
-                    # Two nodes may believe that they lead. The one in the later term does.
-                    return max(leaders)
-                await asyncio.sleep(0.1)
+    async def find() -> tuple[int, str] | None:
+        nodes = system.state.nodes(cluster)
+        terms = await asyncio.gather(*map(term_of, nodes))
+        # Two nodes may believe that they lead. The one in the later term does.
+        return max(((term, node) for term, node in zip(terms, nodes, strict=True) if term is not None), default=None)
 
-    return runtime().run(find())
+    return runtime().run(eventually_async(find, f"{cluster} has a leader"))

@@ -43,6 +43,6 @@ def _pauses(now: Callable[[], float], what: str, timeout_s: float) -> Callable[[
     def pause_s() -> float:
         waited_s = now() - began
         assert waited_s < timeout_s * PATIENCE, f"not within {timeout_s} s: {what}"
-        return min(max(_PAUSE_S_FIRST, waited_s / 4), _PAUSE_S_MAX)
+        return min(max(_PAUSE_S_FIRST, waited_s / 10), _PAUSE_S_MAX)
 
     return pause_s

@@ -11,7 +11,7 @@ from tests.support.etcd import ENGINES
 from tests.support.etcd_cluster import cluster
 from tests.support.journal import Journal
 from tests.support.raft_cluster import Member, RaftCluster
-from tests.unit.order_executor.world import eventually
+from tests.support.waiting import eventually_async
 from utils.raft.errors import NotLeaderError, ProposalRefusedError, RaftError
 
 TIMEOUT_S = 20.0
@@ -138,7 +138,7 @@ async def test_a_caller_that_repeats_itself_through_changes_of_leaders_loses_not
     leader = await nodes.leader()
     await leader.node.read_barrier(timeout_s=TIMEOUT_S)
     assert set(leader.machine.commands) == {b"%d" % number for number in range(100)}
-    await eventually(
+    await eventually_async(
         lambda: all(member.machine.commands == leader.machine.commands for member in nodes.members.values()),
         "every node holds the same",
     )

@@ -16,7 +16,7 @@ from order_executor.consensus_election import ConsensusElection
 from order_executor.ports import Election
 from tests.support.etcd import EtcdMembers, Links, etcd_members
 from tests.support.raft_cluster import PartitionedTransport
-from tests.unit.order_executor.world import eventually
+from tests.support.waiting import eventually_async
 from utils.etcd.node import EtcdNode
 from utils.raft.io.node import RaftNode
 from utils.rpc.errors import FailedPrecondition, Unavailable
@@ -233,7 +233,7 @@ class ElectionCluster:
             epochs = {member.election.status.epoch for member in members}
             return len(chosen) == 1 and leaders == {chosen[0].node_id} and len(epochs) == 1
 
-        await eventually(known, "one node leads, and all know it")
+        await eventually_async(known, "one node leads, and all know it")
         return chosen[0]
 
     def split(self, *groups: Iterable[str]) -> None:

@@ -11,7 +11,8 @@ import pytest
 from tests.integration.order_executor.crash_points import CrashPoint
 from tests.integration.order_executor.neighbours import addresses, end_doubts, executor_environments, neighbours
 from tests.integration.order_executor.processes import executor_processes
-from tests.unit.order_executor.world import World, eventually, order_id, queued_order
+from tests.support.waiting import eventually_async
+from tests.unit.order_executor.world import World, order_id, queued_order
 from utils.clocks.story import DATABASE
 from utils.pb import order_executor_pb2, two_phase_commit_pb2
 from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceStub
@@ -70,13 +71,13 @@ async def test_what_a_leader_does_that_wakes_up_late_has_no_effect(point: CrashP
         environments = executor_environments(served, str(tmp_path))
         command = ("tests.integration.order_executor.crashing_executor", point, DATABASE, "SIGSTOP", str(marker))
         async with executor_processes(environments, tmp_path, command) as processes:
-            await eventually(lambda: world.queue.is_done and marker.exists(), "others end the orders")
+            await eventually_async(lambda: world.queue.is_done and marker.exists(), "others end the orders")
             epoch = world.queue.highest_epoch
             assert epoch > 1
             processes[marker.read_text()].send_signal(signal.SIGCONT)
             await statuses_when_a_leader_is_known(environments)
             world.queue.put(*(queued_order(number) for number in range(6, 12)))
-            await eventually(lambda: world.queue.is_done, "the orders after it end, too")
+            await eventually_async(lambda: world.queue.is_done, "the orders after it end, too")
             await end_doubts(world, addresses(environments))
     world.assert_books_agree()
     approved = {order_id for order_id, result in world.queue.results.items() if result.approved}
@@ -92,7 +93,7 @@ async def test_decisions_survive_the_death_of_all_executors(tmp_path: Path) -> N
         environments = executor_environments(served, str(tmp_path))
         async with executor_processes(environments, tmp_path) as processes:
             world.payment.is_away = True
-            await eventually(lambda: len(world.database.heard) > 0, "an attempt is under way")
+            await eventually_async(lambda: len(world.database.heard) > 0, "an attempt is under way")
             # Back for the vote, and away for the decision.
             await served.stop("queue")
             decided = asyncio.Event()
@@ -114,7 +115,7 @@ async def test_decisions_survive_the_death_of_all_executors(tmp_path: Path) -> N
         world.payment.is_away = False
         await served.start("queue")
         async with executor_processes(environments, tmp_path):
-            await eventually(lambda: world.queue.is_done, "what was decided is done")
+            await eventually_async(lambda: world.queue.is_done, "what was decided is done")
             await end_doubts(world, addresses(environments))
     world.assert_books_agree()
 
@@ -127,14 +128,14 @@ async def test_a_neighbour_goes_away_and_comes_back_at_its_address(name: str, tm
         environments = executor_environments(served, str(tmp_path))
         async with executor_processes(environments, tmp_path):
             world.queue.put(queued_order(0))
-            await eventually(lambda: world.queue.is_done, "the first order ends")
+            await eventually_async(lambda: world.queue.is_done, "the first order ends")
             await served.stop(name)
             world.queue.put(*(queued_order(number) for number in range(1, 20)))
             await asyncio.sleep(1)
             assert len(world.queue.results) == 1
             back_at = asyncio.get_running_loop().time()
             await served.start(name)
-            await eventually(lambda: world.queue.is_done, "the others end")
+            await eventually_async(lambda: world.queue.is_done, "the others end")
             # An order ends at least every 3 s, whoever was away.
             assert asyncio.get_running_loop().time() - back_at < 3
             await end_doubts(world, addresses(environments))
@@ -148,7 +149,7 @@ async def test_questions_are_answered_by_who_may(tmp_path: Path) -> None:
     async with neighbours(world) as served:
         environments = executor_environments(served, str(tmp_path))
         async with executor_processes(environments, tmp_path):
-            await eventually(lambda: world.queue.is_done, "all orders end")
+            await eventually_async(lambda: world.queue.is_done, "all orders end")
             statuses = await statuses_when_a_leader_is_known(environments)
             leader = next(address for address, status in statuses.items() if status.is_leader)
             assert statuses[leader].epoch == world.queue.highest_epoch

@@ -18,8 +18,8 @@ from tests.integration.order_executor.elections import (
     elections,
     member_configs,
 )
+from tests.support.waiting import eventually_async
 from tests.unit.db_node.test_decision_servicer import Primary
-from tests.unit.order_executor.world import eventually
 from tests.unit.two_phase_commit_decision_log.test_decision_log import commit, reject
 from utils.observe import metrics
 from utils.pb import decision_log_pb2 as pb
@@ -52,7 +52,7 @@ async def test_the_highest_node_leads_and_takes_over_again_when_it_is_back(clust
     await cluster.crash(first)
     assert (await leader_of(cluster)).node_id == TWO
     await cluster.start(THREE)
-    await eventually(lambda: member(cluster, THREE).election.status.ready, "the highest leads again")
+    await eventually_async(lambda: member(cluster, THREE).election.status.ready, "the highest leads again")
     last = await leader_of(cluster)
     assert last.node_id == THREE
     assert last.election.status.epoch == cluster.log.epoch.number == first.election.status.epoch + 2
@@ -82,7 +82,7 @@ async def test_the_metrics_show_one_leader_and_its_term(tmp_path: Path, monkeypa
         leader = await leader_of(cluster)
         assert sorted(watching.figures("bookstore.cluster.leading")) == [0, 0, 1]
         epoch = leader.election.status.epoch
-        await eventually(
+        await eventually_async(
             lambda: watching.figures("bookstore.cluster.term") == [epoch] * 3, "every node knows the leader's term"
         )
         await cluster.crash(leader)
@@ -109,7 +109,7 @@ async def test_a_node_that_was_started_again_does_not_take_its_old_epoch_for_its
     old.election._ticker.stop()
     old._heard = frozenset()
     again = bully_member(await _restarted_beside(cluster, old))
-    await eventually(lambda: again.election.status.ready, "the new process leads")
+    await eventually_async(lambda: again.election.status.ready, "the new process leads")
     assert cluster.log.epoch.node_id == held.node_id
     assert again.election.status.epoch == held.number + 1
     # The old process is still there, and has not heard of it.
@@ -148,7 +148,7 @@ async def test_a_leader_that_hears_nothing_learns_from_the_database_that_it_is_f
     leader = await leader_of(cluster)
     cluster.split([THREE], [ONE, TWO])
     following = await leader_of(cluster, ONE, TWO)
-    await eventually(lambda: not leader.election.status.ready, "it stops to believe that it leads")
+    await eventually_async(lambda: not leader.election.status.ready, "it stops to believe that it leads")
     assert following.election.status.epoch == cluster.log.epoch.number
 
 
@@ -175,7 +175,9 @@ async def test_in_a_split_each_side_acts_in_its_turn_and_never_both(cluster: Ele
 
     async with asyncio.TaskGroup() as tasks:
         busy = [tasks.create_task(decide_all_the_time(node_id)) for node_id in recorded]
-        await eventually(lambda: all(len(set(epochs)) > 1 for epochs in recorded.values()), "both have had two turns")
+        await eventually_async(
+            lambda: all(len(set(epochs)) > 1 for epochs in recorded.values()), "both have had two turns"
+        )
         for task in busy:
             task.cancel()
     # No epoch is both sides', and the log's order is that of the epochs: no older one wrote after a newer one.
@@ -214,7 +216,7 @@ async def test_decisions_of_which_a_rival_changed_some_between_two_pages_are_not
     election = BullyElection(member_configs("bully", tmp_path, 1)[ONE], FencedLogClient(channel))
     await election.start()
     try:
-        await eventually(lambda: election.status.ready, "it leads")
+        await eventually_async(lambda: election.status.ready, "it leads")
         assert database.rival is not None
         assert election.status.epoch == database.db.executors.epoch.number > database.rival.number
         assert election.decisions.unfinished() == decisions[2:]
@@ -229,7 +231,7 @@ async def test_a_reign_begins_when_the_database_is_there(cluster: ElectionCluste
     two = member(cluster, TWO)
     two.keeper.is_away = True
     await cluster.crash(leader)
-    await eventually(lambda: two.election.status.leader_id == TWO, "it may lead")
+    await eventually_async(lambda: two.election.status.leader_id == TWO, "it may lead")
     await asyncio.sleep(0.1)
     assert not two.election.status.ready
     two.keeper.is_away = False

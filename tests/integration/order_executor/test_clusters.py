@@ -12,7 +12,8 @@ import pytest
 from tests.integration.order_executor.neighbours import addresses, end_doubts, executor_environments, neighbours
 from tests.integration.order_executor.processes import executor_processes, start_executor
 from tests.integration.order_executor.test_absences import statuses_when_a_leader_is_known
-from tests.unit.order_executor.world import World, eventually, queued_order
+from tests.support.waiting import eventually_async
+from tests.unit.order_executor.world import World, queued_order
 
 pytestmark = pytest.mark.slow
 
@@ -35,14 +36,14 @@ async def orders_flowing(world: World) -> AsyncIterator[None]:
     try:
         yield
         flow.cancel()
-        await eventually(lambda: world.queue.is_done, "all orders end")
+        await eventually_async(lambda: world.queue.is_done, "all orders end")
     finally:
         flow.cancel()
 
 
 async def leader_is(environments: dict[str, dict[str, str]], node_id: str, world: World) -> None:
     """Waits until it leads and has ended orders."""
-    await eventually(
+    await eventually_async(
         lambda: any(result.epoch == world.queue.highest_epoch for result in world.queue.results.values()),
         "orders end in the newest epoch",
     )
@@ -66,28 +67,28 @@ async def test_bully_the_next_highest_takes_over_and_the_old_leader_takes_over_a
         others = {node_id: environment for node_id, environment in environments.items() if node_id != fourth}
         async with executor_processes(environments, tmp_path) as processes:
             async with orders_flowing(world):
-                await eventually(lambda: len(world.queue.results) > 5, "orders flow")
+                await eventually_async(lambda: len(world.queue.results) > 5, "orders flow")
                 await leader_is(environments, fourth, world)
                 assert f"{fourth} leads in epoch" in await cluster_status(addresses(environments))
                 first_epoch = world.queue.highest_epoch
 
                 processes[fourth].send_signal(signal.SIGKILL)
                 await processes[fourth].wait()
-                await eventually(lambda: world.queue.highest_epoch > first_epoch, "another leader polls")
+                await eventually_async(lambda: world.queue.highest_epoch > first_epoch, "another leader polls")
                 await leader_is(others, third, world)
                 second_epoch = world.queue.highest_epoch
 
                 processes[fourth] = await start_executor(environments[fourth], tmp_path)
-                await eventually(lambda: world.queue.highest_epoch > second_epoch, "the old leader polls again")
+                await eventually_async(lambda: world.queue.highest_epoch > second_epoch, "the old leader polls again")
                 await leader_is(environments, fourth, world)
 
                 # Stopped, and continued when another one has taken over: it is fenced, whatever it believes.
                 processes[fourth].send_signal(signal.SIGSTOP)
                 third_epoch = world.queue.highest_epoch
-                await eventually(lambda: world.queue.highest_epoch > third_epoch, "another leader polls")
+                await eventually_async(lambda: world.queue.highest_epoch > third_epoch, "another leader polls")
                 processes[fourth].send_signal(signal.SIGCONT)
                 fourth_epoch = world.queue.highest_epoch
-                await eventually(lambda: world.queue.highest_epoch > fourth_epoch, "the highest leads again")
+                await eventually_async(lambda: world.queue.highest_epoch > fourth_epoch, "the highest leads again")
             await end_doubts(world, addresses(environments))
     world.assert_books_agree()
     epoch = served.database_machine.executors.epoch
@@ -100,7 +101,7 @@ async def test_five_nodes_bear_the_loss_of_two(tmp_path: Path) -> None:
         environments = executor_environments(served, str(tmp_path), count=5)
         async with executor_processes(environments, tmp_path) as processes:
             async with orders_flowing(world):
-                await eventually(lambda: len(world.queue.results) > 5, "orders flow")
+                await eventually_async(lambda: len(world.queue.results) > 5, "orders flow")
                 for _ in range(2):
                     running = {
                         node_id: environments[node_id]
@@ -112,7 +113,9 @@ async def test_five_nodes_bear_the_loss_of_two(tmp_path: Path) -> None:
                     epoch = world.queue.highest_epoch
                     processes[leader].kill()
                     await processes[leader].wait()
-                    await eventually(lambda epoch=epoch: world.queue.highest_epoch > epoch, "another leader polls")  # type: ignore[misc]
+                    await eventually_async(
+                        lambda epoch=epoch: world.queue.highest_epoch > epoch, "another leader polls"
+                    )  # type: ignore[misc]
             await end_doubts(world, addresses(environments))
             assert sum(process.returncode is None for process in processes.values()) == 3
     world.assert_books_agree()

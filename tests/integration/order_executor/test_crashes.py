@@ -19,7 +19,8 @@ from tests.integration.order_executor.crash_points import CrashPoint, Trap, inst
 from tests.integration.order_executor.neighbours import addresses, end_doubts, executor_environments, neighbours
 from tests.integration.order_executor.processes import executor_processes
 from tests.support.etcd import ENGINES, endpoints_for
-from tests.unit.order_executor.world import World, eventually, order_id, queued_order
+from tests.support.waiting import eventually_async
+from tests.unit.order_executor.world import World, order_id, queued_order
 from utils.clocks.story import DATABASE, PAYMENT
 from utils.config import from_environment
 
@@ -105,8 +106,8 @@ async def test_the_next_leader_ends_what_a_dead_one_began(
             assert unfinished > 0 or point is CrashPoint.COMPLETED
             nodes[dead].cancel()
             await asyncio.wait((nodes[dead],))
-            await eventually(lambda: world.queue.is_done, "all orders end")
-            await eventually(
+            await eventually_async(lambda: world.queue.is_done, "all orders end")
+            await eventually_async(
                 lambda: (
                     (successor := leader(nodes)) is not None and successor.election.decisions.finished_count == ORDERS
                 ),
@@ -127,7 +128,7 @@ async def test_a_leader_that_is_killed_is_replaced_by_one_that_ends_its_orders(
         environments = executor_environments(served, str(tmp_path))
         command = ("tests.integration.order_executor.crashing_executor", point, first, "SIGKILL", str(marker))
         async with executor_processes(environments, tmp_path, command) as processes:
-            await eventually(lambda: world.queue.is_done and marker.exists(), "all orders end")
+            await eventually_async(lambda: world.queue.is_done and marker.exists(), "all orders end")
             dead = marker.read_text()
             assert await processes[dead].wait() == -signal.SIGKILL
             await end_doubts(world, addresses(environments))

@@ -10,7 +10,7 @@ import pytest
 from order_executor.ports import Election
 from tests.integration.order_executor.elections import ElectionCluster, Member, elections
 from tests.support.etcd import ENGINES
-from tests.unit.order_executor.world import eventually
+from tests.support.waiting import eventually_async
 from tests.unit.two_phase_commit_decision_log.test_decision_log import commit, reject
 from utils.rpc.errors import NotLeader, ServiceError
 from utils.two_phase_commit.decision_log import PublishFinished, RecordDecision, RecordFinished
@@ -101,7 +101,7 @@ async def test_epochs_grow_also_for_a_node_that_comes_back(cluster: ElectionClus
         following = await cluster.ready()
         epochs.append(epoch_of(following.election))
         await cluster.start(leader.node_id)
-        await eventually(
+        await eventually_async(
             lambda back=leader.node_id: cluster.members[back].election.status.leader_id is not None,  # type: ignore[misc]
             "it is back",
         )

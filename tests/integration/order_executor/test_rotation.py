@@ -10,7 +10,8 @@ from order_executor.config import ExecutorConfig
 from order_executor.node import ExecutorNode
 from tests.integration.order_executor.neighbours import addresses, end_doubts, executor_environments, neighbours
 from tests.integration.order_executor.test_crashes import executors, leader
-from tests.unit.order_executor.world import World, eventually, queued_order
+from tests.support.waiting import eventually_async
+from tests.unit.order_executor.world import World, queued_order
 from utils.config import from_environment
 
 ORDERS = 30
@@ -26,7 +27,7 @@ async def test_leadership_goes_round_while_orders_flow(
     async with neighbours(world) as served:
         environments = executor_environments(served, str(tmp_path), LEADERSHIP_ROTATION="every:1")
         async with executors(environments) as nodes:
-            await eventually(lambda: world.queue.is_done, "all orders end")
+            await eventually_async(lambda: world.queue.is_done, "all orders end")
             await end_doubts(world, addresses(environments))
             assert all(not task.done() for task in nodes.values())
     world.assert_books_agree()
@@ -49,18 +50,18 @@ async def test_a_leader_that_is_asked_to_stop_hands_over_without_a_timeout(tmp_p
             stopping = asyncio.Event()
             nodes[node] = (asyncio.create_task(node.run(stopping)), stopping)
         tasks = {node: task for node, (task, _) in nodes.items()}
-        await eventually(lambda: leader(tasks) is not None, "one leads")
+        await eventually_async(lambda: leader(tasks) is not None, "one leads")
         first = leader(tasks)
         assert first is not None
         world.queue.put(*(queued_order(number) for number in range(ORDERS)))
-        await eventually(lambda: len(world.queue.results) > 0, "orders flow")
+        await eventually_async(lambda: len(world.queue.results) > 0, "orders flow")
         epoch = first.election.status.epoch
         nodes[first][1].set()
         await nodes[first][0]
         # While it lived it was heard: only what it asked for itself can have started another epoch before it ended.
         assert first.election.status.epoch > epoch
         world.queue.put(*(queued_order(number) for number in range(ORDERS, 2 * ORDERS)))
-        await eventually(lambda: world.queue.is_done, "all orders end")
+        await eventually_async(lambda: world.queue.is_done, "all orders end")
         await end_doubts(world, addresses(environments))
         for task, stopping in nodes.values():
             stopping.set()

@@ -49,7 +49,7 @@ async def test_it_counts_from_before_it_was_asked_for_and_a_little_less() -> Non
     asked_at = asyncio.get_running_loop().time()
     lease = await granted(etcd)
     assert lease.is_held
-    assert lease.ends_at == pytest.approx(asked_at + GRANTED_S * (1 - CLOCK_DRIFT_MAX), abs=0.1)
+    assert lease.ends_at == pytest.approx(asked_at + GRANTED_S * (1 - CLOCK_DRIFT_MAX))
 
 
 async def test_it_is_held_for_as_long_as_it_is_extended() -> None:

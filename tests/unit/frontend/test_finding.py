@@ -8,6 +8,7 @@ import pytest
 from playwright.sync_api import Browser, Locator, Page, expect
 
 from tests.support.chromium import needs_chromium
+from tests.support.waiting import eventually
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from tests.unit.frontend.visit import opened
 from utils.catalogue import load_catalogue
@@ -78,8 +79,7 @@ def test_only_a_pause_asks_and_only_the_latest_words_count(page: Page, shop: Fak
     shop.held["spice"] = threading.Event()
     type_without_a_pause(page, "spice")
     expect(status(page)).to_have_text("Searching…")
-    while "spice" not in shop.searches:
-        page.wait_for_timeout(10)
+    eventually(lambda: "spice" in shop.searches, "the search reaches the shop")
     type_without_a_pause(page, "s and ships")
     expect(shown(page)).to_have_text(["Neuromancer"])
     shop.held["spice"].set()

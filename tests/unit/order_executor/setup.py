@@ -13,7 +13,8 @@ from order_executor.consensus_election import ConsensusElection
 from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.ports import OrderQueue
-from tests.unit.order_executor.world import ParticipantDouble, World, eventually
+from tests.support.waiting import eventually_async
+from tests.unit.order_executor.world import ParticipantDouble, World
 from utils.raft.errors import NotLeaderError, OutcomeUnknownError, ProposalRefusedError, TransferFailedError
 from utils.two_phase_commit.decision_log import DecisionLog
 
@@ -156,7 +157,7 @@ class Setup:
             await asyncio.wait((task,))
 
     async def all_end(self) -> None:
-        await eventually(lambda: self.world.queue.is_done, "all orders end")
-        await eventually(lambda: self.executor.orders_in_flight == 0, "nothing is left in hand")
+        await eventually_async(lambda: self.world.queue.is_done, "all orders end")
+        await eventually_async(lambda: self.executor.orders_in_flight == 0, "nothing is left in hand")
         assert self.decisions.unfinished() == []
         self.world.assert_books_agree()

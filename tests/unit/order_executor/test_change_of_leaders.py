@@ -7,8 +7,9 @@ import pytest
 import structlog
 from msgspec.structs import replace
 
+from tests.support.waiting import eventually_async
 from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import Message, World, eventually, order_id, queued_order
+from tests.unit.order_executor.world import Message, World, order_id, queued_order
 from utils.domain.order import Reason
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import PublishFinished, RecordDecision, encode
@@ -34,13 +35,13 @@ async def test_a_new_leader_ends_what_was_decided_while_other_orders_go_on() -> 
     setup.decisions.apply(1, encode([RecordDecision(decision) for decision in (commit, reject, broken)]))
     world.queue.put(queued_order(3), queued_order(4))
     async with setup.running():
-        await eventually(lambda: len(world.queue.results) == 4, "all but the broken one end")
+        await eventually_async(lambda: len(world.queue.results) == 4, "all but the broken one end")
         assert world.queue.polls[0] == {order_id(0), order_id(1), order_id(2)}
         assert world.queue.results[order_id(0)].approved
         assert world.queue.results[order_id(0)].confirmation_code == "CODE-0000"
         assert world.queue.results[order_id(1)].reasons == (no,)
         assert order_id(2) not in world.queue.results
-        await eventually(lambda: setup.decisions.unfinished() == [broken], "what ended is recorded as finished")
+        await eventually_async(lambda: setup.decisions.unfinished() == [broken], "what ended is recorded as finished")
 
 
 @pytest.mark.parametrize("declined", [[], [1]], ids=["COMMIT", "REJECT"])
@@ -67,7 +68,7 @@ async def test_an_order_of_a_queue_that_began_anew_is_an_alarm() -> None:
     world.queue.put(queued_order(1))
     with structlog.testing.capture_logs() as logs:
         async with setup.running():
-            await eventually(lambda: len(world.queue.handed_out) > 1, "it comes again")
+            await eventually_async(lambda: len(world.queue.handed_out) > 1, "it comes again")
     alarms = [entry for entry in logs if entry["log_level"] == "error"]
     assert {entry["order_id"] for entry in alarms} == {order_id(1)}
     assert "the queue has lost its data" in alarms[0]["why"]
@@ -87,10 +88,10 @@ async def test_a_deposed_leader_falls_silent_and_the_next_term_fences_it() -> No
 
     world.payment.on_arrival = delay
     async with setup.running():
-        await eventually(lambda: len(late) == 1, "the first leader's Prepare is under way")
-        await eventually(lambda: len(world.database.memory.in_doubt) == 1, "and the database has voted")
+        await eventually_async(lambda: len(late) == 1, "the first leader's Prepare is under way")
+        await eventually_async(lambda: len(world.database.memory.in_doubt) == 1, "and the database has voted")
         setup.node.become(term=2, ready=False)
-        await eventually(lambda: setup.executor.orders_in_flight == 0, "it lets go of everything")
+        await eventually_async(lambda: setup.executor.orders_in_flight == 0, "it lets go of everything")
         heard = len(world.database.heard)
         await asyncio.sleep(0.2)
         assert len(world.database.heard) == heard
@@ -110,7 +111,7 @@ async def test_an_epoch_that_ended_is_not_led_again() -> None:
     """Its attempts are forgotten: their numbers must not be given twice."""
     setup = Setup(World(), term=4)
     task = asyncio.create_task(setup.executor.run())
-    await eventually(lambda: len(setup.world.queue.polls) > 0, "it leads")
+    await eventually_async(lambda: len(setup.world.queue.polls) > 0, "it leads")
     setup.node.become(term=4, ready=False)
     polls = len(setup.world.queue.polls)
     await asyncio.sleep(0.05)

@@ -9,8 +9,9 @@ import pytest
 from orchestrator.shiviz import shiviz_log
 from order_executor.executor import Executor
 from tests.support.shiviz import parse
+from tests.support.waiting import eventually_async
 from tests.unit.order_executor.setup import Fate, Setup
-from tests.unit.order_executor.world import Message, ParticipantDouble, World, eventually, queued_order
+from tests.unit.order_executor.world import Message, ParticipantDouble, World, queued_order
 from utils.clocks.story import unpack
 from utils.domain.order_record import OrderResult
 from utils.two_phase_commit.messages import Decision, Transaction
@@ -94,12 +95,12 @@ async def test_all_end_on_the_same_decision_whatever_is_lost_doubled_or_late(see
         for term in range(2, TERMS + 1):
             # In turn: a decision is under way, or an order that only one participant has voted on.
             moment = (lambda: bool(decisions.unfinished())) if term % 2 else half_prepared
-            await eventually(lambda moment=moment: moment() or world.queue.is_done, "something is under way")  # type: ignore[misc]
+            await eventually_async(lambda moment=moment: moment() or world.queue.is_done, "something is under way")  # type: ignore[misc]
             node.become(term=term, ready=False)
-            await eventually(lambda: executor.orders_in_flight == 0, "the deposed leader lets go")
+            await eventually_async(lambda: executor.orders_in_flight == 0, "the deposed leader lets go")
             unfinished += len(decisions.unfinished())
             node.become(term=term, ready=True)
-        await eventually(lambda: world.queue.is_done and not decisions.unfinished(), "all orders end")
+        await eventually_async(lambda: world.queue.is_done and not decisions.unfinished(), "all orders end")
         end_doubts(executor, world.database)
         end_doubts(executor, world.payment)
         world.assert_books_agree()

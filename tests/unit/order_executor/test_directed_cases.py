@@ -12,8 +12,9 @@ from collections.abc import AsyncIterator, Sequence
 import pytest
 
 from order_executor.servicer import ExecutorServicer
+from tests.support.waiting import eventually_async
 from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import Message, World, eventually, order_id, queued_order
+from tests.unit.order_executor.world import Message, World, order_id, queued_order
 from utils.pb import two_phase_commit_pb2 as pb
 from utils.rpc.errors import NotLeader
 from utils.two_phase_commit.convert import attempt_to_proto, resolution_from_proto
@@ -47,7 +48,7 @@ async def test_a_decision_whose_answer_is_withheld_beyond_the_time_out_and_then_
     # Nothing else is proposed while the three are open.
     world.queue.put(queued_order(1))
     async with setup.running():
-        await eventually(lambda: len(setup.node.proposals) == 3, "the proposal is repeated")
+        await eventually_async(lambda: len(setup.node.proposals) == 3, "the proposal is repeated")
         assert len(set(setup.node.proposals)) == 1
         # Nobody has heard of a decision, and whoever asks is told to wait.
         assert not [message for message in world.database.heard if isinstance(message, Decision)]
@@ -74,14 +75,14 @@ async def test_a_participant_in_doubt_is_answered_by_the_leader_alone_and_never_
     world.payment.on_arrival = hold
     async with two_executors(world) as (a, b):
         first, second = Attempt(ORDER, 1, 1), Attempt(ORDER, 2, 1)
-        await eventually(lambda: world.database.memory.in_doubt == (first,), "it has voted, and hears nothing")
+        await eventually_async(lambda: world.database.memory.in_doubt == (first,), "it has voted, and hears nothing")
         # Between its vote and COMMIT; then a follower.
         assert await ask(a, first) is ResolutionKind.UNDECIDED
         with pytest.raises(NotLeader):
             await ask(b, first)
         # B leads, and A has not heard of it: what it still does for its attempt ends nothing, nor does what it says.
         b.node.become(term=2, ready=True)
-        await eventually(lambda: world.database.memory.in_doubt == (second,), "it has voted for the new leader")
+        await eventually_async(lambda: world.database.memory.in_doubt == (second,), "it has voted for the new leader")
         for own_and_later in (first, second):
             assert await ask(a, own_and_later) is ResolutionKind.UNDECIDED
         # Now it knows. Then the new one, about the old epoch, its own, and one that it has not heard of.

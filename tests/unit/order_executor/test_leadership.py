@@ -7,8 +7,9 @@ import pytest
 import structlog
 
 from order_executor import leader_epoch
+from tests.support.waiting import eventually_async
 from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import Message, World, eventually, order_id, queued_order
+from tests.unit.order_executor.world import Message, World, order_id, queued_order
 from utils.two_phase_commit.messages import Transaction
 
 
@@ -30,7 +31,7 @@ async def test_undecided_orders_are_bounded_and_held_ones_are_named() -> None:
     world.queue.put(*(queued_order(number) for number in range(50)))
     setup = Setup(world, in_flight_max=8)
     async with setup.running():
-        await eventually(lambda: len(world.queue.handed_out) == 8, "as many as it may hold")
+        await eventually_async(lambda: len(world.queue.handed_out) == 8, "as many as it may hold")
         await asyncio.sleep(0.1)
         assert len(world.queue.handed_out) == 8
         world.payment.is_away = False
@@ -45,7 +46,9 @@ async def test_an_order_in_hand_that_comes_again_is_not_taken_twice() -> None:
     world.queue.forgets_claims = True
     setup = Setup(world)
     async with setup.running():
-        await eventually(lambda: world.queue.handed_out.count(order_id(1)) > 3, "it is handed out again and again")
+        await eventually_async(
+            lambda: world.queue.handed_out.count(order_id(1)) > 3, "it is handed out again and again"
+        )
         assert setup.executor.orders_in_flight == 1
         prepared = [message.attempt for message in world.database.heard if isinstance(message, Transaction)]
         assert len(prepared) == len(set(prepared))
@@ -59,9 +62,9 @@ async def test_a_participant_that_is_away_delays_and_never_rejects() -> None:
     world.queue.put(queued_order(1))
     setup = Setup(world)
     async with setup.running():
-        await eventually(lambda: world.payment.calls > 5, "payment was tried again and again")
+        await eventually_async(lambda: world.payment.calls > 5, "payment was tried again and again")
         assert world.queue.results == {}
-        await eventually(lambda: world.database.memory.in_doubt == (), "a given-up attempt gives its copies back")
+        await eventually_async(lambda: world.database.memory.in_doubt == (), "a given-up attempt gives its copies back")
         world.payment.is_away = False
         await setup.all_end()
     assert world.queue.results[order_id(1)].approved
@@ -81,12 +84,12 @@ async def test_orders_wait_for_nobody_else() -> None:
     world.payment.poison = frozenset({poisoned})
     world.queue.put(queued_order(1))
     async with setup.running():
-        await eventually(lambda: world.database.calls == 1, "the stuck call is under way")
+        await eventually_async(lambda: world.database.calls == 1, "the stuck call is under way")
         world.queue.put(*(queued_order(number) for number in range(2, 60)))
         others = {order_id(number) for number in range(3, 60)}
-        await eventually(lambda: world.queue.results.keys() == others, "all but the two end")
+        await eventually_async(lambda: world.queue.results.keys() == others, "all but the two end")
         world.payment.poison = frozenset()
-        await eventually(lambda: poisoned in world.queue.results, "what is understood later ends later")
+        await eventually_async(lambda: poisoned in world.queue.results, "what is understood later ends later")
         assert stuck not in world.queue.results
 
 
@@ -100,7 +103,7 @@ async def test_a_queue_that_is_away_is_told_when_it_is_back() -> None:
 
     world.queue.on_complete = go_away
     async with setup.running():
-        await eventually(lambda: len(world.till.captured) == 5, "all are captured")
+        await eventually_async(lambda: len(world.till.captured) == 5, "all are captured")
         assert world.queue.results == {}
         assert len(setup.decisions.unfinished()) == 5
         world.queue.on_complete = None
@@ -121,9 +124,9 @@ async def test_the_last_copy_goes_to_whoever_can_pay() -> None:
     world.payment.on_arrival = hold
     world.queue.put(queued_order(1))
     async with setup.running():
-        await eventually(lambda: world.shelf.reserved.keys() == {order_id(1)}, "the last copy is reserved")
+        await eventually_async(lambda: world.shelf.reserved.keys() == {order_id(1)}, "the last copy is reserved")
         world.queue.put(queued_order(2))
-        await eventually(
+        await eventually_async(
             lambda: any(
                 message.attempt.order_id == order_id(2) and message.attempt.number > 2
                 for message in world.database.heard
@@ -146,7 +149,7 @@ async def test_what_is_finished_is_forgotten_everywhere(monkeypatch: pytest.Monk
     async with setup.running():
         await setup.all_end()
         # Participants hear of it with the next order.
-        await eventually(lambda: setup.decisions.finished_below > 90, "what is finished is published")
+        await eventually_async(lambda: setup.decisions.finished_below > 90, "what is finished is published")
         world.queue.put(queued_order(100, title="Book B"))
         await setup.all_end()
     assert setup.decisions.finished_count == 101
@@ -176,5 +179,5 @@ async def test_a_deposed_leader_that_asks_about_a_finished_order_raises_no_alarm
         async with setup.running():
             async with asyncio.timeout(20):
                 await deposed.wait()
-            await eventually(lambda: setup.executor.orders_in_flight == 0, "the epoch has ended")
+            await eventually_async(lambda: setup.executor.orders_in_flight == 0, "the epoch has ended")
     assert not [entry for entry in logs if "alarm" in entry["event"]]

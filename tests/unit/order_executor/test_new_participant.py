@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Sequence
 
+from tests.support.waiting import eventually_async
 from tests.unit.order_executor.setup import Setup
 from tests.unit.order_executor.world import (
     PRICE_CENTS,
@@ -10,7 +11,6 @@ from tests.unit.order_executor.world import (
     ParticipantDouble,
     Till,
     World,
-    eventually,
     order_id,
     queued_order,
 )
@@ -76,9 +76,9 @@ async def test_an_order_waits_for_a_participant_that_is_not_configured_any_more(
     setup = Setup(world, term=7)
     decided_before(world, setup, "database", "payment", "points")
     async with setup.running():
-        await eventually(lambda: len(world.till.captured) == 1, "the others are told")
+        await eventually_async(lambda: len(world.till.captured) == 1, "the others are told")
         world.queue.put(queued_order(2))
-        await eventually(lambda: order_id(2) in world.queue.results, "other orders go on")
+        await eventually_async(lambda: order_id(2) in world.queue.results, "other orders go on")
         assert order_id(1) not in world.queue.results
 
 
@@ -90,7 +90,7 @@ async def test_the_queue_takes_the_result_of_an_order_that_many_participants_tri
     world.queue.put(queued_order(1))
     setup = Setup(world, joined=joined)
     async with setup.running():
-        await eventually(lambda: attempts(joined["gifts"]) > EVENTS_MAX, "it is tried again and again")
+        await eventually_async(lambda: attempts(joined["gifts"]) > EVENTS_MAX, "it is tried again and again")
         world.payment.is_away = False
         await setup.all_end()
     story = world.queue.results[order_id(1)].story

@@ -6,8 +6,9 @@ import pytest
 import structlog
 
 from order_executor import refunds
+from tests.support.waiting import eventually_async
 from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import ParticipantDouble, QueueDouble, World, eventually, order_id, queued_order
+from tests.unit.order_executor.world import ParticipantDouble, QueueDouble, World, order_id, queued_order
 
 
 def world_with_approved(*numbers: int) -> World:
@@ -17,7 +18,7 @@ def world_with_approved(*numbers: int) -> World:
 
 
 async def all_refunded(world: World) -> None:
-    await eventually(lambda: None not in world.queue.refunds.values(), "all refunds end")
+    await eventually_async(lambda: None not in world.queue.refunds.values(), "all refunds end")
     world.assert_books_agree()
 
 
@@ -69,8 +70,8 @@ async def test_what_was_never_captured_is_an_alarm_and_holds_no_other_refund_up(
         with structlog.testing.capture_logs() as logs:
             for order in (*lost, order_id(41)):
                 world.queue.request_refund(order)
-            await eventually(lambda: world.queue.refunds[order_id(41)] is not None, "the other refund ends")
-            await eventually(lambda: any(entry["log_level"] == "error" for entry in logs), "somebody is told")
+            await eventually_async(lambda: world.queue.refunds[order_id(41)] is not None, "the other refund ends")
+            await eventually_async(lambda: any(entry["log_level"] == "error" for entry in logs), "somebody is told")
     assert {order for order, code in world.queue.refunds.items() if code is None} == set(lost)
     assert world.till.refunded == world.shelf.restocked == {order_id(41)}
 
@@ -99,7 +100,7 @@ async def test_refunds_in_hand_are_bounded_and_all_end(monkeypatch: pytest.Monke
         await setup.all_end()
         for number in numbers:
             world.queue.request_refund(order_id(number))
-        await eventually(lambda: at_once == refunds_max, "as many as may be are in hand")
+        await eventually_async(lambda: at_once == refunds_max, "as many as may be are in hand")
         gate.set()
         await all_refunded(world)
     assert most == refunds_max

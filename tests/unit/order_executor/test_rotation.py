@@ -6,8 +6,9 @@ from collections.abc import Sequence
 import pytest
 
 from order_executor import leader_epoch
+from tests.support.waiting import eventually_async
 from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import Message, World, eventually, order_id, queued_order
+from tests.unit.order_executor.world import Message, World, order_id, queued_order
 
 
 async def hang(_method: str, _messages: Sequence[Message]) -> None:
@@ -20,7 +21,7 @@ async def test_leadership_is_handed_on_after_so_many_orders_with_none_in_hand() 
     setup = Setup(world, rotate_after=3)
     async with setup.running():
         for term in range(1, 4):
-            await eventually(lambda term=term: setup.node.transfers == term, "it hands over")  # type: ignore[misc]
+            await eventually_async(lambda term=term: setup.node.transfers == term, "it hands over")  # type: ignore[misc]
             assert setup.executor.orders_in_flight == 0
             assert len(world.queue.results) == 3 * term
             polls = len(world.queue.polls)
@@ -39,13 +40,13 @@ async def test_a_drained_leader_polls_again_only_when_nobody_takes_over() -> Non
     world.queue.put(queued_order(1))
     setup = Setup(world, rotate_after=1)
     async with setup.running():
-        await eventually(lambda: setup.node.transfers == 1, "it hands over")
+        await eventually_async(lambda: setup.node.transfers == 1, "it hands over")
         polls = len(world.queue.polls)
         world.queue.put(queued_order(2))
         await asyncio.sleep(0.05)
         assert len(world.queue.polls) == polls
         setup.node.transfer_fails.set()
-        await eventually(lambda: setup.node.transfers == 2, "it leads on, and tries again after the next order")
+        await eventually_async(lambda: setup.node.transfers == 2, "it leads on, and tries again after the next order")
         assert world.queue.results[order_id(2)].epoch == 1
         setup.node.become(term=2, ready=False)
     await setup.all_end()
@@ -65,12 +66,12 @@ async def test_a_slow_order_puts_rotation_off_and_holds_nobody_up(monkeypatch: p
     world.payment.on_arrival = slow
     world.queue.put(queued_order(1))
     async with setup.running():
-        await eventually(lambda: world.payment.calls == 1, "the slow order is under way")
+        await eventually_async(lambda: world.payment.calls == 1, "the slow order is under way")
         world.queue.put(*(queued_order(number) for number in range(2, 12)))
-        await eventually(lambda: len(world.queue.results) == 10, "the others end")
+        await eventually_async(lambda: len(world.queue.results) == 10, "the others end")
         assert setup.node.transfers == 0
         answered.set()
-        await eventually(lambda: setup.node.transfers == 1, "leadership is handed on when it has ended")
+        await eventually_async(lambda: setup.node.transfers == 1, "leadership is handed on when it has ended")
         assert world.queue.results[order_id(1)].epoch == 1
         prepared = [message.attempt for message in world.payment.heard if message.attempt.order_id == order_id(1)]
         assert {attempt.number for attempt in prepared} == {1}
@@ -88,13 +89,13 @@ async def test_a_leader_that_stops_ends_what_is_in_hand_and_takes_nothing_more()
     world.payment.on_arrival = slow
     world.queue.put(queued_order(1))
     async with setup.running():
-        await eventually(lambda: world.payment.calls == 1, "an order is under way")
+        await eventually_async(lambda: world.payment.calls == 1, "an order is under way")
         retiring = asyncio.create_task(setup.executor.retire())
         await asyncio.sleep(0.05)
         world.queue.put(queued_order(2))
         assert setup.node.transfers == 0
         votes.set()
-        await eventually(lambda: setup.node.transfers == 1, "it hands over")
+        await eventually_async(lambda: setup.node.transfers == 1, "it hands over")
         assert world.queue.results.keys() == {order_id(1)}
         setup.node.become(term=2, ready=False)
         await retiring
@@ -111,7 +112,7 @@ async def test_a_leader_that_stops_leaves_a_slow_order_to_the_next_one(monkeypat
     world.payment.on_arrival = hang
     world.queue.put(queued_order(1))
     async with setup.running():
-        await eventually(lambda: world.payment.calls == 1, "an order is under way")
+        await eventually_async(lambda: world.payment.calls == 1, "an order is under way")
         setup.node.transfer_fails.set()
         await asyncio.wait_for(setup.executor.retire(), 10)
         assert setup.node.transfers == 1
@@ -123,7 +124,7 @@ async def test_a_node_that_stops_as_it_begins_to_lead_takes_no_order() -> None:
     setup.world.queue.put(queued_order(1))
 
     async def take_over() -> None:
-        await eventually(lambda: setup.node.transfers == 1, "it hands over")
+        await eventually_async(lambda: setup.node.transfers == 1, "it hands over")
         setup.node.become(term=2, ready=False)
 
     async with setup.running(), asyncio.TaskGroup() as tasks:

@@ -4,8 +4,9 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
+from tests.support.waiting import eventually_async
 from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import World, eventually, order_id, queued_order
+from tests.unit.order_executor.world import World, order_id, queued_order
 from utils.clocks.story import ORDER_EXECUTOR, tell
 from utils.clocks.vector_clock import VectorClock
 from utils.observe import tracing
@@ -31,7 +32,7 @@ async def test_the_decision_of_an_earlier_leader_is_delivered_in_the_same_trace(
     tracing.use(SdkTracer(provider))
     try:
         async with setup.running():
-            await eventually(lambda: setup.decisions.unfinished() == [], "the order is finished")
+            await eventually_async(lambda: setup.decisions.unfinished() == [], "the order is finished")
     finally:
         tracing.use(None)
     spans = exporter.get_finished_spans()

@@ -21,7 +21,6 @@ from utils.two_phase_commit.messages import (
 from utils.two_phase_commit.participant import HoldResult, MemoryRecords, ParticipantCore, Phase
 
 PRICE_CENTS = 1_000
-WAIT_S = 20.0
 
 Message = Transaction | Decision
 Listener = Callable[[str, Sequence[Message]], Awaitable[None]]
@@ -39,14 +38,6 @@ def queued_order(number: int, quantity: int = 1, title: str = "Book A") -> Queue
         amount_cents=PRICE_CENTS * quantity,
         instrument=PaymentInstrument(PaymentMethod.CARD, "visa", "1111"),
     )
-
-
-async def eventually(holds: Callable[[], bool], what: str) -> None:
-    """Lets everybody run until `holds`; after WAIT_S the test fails."""
-    async with asyncio.timeout(WAIT_S):
-        while not holds():  # noqa: ASYNC110 - what holds is spread over many objects, none of which tells
-            await asyncio.sleep(0.002)
-    assert holds(), what
 
 
 class Shelf:

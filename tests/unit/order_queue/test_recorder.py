@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Sequence
 
 import psycopg
 import pytest
@@ -11,6 +11,7 @@ import structlog
 from order_queue.commands import Bounds
 from order_queue.record_store import RecordStore
 from order_queue.recorder import BATCH_MAX, FORGOTTEN_MAX, OrderRecorder
+from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Harness
 from utils.domain.order_record import OrderRecord
@@ -72,17 +73,12 @@ async def recording(
         assert task.cancelled() or task.exception() is None
 
 
-async def until(condition: Callable[[], bool]) -> None:
-    while not condition():  # noqa: ASYNC110 what is waited for ends in tests' fakes, which wake nobody
-        await asyncio.sleep(0.001)
-
-
 async def test_ended_orders_are_written_in_order_and_marked() -> None:
     queue, store = Harness(), FakeStore()
     queue.commit(words.enqueue(1), words.enqueue(2), words.rejection(3))
     async with recording(queue, store):
         queue.commit(words.complete(words.approved(2)))
-        await until(lambda: queue.machine.unrecorded_count == 0)
+        await eventually_async(lambda: queue.machine.unrecorded_count == 0, "all orders are recorded")
     assert store.order_ids == [words.order_id(3), words.order_id(2)]
     assert queue.machine.record(words.order_id(2)) is not None
     assert store.closed == 1
@@ -95,7 +91,7 @@ async def test_orders_that_end_together_are_written_together() -> None:
         for number in range(20):
             queue.commit(words.rejection(number))
             await asyncio.sleep(0)
-        await until(lambda: queue.machine.unrecorded_count == 0)
+        await eventually_async(lambda: queue.machine.unrecorded_count == 0, "all orders are recorded")
     assert [len(batch) for batch in store.batches] == [20]
 
 
@@ -112,7 +108,7 @@ async def test_orders_that_end_while_others_are_written_wait_for_each_other() ->
     store = BusyStore()
     async with recording(queue, store, interval_s=0.1):
         queue.commit(words.rejection(1))
-        await until(lambda: len(store.order_ids) == 3)
+        await eventually_async(lambda: len(store.order_ids) == 3, "all orders are written")
     assert [len(batch) for batch in store.batches] == [1, 2]
 
 
@@ -121,7 +117,7 @@ async def test_a_backlog_is_written_in_bounded_batches() -> None:
     bounds = Bounds(pending_max=9, unrecorded_max=9_999)
     queue.commit(*(words.rejection(number, bounds=bounds) for number in range(2 * BATCH_MAX + 1)))
     async with recording(queue, store):
-        await until(lambda: queue.machine.unrecorded_count == 0)
+        await eventually_async(lambda: queue.machine.unrecorded_count == 0, "all orders are recorded")
     assert [len(batch) for batch in store.batches] == [BATCH_MAX, BATCH_MAX, 1]
 
 
@@ -132,9 +128,9 @@ async def test_without_postgresql_nothing_is_marked_until_it_is_back(failure: Ex
     store.failures = [failure] * 4
     with structlog.testing.capture_logs() as logs:
         async with recording(queue, store):
-            await until(lambda: len(store.failures) < 4)
+            await eventually_async(lambda: len(store.failures) < 4, "a write has failed")
             assert queue.machine.unrecorded_count == 1
-            await until(lambda: queue.machine.unrecorded_count == 0)
+            await eventually_async(lambda: queue.machine.unrecorded_count == 0, "all orders are recorded")
     assert store.order_ids == [words.order_id(1)]
     assert [entry["log_level"] for entry in logs] == ["warning"] * 4 + ["info"]
 
@@ -144,7 +140,7 @@ async def test_orders_that_were_written_but_not_marked_are_written_again() -> No
     queue.commit(words.rejection(1))
     queue.consensus.failures = [OutcomeUnknownError("lost")]
     async with recording(queue, store):
-        await until(lambda: queue.machine.unrecorded_count == 0)
+        await eventually_async(lambda: queue.machine.unrecorded_count == 0, "all orders are recorded")
     assert store.order_ids == [words.order_id(1)] * 2
 
 
@@ -158,7 +154,7 @@ async def test_only_the_leader_writes_and_a_new_leader_goes_on() -> None:
         assert not store.tried.is_set()
         queue.consensus.win_leadership()
         queue.wakeups.wake_all()
-        await until(lambda: queue.machine.unrecorded_count == 0)
+        await eventually_async(lambda: queue.machine.unrecorded_count == 0, "all orders are recorded")
     assert store.order_ids == [words.order_id(1)]
 
 
@@ -168,9 +164,11 @@ async def test_old_orders_are_forgotten_in_bounded_batches() -> None:
     queue.commit(*(words.rejection(number, bounds=bounds) for number in range(FORGOTTEN_MAX + 1)))
     store.old_up_to = FORGOTTEN_MAX + 1
     async with recording(queue, store):
-        await until(lambda: queue.machine.is_forgotten(words.order_id(0)))
+        await eventually_async(lambda: queue.machine.is_forgotten(words.order_id(0)), "the order is evicted")
         queue.commit(words.rejection(5_000))
-        await until(lambda: queue.machine.is_forgotten(words.order_id(FORGOTTEN_MAX)))
+        await eventually_async(
+            lambda: queue.machine.is_forgotten(words.order_id(FORGOTTEN_MAX)), "the order is evicted"
+        )
     assert not queue.machine.is_forgotten(words.order_id(5_000))
     assert queue.machine.ended_count == FORGOTTEN_MAX + 2
 
@@ -179,13 +177,13 @@ async def test_the_oldest_orders_are_forgotten_when_there_are_too_many() -> None
     queue, store = Harness(), FakeStore()
     queue.commit(*(words.rejection(number) for number in range(8)))
     async with recording(queue, store, remembered_max=5):
-        await until(lambda: queue.machine.remembered_count == 5)
+        await eventually_async(lambda: queue.machine.remembered_count == 5, "the oldest orders are evicted")
         assert [queue.machine.is_forgotten(words.order_id(number)) for number in range(8)] == [True] * 3 + [False] * 5
         store.failures = [psycopg.OperationalError("gone")] * 2
         queue.commit(*(words.rejection(number) for number in range(8, 12)))
-        await until(lambda: len(store.failures) == 1)
+        await eventually_async(lambda: len(store.failures) == 1, "a write has failed")
         assert queue.machine.remembered_count == 9, "what PostgreSQL does not have is kept"
-        await until(lambda: queue.machine.remembered_count == 5)
+        await eventually_async(lambda: queue.machine.remembered_count == 5, "the oldest orders are evicted")
 
 
 async def test_orders_are_recorded_also_when_their_age_cannot_be_read() -> None:
@@ -197,6 +195,6 @@ async def test_orders_are_recorded_also_when_their_age_cannot_be_read() -> None:
     store.recorded_before = away  # type: ignore[method-assign]
     queue.commit(words.rejection(1))
     async with recording(queue, store):
-        await until(lambda: queue.machine.unrecorded_count == 0)
+        await eventually_async(lambda: queue.machine.unrecorded_count == 0, "all orders are recorded")
         queue.commit(words.rejection(2))
-        await until(lambda: len(store.order_ids) == 2)
+        await eventually_async(lambda: len(store.order_ids) == 2, "all orders are written")

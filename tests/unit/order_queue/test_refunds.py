@@ -9,9 +9,10 @@ import structlog
 from order_queue.commands import Bounds, Changed, CompleteRefund, Full, RefundCompleted, encode
 from order_queue.queue_machine import QueueMachine
 from order_queue.refund_servicer import RefundServicer
+from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import WAIT_MS, Context, Harness, started
-from tests.unit.order_queue.test_recorder import FakeStore, recording, until
+from tests.unit.order_queue.test_recorder import FakeStore, recording
 from tests.unit.order_queue.words import request_refund
 from utils.pb import refund_pb2 as pb
 from utils.raft.errors import OutcomeUnknownError
@@ -222,9 +223,9 @@ async def test_a_full_queue_takes_no_refund() -> None:
 async def test_a_refund_is_recorded_when_it_is_requested_and_when_it_is_done() -> None:
     queue, store = queue_with_approved(1), FakeStore()
     async with recording(queue, store):
-        await until(lambda: queue.machine.unrecorded_count == 0)
+        await eventually_async(lambda: queue.machine.unrecorded_count == 0, "all orders are recorded")
         await queue.request(1)
-        await until(lambda: queue.machine.unrecorded_count == 0)
+        await eventually_async(lambda: queue.machine.unrecorded_count == 0, "all orders are recorded")
         await queue.complete_refund(1)
-        await until(lambda: queue.machine.unrecorded_count == 0)
+        await eventually_async(lambda: queue.machine.unrecorded_count == 0, "all orders are recorded")
     assert store.order_ids == [words.order_id(1)] * 3

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from tests.unit.order_executor.world import eventually
+from tests.support.waiting import eventually_async
 from utils.rpc.batching import CALLS_MAX, ITEMS_MAX, Batcher
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, NotLeader, ResourceExhausted, Unavailable
 
@@ -49,7 +49,7 @@ async def test_calls_are_bounded_in_size_and_number() -> None:
     peer.slow = set(everything)
     batcher = Batcher(peer.send)
     results = asyncio.create_task(submit(batcher, everything))
-    await eventually(lambda: len(peer.batches) == CALLS_MAX, "all calls that may run, run")
+    await eventually_async(lambda: len(peer.batches) == CALLS_MAX, "all calls that may run, run")
     await asyncio.sleep(0.1)
     assert len(peer.batches) == CALLS_MAX
     peer.released.set()
@@ -62,7 +62,7 @@ async def test_items_gather_while_a_call_is_under_way() -> None:
     peer.slow = {0}
     batcher = Batcher(peer.send)
     first = batcher.submit(0)
-    await eventually(lambda: len(peer.batches) == 1, "the first call is under way")
+    await eventually_async(lambda: len(peer.batches) == 1, "the first call is under way")
     others = [batcher.submit(item) for item in range(1, 6)]
     peer.released.set()
     assert await asyncio.gather(first, *others) == [0, 2, 4, 6, 8, 10]
@@ -100,7 +100,7 @@ async def test_a_cancelled_item_is_not_sent() -> None:
     peer.slow = {1}
     batcher = Batcher(peer.send)
     submitters = [batcher.submit(1)]
-    await eventually(lambda: peer.batches == [[1]], "the first call is under way")
+    await eventually_async(lambda: peer.batches == [[1]], "the first call is under way")
     submitters += [batcher.submit(item) for item in (2, 3)]
     submitters[1].cancel()
     peer.released.set()
@@ -116,11 +116,11 @@ async def test_calls_end_with_their_group() -> None:
         async with asyncio.TaskGroup() as tasks:
             batcher = Batcher(peer.send, start=tasks.create_task)
             batcher.submit(1)
-            await eventually(lambda: peer.batches == [[1]], "the call is under way")
+            await eventually_async(lambda: peer.batches == [[1]], "the call is under way")
             await batcher.submit(2)
 
     task = asyncio.create_task(work())
-    await eventually(lambda: len(peer.batches) == 2 or task.done(), "the second call may have started")
+    await eventually_async(lambda: len(peer.batches) == 2 or task.done(), "the second call may have started")
     task.cancel()
     await asyncio.wait((task,))
     assert task.cancelled()

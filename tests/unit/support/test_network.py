@@ -9,9 +9,9 @@ import pytest
 
 from tests.support.network import Network
 
-# Nothing comes within this time: longer than anything takes that is not cut.
+# How long a partition lasts: longer than any delivery takes without one.
 SILENCE_S = 0.5
-ARRIVAL_S_MAX = 10.0
+ARRIVAL_S_MAX = 30.0
 
 
 @dataclass
@@ -124,7 +124,11 @@ async def test_what_was_held_arrives_when_tcp_would_repeat_it(pair: Pair) -> Non
     pair.network.cut(["caller"], ["server"])
     said_at = loop.time()
     caller.say(b"late")
-    await asyncio.sleep(0.8)
+    # The proxy counts from when it reads the bytes. It has read them once it has relayed later ones.
+    server.say(b"barrier")
+    await caller.hears(b"barrier")
+    partition_s = 0.8
+    await asyncio.sleep(partition_s)
     pair.network.heal()
     await server.hears(b"late")
     assert loop.time() - said_at >= 1.4

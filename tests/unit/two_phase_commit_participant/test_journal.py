@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.waiting import eventually_async
 from tests.unit.two_phase_commit_participant.points import SCHEMA, Earned, Points
 from tests.unit.two_phase_commit_participant.words import attempt, commit, compensation, order_id, transaction
 from utils.formats import FormatTooNewError
@@ -78,7 +79,7 @@ async def test_a_vote_leaves_only_once_it_is_on_the_disk(journal: HeldJournal) -
         assert await journal.is_writing()
         # Nor does anybody else hear of it.
         read = asyncio.create_task(participant.in_doubt())
-        await asyncio.sleep(0.01)
+        await eventually_async(lambda: participant._questions._waiting, "the read queues behind the write")
         assert not vote.done()
         assert not read.done()
         journal.gate.set()
@@ -92,7 +93,7 @@ async def test_what_comes_during_a_write_is_written_together(journal: HeldJourna
         first = prepare(participant, 1)
         assert await journal.is_writing()
         others = [prepare(participant, order) for order in range(2, 30)]
-        await asyncio.sleep(0.01)
+        await eventually_async(lambda: len(participant._questions._waiting) == len(others), "all of them queue")
         journal.gate.set()
         await asyncio.gather(first, *others)
         assert journal.commits == 2

@@ -6,6 +6,7 @@ from contextlib import ExitStack
 import pytest
 from structlog.testing import CapturingLogger
 
+from tests.support.waiting import eventually_async
 from utils.clocks.vector_clock import VectorClock
 from utils.pb import verification_pb2
 from utils.rpc.errors import AlreadyExists, FailedPrecondition, InvalidArgument, ResourceExhausted
@@ -24,11 +25,6 @@ def run_id(number: int) -> RunId:
 
 def table(**limits: float) -> RunTable:
     return RunTable(FRAUD_DETECTION, RunLimits(**limits))  # type: ignore[arg-type]
-
-
-async def until_empty(runs: RunTable) -> None:
-    while len(runs):  # noqa: ASYNC110 - expiry tells nobody
-        await asyncio.sleep(0.005)
 
 
 @pytest.mark.parametrize(
@@ -135,7 +131,7 @@ async def test_runs_of_every_kind_expire(monkeypatch: pytest.MonkeyPatch) -> Non
     runs.forget(run_id(2))
     with runs.begin(run_id(3), NOTHING, 0.01):
         pass
-    await until_empty(runs)
+    await eventually_async(lambda: len(runs) == 0, "all runs expire")
     assert [call.kwargs["order_id"] for call in log.calls] == [run_id(3).order_id]
     assert runs._sweeper is None, "an empty table costs nothing"
 
@@ -145,4 +141,4 @@ async def test_an_active_run_does_not_expire() -> None:
     with runs.begin(run_id(1), NOTHING, 0.001) as run:
         await asyncio.sleep(0.05)
         assert not run.stopped.is_set()
-    await until_empty(runs)
+    await eventually_async(lambda: len(runs) == 0, "all runs expire")

@@ -11,6 +11,7 @@ import pytest
 
 from tests.scenarios.stage import Stage
 from tests.support.journal import Journal
+from tests.support.waiting import eventually_async
 from tests.unit.raft.io.memory import MemoryNetwork, MemoryStorage
 from utils.config import ConfigError
 from utils.raft.config import RaftConfig
@@ -44,8 +45,7 @@ async def test_a_long_log_is_replaced_by_a_snapshot_and_a_restart_goes_on_from_t
         await node.read_barrier(timeout_s=_WAIT_S)
         assert machine.commands == commands
         term = node.status.term
-        while not disk.base.index:  # noqa: ASYNC110 the disk tells nobody
-            await asyncio.sleep(0.001)
+        await eventually_async(lambda: disk.base.index, "the log is compacted")
     assert disk.snapshot.last_included_index >= 10
     assert disk.base.index == disk.snapshot.last_included_index - 1
     assert len(disk.entries) == 16 - disk.base.index

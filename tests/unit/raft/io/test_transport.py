@@ -11,6 +11,7 @@ import grpc
 import pytest
 import structlog
 
+from tests.support.waiting import eventually_async
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.messages import (
     AppendEntriesRequest,
@@ -95,6 +96,19 @@ def _message(term: int, *, sender: str = "node_1", recipient: str = "node_2") ->
     return RaftMessage(sender, recipient, PreVoteRequest(term, 0, 0))
 
 
+async def _deliver(message: RaftMessage, transport: GrpcTransport, inbox: Inbox) -> None:
+    """Resends the message until it arrives, as Raft does, because a transport drops messages when it reconnects."""
+
+    def has_arrived() -> bool:
+        while not inbox.messages.empty():
+            if inbox.messages.get_nowait() == message:
+                return True
+        transport.send([message])
+        return False
+
+    await eventually_async(has_arrived, "the message arrives")
+
+
 async def test_messages_arrive_in_order() -> None:
     inbox = Inbox()
     async with _served(_servicer(inbox)) as port, _transport(port) as transport:
@@ -142,13 +156,8 @@ async def test_only_a_peer_that_says_nothing_gets_a_new_connection(
     inbox = Inbox()
     servicer = Counted(inbox, cluster_id="c", node_id="node_2")
     async with _served(servicer) as port, _transport(port) as transport:
-        for pause_s in (50, 50, 50, 50, 1_000, 50):
-            # What was taken when a silence was noticed is lost, and sent again.
-            while inbox.messages.empty():
-                transport.send([_message(1)])
-                await asyncio.sleep(0.02)
-            while not inbox.messages.empty():
-                inbox.messages.get_nowait()
+        for term, pause_s in enumerate((50, 50, 50, 50, 1_000, 50), start=1):
+            await _deliver(_message(term), transport, inbox)
             if answers:
                 transport.heard("node_2")
             passed_s += pause_s
@@ -160,22 +169,25 @@ async def test_a_peer_that_refuses_again_and_again_is_logged_once() -> None:
     inbox = Inbox()
     servicer = Counted(inbox, cluster_id="c", node_id="node_2")
     async with _served(servicer) as port, _transport(port) as transport:
+
+        def is_refused_repeatedly() -> bool:
+            transport.send([RaftMessage("node_8", "node_2", TimeoutNowRequest(1))])
+            return servicer.streams >= 4
+
+        def has_logged_recovery() -> bool:
+            transport.send([_message(1)])
+            if not inbox.messages.empty():
+                transport.heard("node_2")
+            return bool(logs)
+
         with structlog.testing.capture_logs() as logs:
-            async with asyncio.timeout(_WAIT_S_MAX):
-                while servicer.streams < 4:
-                    transport.send([RaftMessage("node_8", "node_2", TimeoutNowRequest(1))])
-                    await asyncio.sleep(0.01)
+            await eventually_async(is_refused_repeatedly, "the fourth stream is opened")
             assert sorted(line["event"] for line in logs) == [
                 "this node cannot reach a peer",
                 "this node refused a stream",
             ]
             logs.clear()
-            async with asyncio.timeout(_WAIT_S_MAX):
-                while not logs:
-                    transport.send([_message(1)])
-                    await asyncio.sleep(0.01)
-                    if not inbox.messages.empty():
-                        transport.heard("node_2")
+            await eventually_async(has_logged_recovery, "the recovery is logged")
             assert [line["event"] for line in logs] == ["this node can reach a peer again"]
 
 
@@ -207,14 +219,6 @@ async def _listening(inbox: Inbox) -> AsyncIterator[int]:
         await listener.stop()
 
 
-async def _send_until(inbox: Inbox, transport: GrpcTransport) -> None:
-    """Until messages arrive in this inbox."""
-    async with asyncio.timeout(_WAIT_S_MAX):
-        while inbox.messages.empty():
-            transport.send([_message(1)])
-            await asyncio.sleep(0.01)
-
-
 async def test_a_peer_that_has_told_its_port_gets_messages_directly_while_that_is_possible(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -224,7 +228,7 @@ async def test_a_peer_that_has_told_its_port_gets_messages_directly_while_that_i
         assert transport._addresses is not None
         async with _listening(direct) as direct_port:
             transport._addresses.heard("node_2", f"127.0.0.1:{port}", direct_port)
-            await _send_until(direct, transport)
+            await _deliver(_message(1), transport, direct)
             sent = [_message(term) for term in range(2, 102)]
             transport.send(sent)
             received = [await direct.next()]
@@ -234,9 +238,7 @@ async def test_a_peer_that_has_told_its_port_gets_messages_directly_while_that_i
             assert direct.heard_from == {"127.0.0.1:1"}
         assert await direct.ended.get() == "node_1"
         # Nobody listens there any more.
-        while not streamed.messages.empty():
-            await streamed.next()
-        await _send_until(streamed, transport)
+        await _deliver(_message(102), transport, streamed)
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,14 @@
+"""test_lease.py runs in virtual time. Tests that use sockets cannot."""
+
+import asyncio
+from collections.abc import Callable
+
+import pytest
+
+from tests.unit.order_executor.virtual_time import VirtualTimeLoop
+
+
+def pytest_asyncio_loop_factories(item: pytest.Item) -> dict[str, Callable[[], asyncio.AbstractEventLoop]]:
+    if item.path.name == "test_lease.py":
+        return {"virtual time": VirtualTimeLoop}
+    return {"real time": asyncio.new_event_loop}
