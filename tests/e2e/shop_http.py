@@ -39,16 +39,11 @@ def shop_http(system: RunningSystem) -> Iterator[httpx.Client]:
 def exported(http: httpx.Client, order_id: str) -> list[LoggedEvent]:
     """The order's events with their clocks, as ShiViz would draw them; waits while nobody can tell them."""
 
-    told: list[str] = []
-
-    def is_told() -> bool:
+    def export() -> httpx.Response | None:
         response = http.get(f"/v2/orders/{order_id}/clock", params={"format": "shiviz"})
-        if response.status_code == 200:
-            told.append(response.text)
-        return bool(told)
+        return response if response.status_code == 200 else None
 
-    eventually(is_told, f"the clock of order {order_id} can be had")
-    return parse(told[0])
+    return parse(eventually(export, f"the clock of order {order_id} can be had").text)
 
 
 def checked(response: httpx.Response) -> dict[str, Any] | None:

@@ -3,7 +3,6 @@
 import os
 import shutil
 import subprocess
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -68,12 +67,14 @@ def shopkeeper(tmp_path_factory: pytest.TempPathFactory) -> Shopkeeper:
 def orchestrator(shopkeeper: Shopkeeper) -> Iterator[str]:
     """The URL of an empty shop that runs in the user's data folder."""
     process = shopkeeper.start("up", "--empty", "--free-ports")
+
+    def ready_system() -> state.SystemState | None:
+        assert process.poll() is None
+        system = state.read_state(shopkeeper.data)
+        return system if system is not None and system.ready else None
+
     try:
-        deadline = time.monotonic() + READY_TIMEOUT_S
-        while (system := state.read_state(shopkeeper.data)) is None or not system.ready:
-            assert process.poll() is None
-            assert time.monotonic() < deadline
-            time.sleep(0.2)
+        system = eventually(ready_system, "the shop is ready", READY_TIMEOUT_S)
         yield f"http://{HOST}:{system.process(ORCHESTRATOR).port}"
     finally:
         process.terminate()

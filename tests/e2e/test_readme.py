@@ -4,7 +4,6 @@ import os
 import re
 import signal
 import subprocess
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -15,6 +14,7 @@ from bookstore import state
 from bookstore.shop_client import order_body
 from bookstore.system import DB_NODES, PORTS, ports_in_use
 from tests.e2e.shop_http import checked
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.system
 
@@ -44,12 +44,13 @@ def running(clone: Path) -> Iterator[Path]:
     log = clone / "up.log"
     with log.open("wb") as output:
         process = subprocess.Popen(["make", "up"], cwd=clone, stdout=output, stderr=output, start_new_session=True)
+
+    def is_ready() -> bool:
+        assert process.poll() is None, log.read_text()
+        return "Ready in" in log.read_text()
+
     try:
-        deadline = time.monotonic() + READY_TIMEOUT_S
-        while "Ready in" not in log.read_text():
-            assert process.poll() is None, log.read_text()
-            assert time.monotonic() < deadline, log.read_text()
-            time.sleep(0.2)
+        eventually(is_ready, lambda: f"the shop is ready\n{log.read_text()}", READY_TIMEOUT_S)
         yield clone
     finally:
         # As a terminal does it on Ctrl-C: make and its child both hear it.

@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from bookstore.ports import reserve_ports
 from tests.support.network import Network
+from tests.support.waiting import eventually_async
 from utils.pb.raft_pb2 import GetRaftStatusRequest, GetRaftStatusResponse
 from utils.pb.raft_pb2_grpc import RaftServiceStub
 from utils.rpc.channel import Channel
@@ -18,7 +19,6 @@ from utils.rpc.errors import ServiceError
 
 # Generous: reached only when something is broken.
 WAIT_S_MAX = 100.0
-_LOOK_AGAIN_S = 0.05
 _STATUS_TIMEOUT_S = 0.5
 
 _P = TypeVar("_P", bound="ReplicatedProcesses")
@@ -65,13 +65,12 @@ class ReplicatedProcesses:
         return (await self.leader_status()).node_id
 
     async def leader_status(self) -> GetRaftStatusResponse:
-        async with asyncio.timeout(WAIT_S_MAX):
-            while True:
-                statuses = await asyncio.gather(*map(self.status, self.node_ids))
-                ready = [status for status in statuses if status is not None and status.ready]
-                if ready:
-                    return max(ready, key=lambda status: status.term)
-                await asyncio.sleep(_LOOK_AGAIN_S)
+        async def of_the_leader() -> GetRaftStatusResponse | None:
+            statuses = await asyncio.gather(*map(self.status, self.node_ids))
+            ready = [status for status in statuses if status is not None and status.ready]
+            return max(ready, key=lambda status: status.term, default=None)
+
+        return await eventually_async(of_the_leader, "a leader is ready", WAIT_S_MAX)
 
     async def close(self) -> None:
         for node_id in list(self.processes):

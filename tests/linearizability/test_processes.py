@@ -12,6 +12,7 @@ from tests.linearizability.history import History
 from tests.linearizability.models import Read, RegisterModel, Write
 from tests.linearizability.processes import WAIT_S_MAX
 from tests.linearizability.report import Report
+from tests.support.waiting import eventually_async
 from utils.pb import database_pb2 as pb
 from utils.rpc.cluster import ClusterChannel
 
@@ -49,8 +50,11 @@ async def test_reads_that_may_be_stale_are_not_linearizable_and_the_checker_sees
         await record(there, Write("a"))
         processes.network.cut([old.node_id], others)
         processes.network.cut(others, [old.node_id])
-        while (await processes.leader_status()).term == old.term:
-            continue
+
+        async def has_new_leader() -> bool:
+            return (await processes.leader_status()).term != old.term
+
+        await eventually_async(has_new_leader, "the majority elects a leader", 100)
         await record(elsewhere, Write("b"))
         await record(there, Read())
         for channel in channels:

@@ -19,6 +19,7 @@ from order_executor.leader_epoch import LeaderEpoch
 from payment.payments import PaymentState
 from tests.orders.services import Database, Log, Payment, Queue, Trap
 from tests.simulation.loop import SimulatedLoop
+from tests.support.waiting import eventually_async
 from utils.db_client.keys import stock_key
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 from utils.domain.order_record import OrderRecord, OrderState
@@ -71,7 +72,7 @@ class System:
         while not self._is_done:
             executor = asyncio.create_task(self._executor().run())
             died = asyncio.create_task(self.trap.executor_died.wait())
-            done = asyncio.create_task(self._until_done())
+            done = asyncio.create_task(eventually_async(lambda: self._is_done, "all orders end", VIRTUAL_S_MAX))
             await asyncio.wait((executor, died, done), return_when=asyncio.FIRST_COMPLETED)
             assert not executor.done(), executor.exception()
             for task in (executor, died, done):
@@ -110,10 +111,6 @@ class System:
     def _is_done(self) -> bool:
         has_ended = self.log.decisions.finished_count == len(ORDERS) and self.queue.machine.pending_count == 0
         return has_ended and self.refunds_requested and not self.queue.machine.unfinished_refunds(1)
-
-    async def _until_done(self) -> None:
-        while not self._is_done:  # noqa: ASYNC110 - what is done is spread over four machines, none of which tells
-            await asyncio.sleep(0.01)
 
     def check(self) -> None:
         """Promises 1 to 4: one end for each order, everybody knows the same, and what was given is taken back once."""

@@ -26,6 +26,7 @@ from bookstore.shop_client import RPC_TIMEOUT_S, runtime
 from bookstore.system import ORCHESTRATOR
 from tests.support.chromium import TIMEOUT_MS, hook
 from tests.support.shop import captures, stock
+from tests.support.waiting import eventually
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import price_key
 
@@ -201,8 +202,7 @@ class Customer:
         title = self._add()
         cents = max(500, (self._price(title) or 1_000) + self._random.choice((-300, 200, 400)))
         self._read(lambda system: _set_price(system, title, cents))
-        while self._price(title) != cents:
-            time.sleep(0.05)
+        eventually(lambda: self._price(title) == cents, "the shop has the new price", 180)
         self._order()
 
     def _price(self, title: str) -> int | None:

@@ -9,13 +9,15 @@ from typing import TypeVar
 from tests.support.speed import PATIENCE
 
 T = TypeVar("T")
+# A function is called only after the timeout, so it can quote a log.
+What = str | Callable[[], str]
 
 TIMEOUT_S = 30.0
 # The pause grows, so a condition that holds soon is seen soon, and a long wait costs little CPU.
 _PAUSE_S_FIRST, _PAUSE_S_MAX = 0.001, 0.05
 
 
-def eventually(condition: Callable[[], T | None], what: str, timeout_s: float = TIMEOUT_S) -> T:
+def eventually(condition: Callable[[], T | None], what: What, timeout_s: float = TIMEOUT_S) -> T:
     """Returns the first true result of `condition`. Raises AssertionError, naming `what`, after the timeout."""
     pause_s = _pauses(time.monotonic, what, timeout_s)
     while not (result := condition()):
@@ -24,7 +26,7 @@ def eventually(condition: Callable[[], T | None], what: str, timeout_s: float = 
 
 
 async def eventually_async(
-    condition: Callable[[], Awaitable[T | None] | T | None], what: str, timeout_s: float = TIMEOUT_S
+    condition: Callable[[], Awaitable[T | None] | T | None], what: What, timeout_s: float = TIMEOUT_S
 ) -> T:
     """Like `eventually`, on the clock of the event loop, which may be virtual. `condition` may be a coroutine."""
     pause_s = _pauses(asyncio.get_running_loop().time, what, timeout_s)
@@ -37,12 +39,12 @@ async def eventually_async(
         await asyncio.sleep(pause_s())
 
 
-def _pauses(now: Callable[[], float], what: str, timeout_s: float) -> Callable[[], float]:
+def _pauses(now: Callable[[], float], what: What, timeout_s: float) -> Callable[[], float]:
     began = now()
 
     def pause_s() -> float:
         waited_s = now() - began
-        assert waited_s < timeout_s * PATIENCE, f"not within {timeout_s} s: {what}"
+        assert waited_s < timeout_s * PATIENCE, f"not within {timeout_s} s: {what() if callable(what) else what}"
         return min(max(_PAUSE_S_FIRST, waited_s / 10), _PAUSE_S_MAX)
 
     return pause_s

@@ -17,6 +17,7 @@ from db_node.replicated_participant import ReplicatedParticipant
 from db_node.servicer import DatabaseServicer
 from tests.support.etcd_cluster import cluster
 from tests.support.raft_cluster import Member, RaftCluster
+from tests.support.waiting import eventually_async
 from utils.pb import database_pb2, database_pb2_grpc, two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
@@ -136,13 +137,15 @@ class DatabaseProcesses:
 
     async def until(self, condition: Any) -> database_pb2.GetDatabaseStatusResponse:
         """The status of the first node of which `condition(status)` is true."""
-        async with asyncio.timeout(TIMEOUT_S * 2):
-            while True:
-                for node_id in list(self._processes):
-                    status = await self.status(node_id)
-                    if status is not None and condition(status):
-                        return status
-                await asyncio.sleep(0.1)
+
+        async def matching() -> database_pb2.GetDatabaseStatusResponse | None:
+            for node_id in list(self._processes):
+                status = await self.status(node_id)
+                if status is not None and condition(status):
+                    return status
+            return None
+
+        return await eventually_async(matching, "a node has the expected status", TIMEOUT_S * 2)
 
     async def primary(self) -> str:
         return (await self.until(lambda status: status.is_primary)).node_id

@@ -35,15 +35,17 @@ async def record(nodes: JournalCluster, command: bytes, *, but: JournalMember | 
 
     `but`: not to this node, which may still believe in itself.
     """
-    async with asyncio.timeout(TIMEOUT_S):
-        while True:
-            for member in list(nodes.members.values()):
-                if member is not but and member.node.status.ready:
-                    with contextlib.suppress(RaftError):
-                        await member.node.propose(command, timeout_s=5)
-                        return member.node.status.last_applied
-            # Nodes come and go meanwhile: whichever leads next may not be there yet.
-            await asyncio.sleep(0.02)
+
+    async def committed() -> int | None:
+        for member in list(nodes.members.values()):
+            if member is not but and member.node.status.ready:
+                with contextlib.suppress(RaftError):
+                    await member.node.propose(command, timeout_s=5)
+                    return member.node.status.last_applied
+        return None
+
+    # There is no event to wait for, because the next leader may not have started yet.
+    return await eventually_async(committed, "the command is committed", TIMEOUT_S)
 
 
 async def test_one_node_leads_and_only_it_proposes_and_only_in_its_term(nodes: JournalCluster) -> None:

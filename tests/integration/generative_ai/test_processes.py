@@ -3,6 +3,7 @@
 import asyncio
 import json
 import sys
+from functools import partial
 from pathlib import Path
 
 import grpc
@@ -11,9 +12,10 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from bookstore.system import free_ports
 from tests.integration.generative_ai.asking import KEY
-from tests.integration.trio.test_processes import start_process, until_serving
+from tests.integration.trio.test_processes import is_serving, start_process
 from tests.integration.trio.trio import Caller
 from tests.support.fake_generative_ai import FakeGenerativeAi, refuses
+from tests.support.waiting import eventually_async
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc
 from utils.verification.events import FRAUD_DETECTION, SERVICES, SUGGESTIONS
 
@@ -47,7 +49,7 @@ async def test_both_services_ask_the_model_and_go_on_without_its_answer(fake: Fa
     shop = Shop({service: f"127.0.0.1:{port}" for service, port in ports.items()})
     try:
         for service in set(SERVICES) - {SUGGESTIONS}:
-            await until_serving(shop.addresses[service])
+            await eventually_async(partial(is_serving, shop.addresses[service]), f"{service} serves")
         # Not healthy without PostgreSQL, it serves all the same.
         async with asyncio.timeout(20), grpc.aio.insecure_channel(shop.addresses[SUGGESTIONS]) as channel:
             await health_pb2_grpc.HealthStub(channel).Check(health_pb2.HealthCheckRequest(), wait_for_ready=True)

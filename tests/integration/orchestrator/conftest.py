@@ -4,7 +4,6 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,6 +13,7 @@ import pytest
 
 from bookstore.ports import reserve_ports
 from tests.integration.orchestrator.cluster import Cluster
+from tests.support.waiting import eventually
 
 START_S_MAX = 60
 ROOT = Path(__file__).parents[3]
@@ -47,24 +47,26 @@ class Orchestrator:
     def connect(self) -> socket.socket:
         return socket.create_connection(("127.0.0.1", self.port), timeout=60)
 
-    def logs(self, text: str, within_s: float = 30) -> bool:
+    def logs(self, text: str) -> bool:
         """Waits until the log holds `text`."""
-        ends_at = time.monotonic() + within_s
-        while time.monotonic() < ends_at:
-            if text in self.log.read_text():
-                return True
-            time.sleep(0.02)
-        return False
+        return eventually(lambda: text in self.log.read_text(), f"the log holds {text!r}")
 
-    def stopped_listening(self, within_s: float = 30) -> bool:
+    def stopped_listening(self) -> bool:
         """Waits until nobody listens on the port any more."""
-        ends_at = time.monotonic() + within_s
-        while time.monotonic() < ends_at:
-            try:
-                self.connect().close()
-            except ConnectionError:
-                return True
-            time.sleep(0.02)
+        return eventually(self._refuses_connections, "the port is closed")
+
+    def is_ready(self) -> bool:
+        assert self.process.poll() is None, self.log.read_text()
+        try:
+            return httpx.get(f"{self.url}/readyz", trust_env=False).is_success
+        except httpx.TransportError:
+            return False
+
+    def _refuses_connections(self) -> bool:
+        try:
+            self.connect().close()
+        except ConnectionError:
+            return True
         return False
 
 
@@ -100,7 +102,7 @@ def running_orchestrator(cluster: Cluster, directory: Path, **settings: str) -> 
         )
     running = Orchestrator(process, port, log)
     try:
-        _wait_until_ready(running)
+        eventually(running.is_ready, lambda: f"the orchestrator is ready\n{running.log.read_text()}", START_S_MAX)
         yield running
         process.send_signal(signal.SIGTERM)
         assert process.wait(30) == 0, log.read_text()
@@ -121,14 +123,3 @@ def orchestrator(shared_cluster: Cluster, tmp_path_factory: pytest.TempPathFacto
 def http(orchestrator: Orchestrator) -> Iterator[httpx.Client]:
     with httpx.Client(base_url=orchestrator.url, timeout=20, trust_env=False) as client:
         yield client
-
-
-def _wait_until_ready(orchestrator: Orchestrator) -> None:
-    ends_at = time.monotonic() + START_S_MAX
-    while time.monotonic() < ends_at:
-        with contextlib.suppress(httpx.TransportError):
-            if httpx.get(f"{orchestrator.url}/readyz", trust_env=False).is_success:
-                return
-        assert orchestrator.process.poll() is None, orchestrator.log.read_text()
-        time.sleep(0.05)
-    raise AssertionError(f"not ready within {START_S_MAX} s: {orchestrator.log.read_text()}")

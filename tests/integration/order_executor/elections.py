@@ -37,6 +37,7 @@ class Keeper(FencedLogClient):
         self.way = asyncio.Event()
         self.way.set()
         self.raises = 0
+        self.failed_calls = 0
 
     async def epoch(self) -> Epoch:
         await self._reach()
@@ -69,6 +70,7 @@ class Keeper(FencedLogClient):
     async def _reach(self) -> None:
         await asyncio.sleep(0)
         if self.is_away:
+            self.failed_calls += 1
             raise Unavailable("away")
 
 

@@ -21,6 +21,8 @@ from utils.rpc.channel import Channel
 from utils.rpc.errors import InvalidArgument, NotLeader, Unavailable
 
 Status = order_executor_pb2.GetExecutorStatusResponse
+# Long enough for several retries to fail, and for their backoff to grow.
+OUTAGE_S = 1.0
 
 
 @contextlib.asynccontextmanager
@@ -40,14 +42,16 @@ async def status_of(address: str) -> Status:
 
 async def statuses_when_a_leader_is_known(environments: dict[str, dict[str, str]]) -> dict[str, Status]:
     """By address."""
-    async with asyncio.timeout(20):
-        while True:
-            with contextlib.suppress(Unavailable):
-                statuses = {address: await status_of(address) for address in addresses(environments)}
-                leaders = [status.node_id for status in statuses.values() if status.is_leader]
-                if len(leaders) == 1 and all(status.leader_id == leaders[0] for status in statuses.values()):
-                    return statuses
-            await asyncio.sleep(0.05)
+
+    async def agreed() -> dict[str, Status] | None:
+        with contextlib.suppress(Unavailable):
+            statuses = {address: await status_of(address) for address in addresses(environments)}
+            leaders = [status.node_id for status in statuses.values() if status.is_leader]
+            if len(leaders) == 1 and all(status.leader_id == leaders[0] for status in statuses.values()):
+                return statuses
+        return None
+
+    return await eventually_async(agreed, "all nodes know the same leader")
 
 
 @pytest.mark.slow
@@ -131,7 +135,7 @@ async def test_a_neighbour_goes_away_and_comes_back_at_its_address(name: str, tm
             await eventually_async(lambda: world.queue.is_done, "the first order ends")
             await served.stop(name)
             world.queue.put(*(queued_order(number) for number in range(1, 20)))
-            await asyncio.sleep(1)
+            await asyncio.sleep(OUTAGE_S)
             assert len(world.queue.results) == 1
             back_at = asyncio.get_running_loop().time()
             await served.start(name)
@@ -171,7 +175,9 @@ async def test_questions_are_answered_by_who_may(tmp_path: Path) -> None:
                         with pytest.raises(NotLeader) as redirect:
                             await stub.Resolve(request, timeout=5)
                         assert redirect.value.leader_address == leader
-            async with asyncio.timeout(10):
-                while (await status_of(leader)).orders_finished < 3:  # noqa: ASYNC110 - it is another process
-                    await asyncio.sleep(0.05)
+
+            async def has_finished() -> bool:
+                return (await status_of(leader)).orders_finished >= 3
+
+            await eventually_async(has_finished, "the leader has finished all orders")
             assert (await status_of(leader)).orders_in_flight == 0

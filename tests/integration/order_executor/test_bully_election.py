@@ -232,7 +232,7 @@ async def test_a_reign_begins_when_the_database_is_there(cluster: ElectionCluste
     two.keeper.is_away = True
     await cluster.crash(leader)
     await eventually_async(lambda: two.election.status.leader_id == TWO, "it may lead")
-    await asyncio.sleep(0.1)
+    await eventually_async(lambda: two.keeper.failed_calls >= 2, "it has failed to reach the database, and retried")
     assert not two.election.status.ready
     two.keeper.is_away = False
     assert (await leader_of(cluster)).node_id == TWO
@@ -244,7 +244,8 @@ async def test_a_database_that_is_away_for_a_moment_ends_no_reign(cluster: Elect
     leader.keeper.is_away = True
     with pytest.raises(Unavailable):
         await leader.election.record([RecordDecision(commit(1, epoch))], epoch=epoch)
-    await asyncio.sleep(1)
+    failed_before = leader.keeper.failed_calls
+    await eventually_async(lambda: leader.keeper.failed_calls >= failed_before + 2, "two checks of the epoch fail")
     leader.keeper.is_away = False
     assert await leader.election.record([RecordDecision(commit(1, epoch))], epoch=epoch)
     assert leader.election.status.epoch == epoch

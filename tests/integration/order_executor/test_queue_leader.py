@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from order_executor.queue_client import OrderQueueClient
-from tests.integration.order_queue.queue_cluster import QueueProcesses, eventually, queue_processes
+from tests.integration.order_queue.queue_cluster import TIMEOUT_S, QueueProcesses, queue_processes
+from tests.support.waiting import eventually_async
 from tests.unit.order_executor.setup import Setup
 from tests.unit.order_executor.world import World
 from tests.unit.order_queue.words import order_id
@@ -39,11 +40,15 @@ async def test_the_same_executor_polls_the_next_leader_and_does_not_take_the_ord
     async with queue_processes(tmp_path) as queue:
         await queue.client.enqueue(1)
         async with executor_at(queue, world) as setup:
-            await eventually(lambda: len(setup.node.proposals) > 0)
+            await eventually_async(lambda: setup.node.proposals, "a decision is proposed", TIMEOUT_S)
             await queue.kill(await queue.leader())
             await queue.client.enqueue(2)
             # Whoever leads now has heard of the order in hand, and hands out the other one only.
-            await eventually(lambda: any(asked.order_id == order_id(2) for asked in attempts(world)))
+            await eventually_async(
+                lambda: any(asked.order_id == order_id(2) for asked in attempts(world)),
+                "the second order is prepared",
+                TIMEOUT_S,
+            )
             assert (await queue.client.get(1)).state == pb.OrderRecord.STATE_PENDING
             setup.node.fates.clear()
             setup.node.commit_late()

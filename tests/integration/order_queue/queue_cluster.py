@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 
 from bookstore.ports import reserve_ports
@@ -10,6 +10,7 @@ from order_queue.config import QueueConfig
 from order_queue.node import QueueNode
 from tests.linearizability.processes import ReplicatedProcesses, running
 from tests.support.etcd import endpoints_for
+from tests.support.waiting import eventually_async
 from tests.unit.order_queue.harness import enqueue_request
 from tests.unit.order_queue.words import number_of, order_id
 from utils.pb import order_queue_pb2 as pb
@@ -20,16 +21,6 @@ NODE_IDS = ("order_queue_1", "order_queue_2", "order_queue_3")
 # Reached only when something is broken.
 TIMEOUT_S = 100.0
 WAIT_MS = 20_000
-
-
-async def eventually(condition: Callable[[], bool | Awaitable[bool]]) -> None:
-    """Looks until it holds: for what another process does, which wakes nobody here."""
-    async with asyncio.timeout(TIMEOUT_S):
-        while True:
-            holds = condition()
-            if holds if isinstance(holds, bool) else await holds:
-                return
-            await asyncio.sleep(0.02)
 
 
 class QueueClient:
@@ -64,7 +55,7 @@ class QueueClient:
         async def is_so() -> bool:
             return (await self.stats()).unrecorded == 0
 
-        await eventually(is_so)
+        await eventually_async(is_so, "all orders are recorded", TIMEOUT_S)
 
     async def close(self) -> None:
         await self._channel.close()

@@ -19,12 +19,12 @@ from tests.integration.order_queue.queue_cluster import (
     TIMEOUT_S,
     WAIT_MS,
     LocalQueue,
-    eventually,
     local_queue,
     poll_request,
 )
 from tests.support.etcd import ENGINES
 from tests.support.postgres import PostgresServer
+from tests.support.waiting import eventually_async
 from tests.unit.order_queue.harness import approved, rejected, rejection_request
 from tests.unit.order_queue.words import order_id
 from utils.pb import order_queue_pb2 as pb
@@ -51,7 +51,9 @@ async def test_priority_claims_and_waiting_callers_outlive_the_leader(queue_on: 
         executor = asyncio.create_task(queue.client.poll(2, 3, 4, epoch=5, wait_ms=WAIT_MS))
         leader = await queue.leader()
         wakeups = queue.nodes[leader].wakeups
-        await eventually(lambda: wakeups.is_awaited(WORK) and wakeups.is_awaited(end_of(order_id(2))))
+        await eventually_async(
+            lambda: wakeups.is_awaited(WORK) and wakeups.is_awaited(end_of(order_id(2))), "both calls wait", TIMEOUT_S
+        )
         await queue.stop(leader)
         await queue.client.enqueue(5)
         assert await executor == [5]
@@ -77,7 +79,7 @@ async def test_every_node_keeps_what_was_accepted_and_redirects_what_only_the_le
         leader = await queue.leader()
         snapshot = queue.nodes[leader].machine.snapshot()
         for node_id, node in queue.nodes.items():
-            await eventually(partial(_has_ended, node, 1))
+            await eventually_async(partial(_has_ended, node, 1), "the node has applied the result", TIMEOUT_S)
             assert node.machine.snapshot() == snapshot, node_id
         follower = next(node_id for node_id in NODE_IDS if node_id != leader)
         async with stub_at(queue.address(follower)) as stub:
@@ -145,7 +147,7 @@ async def test_old_orders_are_forgotten_by_every_node_and_answered_from_postgres
             await queue.client.complete(approved(number))
             return all(node.machine.is_forgotten(order_id(1)) for node in queue.nodes.values())
 
-        await eventually(is_forgotten)
+        await eventually_async(is_forgotten, "every node has evicted the order", TIMEOUT_S)
         assert await queue.client.get(1) == await queue.client.enqueue(1, 3) == ended
         assert await queue.client.poll() == []
         postgres.stop()
@@ -179,5 +181,5 @@ async def _health_becomes(status: int, address: str) -> None:
         response = await stub.Check(health_pb2.HealthCheckRequest(), timeout=5)
         return bool(response.status == status)
 
-    await eventually(is_so)
+    await eventually_async(is_so, f"the health status is {status}", TIMEOUT_S)
     await channel.close()

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from bookstore.ports import reserve_ports
+from tests.support.waiting import eventually_async
 from utils.pb import payment_pb2_grpc, two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.errors import Unavailable
@@ -74,30 +75,31 @@ class PaymentProcess:
     async def prepare(self, *transactions: Transaction) -> list[Vote]:
         """Asks until somebody answers."""
         request = pb.PrepareRequest(transactions=[convert.transaction_to_proto(item) for item in transactions])
-        response = await self._until_available(self._participant.Prepare, request)
+        response = await self._call_with_retries(self._participant.Prepare, request)
         return [convert.vote_from_proto(message) for message in response.votes]
 
     async def decide(self, *decisions: Decision) -> list[Acknowledgement]:
         """Tells until somebody answers."""
         request = pb.DecideRequest(decisions=[convert.decision_to_proto(item) for item in decisions])
-        response = await self._until_available(self._participant.Decide, request)
+        response = await self._call_with_retries(self._participant.Decide, request)
         return [convert.acknowledgement_from_proto(message) for message in response.acknowledgements]
 
     async def compensate(self, compensation: Compensation) -> Compensated:
         """Asks until somebody answers."""
         request = convert.compensation_to_proto(compensation)
-        response = await self._until_available(self._participant.Compensate, request)
+        response = await self._call_with_retries(self._participant.Compensate, request)
         return Compensated(response.refund_code, tuple(response.story))
 
     async def log(self) -> str:
         return await asyncio.to_thread(self._log.read_text)
 
-    async def _until_available(self, method: Any, request: Any) -> Any:
-        async with asyncio.timeout(TIMEOUT_S):
-            while True:
-                with contextlib.suppress(Unavailable):
-                    return await method(request, timeout=TIMEOUT_S)
-                await asyncio.sleep(0.05)
+    async def _call_with_retries(self, method: Any, request: Any) -> Any:
+        async def response() -> Any:
+            with contextlib.suppress(Unavailable):
+                return await method(request, timeout=TIMEOUT_S)
+            return None
+
+        return await eventually_async(response, "payment responds", TIMEOUT_S)
 
 
 @contextlib.asynccontextmanager

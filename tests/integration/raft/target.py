@@ -11,6 +11,7 @@ from typing import Any
 from bookstore.ports import reserve_ports
 from tests.support.journal import Journal
 from tests.support.raft_cluster import WAIT_S_MAX
+from tests.support.waiting import eventually_async
 from utils.pb import raft_pb2 as pb
 from utils.raft.config import RaftConfig
 from utils.raft.io.node import RaftNode
@@ -46,9 +47,10 @@ class Target:
         await heard.wait()
 
     async def until(self, condition: Callable[[RaftStatus], bool]) -> None:
-        async with asyncio.timeout(WAIT_S_MAX):
-            while not condition(self.node.status):  # noqa: ASYNC110 appending is no change of status
-                await asyncio.sleep(0.01)
+        """It polls, because `changed` does not announce an append."""
+        await eventually_async(
+            lambda: condition(self.node.status), lambda: f"the status changes from {self.node.status}", WAIT_S_MAX
+        )
 
 
 @contextlib.asynccontextmanager

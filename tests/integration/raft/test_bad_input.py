@@ -1,6 +1,5 @@
 """What no node would send comes to the Raft port of a real one: it is refused with a reason, and nothing changes."""
 
-import asyncio
 from collections.abc import AsyncIterator, Mapping
 from hashlib import sha256
 from pathlib import Path
@@ -11,6 +10,7 @@ import pytest
 
 from tests.integration.raft.target import Target, running_target
 from tests.support.raft_cluster import WAIT_S_MAX
+from tests.support.waiting import eventually_async
 from utils.pb import raft_pb2 as pb
 from utils.raft.core.ready import RaftRole
 
@@ -27,9 +27,11 @@ async def target(tmp_path: Path) -> AsyncIterator[Target]:
     async with running_target(tmp_path) as started:
         await started.deliver(batch(append(0, 0, entry(1, 2), entry(2, 3, data=b"the second"))))
         await has_entries(started, 2)
-        async with asyncio.timeout(WAIT_S_MAX):
-            while not any(b"the second" in data for data in files_of(started).values()):  # noqa: ASYNC110 a file tells nobody
-                await asyncio.sleep(0.01)
+        await eventually_async(
+            lambda: any(b"the second" in data for data in files_of(started).values()),
+            "both entries are on the disk",
+            WAIT_S_MAX,
+        )
         yield started
 
 

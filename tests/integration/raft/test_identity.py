@@ -16,6 +16,7 @@ from tests.integration.raft.target import Target, leader_says, running_target
 from tests.support.identities import Identities
 from tests.support.journal import Journal
 from tests.support.raft_cluster import WAIT_S_MAX
+from tests.support.waiting import eventually_async
 from utils.pb import raft_pb2 as pb, raft_pb2_grpc
 from utils.raft.config import RaftConfig
 from utils.raft.core.messages import AppendEntriesRequest, RaftMessage
@@ -136,8 +137,10 @@ async def test_three_nodes_elect_a_leader_and_agree_while_their_certificates_are
         for number, _ in enumerate(identities.replace_authority(), start=1):
             await leader.propose(str(number).encode(), timeout_s=WAIT_S_MAX)
         expected = [str(number).encode() for number in range(5)]
-        async with asyncio.timeout(WAIT_S_MAX):
-            while any(machine.commands != expected for machine in machines.values()):  # noqa: ASYNC110
-                await asyncio.sleep(0.01)
+        await eventually_async(
+            lambda: all(machine.commands == expected for machine in machines.values()),
+            "every node has applied all commands",
+            WAIT_S_MAX,
+        )
         assert leader.status.role.value == "leader"
         assert leader.status.term == term

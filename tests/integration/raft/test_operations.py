@@ -1,7 +1,6 @@
 """What operators do to a cluster while it acknowledges commands: python -m bookstore cluster."""
 
 import argparse
-import asyncio
 import contextlib
 import io
 import re
@@ -16,6 +15,7 @@ from bookstore.ports import reserve_ports
 from tests.integration.raft.traffic import addresses, others_than, traffic_on
 from tests.support.journal import Journal
 from tests.support.raft_cluster import Member, raft_cluster
+from tests.support.waiting import eventually_async
 from utils.raft.core.ready import RaftRole
 from utils.rpc.errors import ServiceError
 
@@ -59,12 +59,13 @@ async def complaint(via: Member[Journal], action: str, *arguments: str) -> str:
 
 async def shown(via: Member[Journal], condition: Callable[[dict[str, list[str]]], bool]) -> dict[str, list[str]]:
     """What `status` shows of each node, once the condition holds."""
-    async with asyncio.timeout(100):
-        while True:
-            table = await command(via, "status")
-            rows = {row.split()[0]: row.split() for row in table.splitlines() if re.match(r"node_\d +127", row)}
-            if condition(rows):
-                return rows
+
+    async def matching() -> dict[str, list[str]] | None:
+        table = await command(via, "status")
+        rows = {row.split()[0]: row.split() for row in table.splitlines() if re.match(r"node_\d +127", row)}
+        return rows if condition(rows) else None
+
+    return await eventually_async(matching, "`status` shows the expected rows", 100)
 
 
 async def test_nodes_are_added_removed_and_replaced_and_a_restart_with_the_old_environment_keeps_that(

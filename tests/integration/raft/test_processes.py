@@ -8,8 +8,9 @@ import sys
 from pathlib import Path
 
 from bookstore.ports import reserve_ports
-from tests.integration.order_queue.queue_cluster import TIMEOUT_S, QueueProcesses, eventually, queue_processes
+from tests.integration.order_queue.queue_cluster import TIMEOUT_S, QueueProcesses, queue_processes
 from tests.integration.raft.target import leader_says, running_target
+from tests.support.waiting import eventually_async
 from utils.raft.core.ready import RaftRole
 
 _ROOT = Path(__file__).parents[3]
@@ -22,7 +23,7 @@ async def follows(queue: QueueProcesses, node_id: str, term: int) -> None:
         status = await queue.status(node_id)
         return status is not None and status.term >= term and status.leader_id not in ("", node_id)
 
-    await eventually(is_so)
+    await eventually_async(is_so, f"{node_id} follows a leader", TIMEOUT_S)
 
 
 async def test_a_leader_that_stands_still_is_replaced_and_one_whose_log_is_damaged_does_not_start(

@@ -10,6 +10,7 @@ from google.rpc import status_pb2
 from grpc_health.v1 import health_pb2
 
 from tests.integration.rpc.payment_double import PaymentDouble
+from tests.support.waiting import eventually_async
 from utils.pb import payment_pb2, payment_pb2_grpc
 from utils.rpc import errors
 from utils.rpc.channel import Channel
@@ -217,13 +218,15 @@ async def test_channel_finds_a_peer_that_came_back(double: PaymentDouble) -> Non
     with pytest.raises(errors.Unavailable):
         await stub_of(channel).GetPayment(Get(), timeout=5)
     second = await serve(double, address)
-    async with asyncio.timeout(10):
-        while True:
-            try:
-                await stub_of(channel).GetPayment(Get(), timeout=5)
-            except errors.Unavailable:
-                continue
-            break
+
+    async def has_reconnected() -> bool:
+        try:
+            await stub_of(channel).GetPayment(Get(), timeout=5)
+        except errors.Unavailable:
+            return False
+        return True
+
+    await eventually_async(has_reconnected, "the channel reconnects", 10)
     await channel.close()
     await second.stop(0)
 

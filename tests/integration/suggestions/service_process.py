@@ -12,6 +12,7 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from suggestions.book_store import BookStore
 from tests.support.postgres import PostgresServer
+from tests.support.waiting import eventually_async
 from utils.catalogue import load_catalogue
 from utils.domain.order import Reason
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc, vector_clock_pb2, verification_pb2
@@ -77,16 +78,14 @@ class Service:
     async def eventually_healthy(self, status: int, part: str = "") -> None:
         """Returns when the health service says `status`."""
         stub = health_pb2_grpc.HealthStub(self.channel)
-        async with asyncio.timeout(30):
-            while True:
-                try:
-                    response = await stub.Check(health_pb2.HealthCheckRequest(service=part), timeout=2)
-                except ServiceError:
-                    pass
-                else:
-                    if response.status == status:
-                        return
-                await asyncio.sleep(0.05)
+
+        async def has_status() -> bool:
+            try:
+                return bool((await stub.Check(health_pb2.HealthCheckRequest(service=part), timeout=2)).status == status)
+            except ServiceError:
+                return False
+
+        await eventually_async(has_status, f"the health status of {part!r} is {status}")
 
 
 @asynccontextmanager

@@ -15,6 +15,7 @@ import suggestions as schema
 from suggestions.book_store import BookStore, StoreUnavailableError, digest_of, text_of
 from suggestions.encoder import DIMENSIONS
 from tests.support.postgres import PostgresServer
+from tests.support.waiting import eventually_async
 from utils.catalogue import CatalogueBook, load_catalogue
 
 BOOKS = load_catalogue()[:4]
@@ -187,26 +188,22 @@ async def test_server_that_is_away_or_hangs_is_unavailable_in_time_and_found_aga
             await store.count_books(timeout_s=0.3)
         assert loop.time() - started_at < 1
 
-    async def found_again() -> None:
-        deadline = loop.time() + 10
-        while loop.time() < deadline:
-            try:
-                assert await store.count_books(timeout_s=0.3) == len(BOOKS)
-            except StoreUnavailableError:
-                await asyncio.sleep(0.05)
-            else:
-                return
-        pytest.fail("the store did not find its server again")
+    async def is_available() -> bool:
+        try:
+            assert await store.count_books(timeout_s=0.3) == len(BOOKS)
+        except StoreUnavailableError:
+            return False
+        return True
 
     postgres.stop()
     await unavailable()
     postgres.start()
-    await found_again()
+    await eventually_async(is_available, "the store reconnects", 10)
     postgres.pause()
     for _ in range(3):
         await unavailable()
     postgres.resume()
-    await found_again()
+    await eventually_async(is_available, "the store reconnects", 10)
 
 
 async def test_query_may_be_cancelled(store: BookStore) -> None:

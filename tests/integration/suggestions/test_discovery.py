@@ -1,7 +1,5 @@
 """Searches and recommendations of the process, also while PostgreSQL or the database is away."""
 
-import asyncio
-from collections.abc import Callable
 from pathlib import Path
 
 import numpy as np
@@ -14,6 +12,7 @@ from tests.integration.suggestions.service_process import NOT_SERVING, SERVING, 
 from tests.integration.suggestions.test_purchases import ADA, ended, write
 from tests.support.model import encoder
 from tests.support.postgres import PostgresServer
+from tests.support.waiting import eventually_async
 from utils.catalogue import load_catalogue
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import stock_key
@@ -40,14 +39,12 @@ def a_line_of(*titles: str) -> dict[str, list[float]]:
     return stored
 
 
-async def eventually(service: Service, customer_hash: str, right: Callable[[list[str]], bool]) -> list[str]:
-    """Returns the titles that are suggested for Dune, as soon as they are `right`."""
-    async with asyncio.timeout(30):
-        while True:
-            response = await service.suggest("Dune", customer_hash=customer_hash)
-            if right(titles := [book.title for book in response.books]):
-                return titles
-            await asyncio.sleep(0.1)
+async def expect_suggestions(service: Service, customer_hash: str, titles: list[str]) -> None:
+    async def are_suggested() -> bool:
+        response = await service.suggest("Dune", customer_hash=customer_hash)
+        return [book.title for book in response.books] == titles
+
+    await eventually_async(are_suggested, f"{titles} are suggested for Dune")
 
 
 async def test_search_goes_by_words_while_vectors_are_computed(postgres: PostgresServer) -> None:
@@ -98,11 +95,11 @@ async def test_sold_out_books_give_way_until_they_are_back(postgres: PostgresSer
         for title in ("Emma", "Faust", "Solaris", "Beloved"):
             await client.write(stock_key(title), 3, timeout_s=20)
         async with running(postgres, nodes.addresses) as service:
-            await eventually(service, "", lambda titles: titles == ["Emma", "Faust", "Solaris"])
+            await expect_suggestions(service, "", ["Emma", "Faust", "Solaris"])
             await client.write(stock_key("Emma"), 0, timeout_s=20)
-            await eventually(service, "", lambda titles: titles == ["Faust", "Solaris", "Beloved"])
+            await expect_suggestions(service, "", ["Faust", "Solaris", "Beloved"])
             await client.write(stock_key("Emma"), 1, timeout_s=20)
-            await eventually(service, "", lambda titles: titles == ["Emma", "Faust", "Solaris"])
+            await expect_suggestions(service, "", ["Emma", "Faust", "Solaris"])
         await client.close()
 
 
@@ -110,7 +107,7 @@ async def test_customers_are_not_offered_what_they_bought(postgres: PostgresServ
     await store_vectors(postgres, a_line_of("Dune", "Emma", "Faust", "Solaris", "Beloved"))
     await write(postgres, ended(1, ADA, "Emma", "Solaris"))
     async with running(postgres) as service:
-        await eventually(service, "b" * 32, lambda titles: titles == ["Emma", "Faust", "Solaris"])
+        await expect_suggestions(service, "b" * 32, ["Emma", "Faust", "Solaris"])
         suggested = await service.suggest("Dune", customer_hash=ADA)
         assert [book.title for book in suggested.books][:2] == ["Faust", "Beloved"]
 

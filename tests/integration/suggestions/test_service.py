@@ -4,6 +4,7 @@ import asyncio
 import os
 import signal
 import sys
+from typing import Any
 
 import numpy as np
 import pytest
@@ -13,6 +14,7 @@ from suggestions.encoder import DIMENSIONS
 from tests.integration.suggestions.service_process import NOT_SERVING, SERVING, running, store_vectors
 from tests.support.model import encoder
 from tests.support.postgres import PostgresServer
+from tests.support.waiting import eventually_async
 from utils.catalogue import load_catalogue
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc, verification_pb2
 from utils.rpc.errors import InvalidArgument
@@ -42,13 +44,12 @@ async def test_books_come_from_vectors_after_every_other_event(postgres: Postgre
 
     async with running(postgres) as service:
         await service.eventually_healthy(SERVING)
-        async with asyncio.timeout(60):
-            titles: list[str] = []
-            while titles != nearest:
-                response = await service.suggest("Dune", "Foundation")
-                titles = [book.title for book in response.books]
-                # The encoder has the lowest priority, so this must not be busy.
-                await asyncio.sleep(0.1)
+
+        async def with_the_nearest() -> Any:
+            response = await service.suggest("Dune", "Foundation")
+            return response if [book.title for book in response.books] == nearest else None
+
+        response = await eventually_async(with_the_nearest, "the missing vector is computed", 60)
         assert response.source == "vectors"
         assert dict(response.outcome.clock.entries) == FINAL_CLOCK
         assert list(response.outcome.events) == [verification_pb2.EVENT_F]

@@ -6,7 +6,6 @@ The orchestrator's own code has orders verified, over real sockets; everything l
 import asyncio
 import gc
 import secrets
-import time
 from collections.abc import Callable, Collection, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -24,6 +23,7 @@ from suggestions.chooser import Chooser
 from tests.integration.generative_ai.asking import client
 from tests.integration.trio.trio import Trio
 from tests.support.fake_generative_ai import FakeGenerativeAi, hangs
+from tests.support.waiting import eventually
 from utils.catalogue import load_catalogue
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import PricedItem
@@ -89,13 +89,11 @@ class Shop:
 
         That is long before any of them would end by itself.
         """
-        asked_at = time.monotonic()
-        while self.runtime.run(self._works()):
-            assert time.monotonic() < asked_at + PATIENCE_S, "somebody still works on an order"
-            time.sleep(0.002)
+        eventually(lambda: not self.runtime.run(self._works()), "nobody works on an order", PATIENCE_S)
         others = {id(thing) for thing in self._others}
-        while any(id(thing) not in others for thing in data_of_orders()):
-            assert time.monotonic() < asked_at + PATIENCE_S, "the data of an order is still held"
+        eventually(
+            lambda: all(id(thing) in others for thing in data_of_orders()), "no order's data is held", PATIENCE_S
+        )
 
     async def _works(self) -> bool:
         tables = [verification.runs for verification in self.trio.verifications.values()]
@@ -161,10 +159,7 @@ def test_fifty_slow_questions_to_the_model_are_abandoned(opened: Callable[..., S
         VerificationRun(secrets.token_hex(16), secrets.token_hex(8), VectorClock(), timeout_s=60) for _ in range(ORDERS)
     ]
     calls = [shop.client.begin(service, order(), run) for run in runs for service in Service]
-    deadline = time.monotonic() + PATIENCE_S
-    while shop.ai_server.open_requests < ORDERS:
-        assert time.monotonic() < deadline, "the model is not asked"
-        time.sleep(0.01)
+    eventually(lambda: shop.ai_server.open_requests >= ORDERS, "the model is asked about every order", PATIENCE_S)
     assert data_of_orders(), "what is looked for can be found"
     for run in runs:
         shop.client.stop(run, "customer_left")

@@ -11,6 +11,7 @@ import pytest
 from structlog.testing import CapturingLogger
 
 from tests.integration.trio.trio import Forward, History, Trio, running_trio
+from tests.support.waiting import eventually_async
 from utils.clocks.vector_clock import VectorClock
 from utils.pb import vector_clock_pb2, verification_pb2
 from utils.rpc.errors import AlreadyExists, FailedPrecondition, InvalidArgument, Unavailable
@@ -293,9 +294,7 @@ async def test_a_flood_of_notifications_for_orders_that_never_come_is_bounded_an
         start = trio.start_message()
         assert_passed(await trio.all_three(start))
         await forget(trio, start, FINAL)
-        async with asyncio.timeout(5):
-            while len(trio.verifications[FD].runs):  # noqa: ASYNC110 - expiry tells nobody
-                await asyncio.sleep(0.01)
+        await eventually_async(lambda: len(trio.verifications[FD].runs) == 0, "all runs expire", 5)
 
 
 async def test_a_notification_that_finds_no_room_is_sent_again(trio: Trio, history: History) -> None:

@@ -6,6 +6,7 @@ import os
 import signal
 import sys
 from collections.abc import AsyncIterator
+from functools import partial
 from pathlib import Path
 
 import grpc
@@ -14,6 +15,7 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from bookstore.system import free_ports
 from tests.integration.trio.trio import Caller
+from tests.support.waiting import eventually_async
 from utils.pb import order_pb2
 from utils.verification.events import FRAUD_DETECTION, SUGGESTIONS, TRANSACTION_VERIFICATION
 
@@ -32,13 +34,11 @@ async def start_process(service: str, log: Path | None, **environment: str) -> a
         )  # fmt: skip
 
 
-async def until_serving(address: str) -> None:
+async def is_serving(address: str) -> bool:
     async with asyncio.timeout(20), grpc.aio.insecure_channel(address) as channel:
         stub = health_pb2_grpc.HealthStub(channel)
         response = await stub.Check(health_pb2.HealthCheckRequest(), wait_for_ready=True)
-        while response.status != health_pb2.HealthCheckResponse.SERVING:
-            await asyncio.sleep(0.02)
-            response = await stub.Check(health_pb2.HealthCheckRequest(), wait_for_ready=True)
+        return bool(response.status == health_pb2.HealthCheckResponse.SERVING)
 
 
 @pytest.fixture
@@ -56,7 +56,7 @@ async def processes(ports: dict[str, int], tmp_path: Path) -> AsyncIterator[dict
     }
     try:
         for service in SERVICES:
-            await until_serving(f"127.0.0.1:{ports[service]}")
+            await eventually_async(partial(is_serving, f"127.0.0.1:{ports[service]}"), f"{service} serves")
         yield started
     finally:
         for process in started.values():

@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from tests.integration.trio.trio import CARD, History, Trio, running_trio
+from tests.support.waiting import eventually_async
 from utils.pb import order_pb2, vector_clock_pb2, verification_pb2
 from utils.rpc.errors import Internal, InvalidArgument
 from utils.verification.events import (
@@ -140,9 +141,7 @@ async def test_a_run_that_is_over_is_no_longer_told_to_a_dead_peer(
     assert not couriers[trio.addresses[SG]].idle, "without Forget it tries until the deadline"
     final = vector_clock_pb2.VectorClock(entries={TV: 3, FD: 2})
     await trio.peer(teller).Forget(verification_pb2.ForgetRequest(run_id=start.run_id, final_clock=final), timeout=5)
-    async with asyncio.timeout(3):
-        while not couriers[trio.addresses[SG]].idle:  # noqa: ASYNC110 - giving up tells nobody
-            await asyncio.sleep(0.01)
+    await eventually_async(lambda: couriers[trio.addresses[SG]].idle, "it gives up long before the deadline", 3)
 
 
 async def test_runs_of_a_dead_orchestrator_expire() -> None:
@@ -151,9 +150,9 @@ async def test_runs_of_a_dead_orchestrator_expire() -> None:
         start = trio.start_message(deadline_s=0.2)
         await trio.all_three(start)
         assert all(len(trio.verifications[service].runs) == 1 for service in SERVICES)
-        async with asyncio.timeout(3):
-            while any(len(trio.verifications[service].runs) for service in SERVICES):  # noqa: ASYNC110
-                await asyncio.sleep(0.01)
+        await eventually_async(
+            lambda: not any(len(trio.verifications[service].runs) for service in SERVICES), "all runs expire", 3
+        )
 
 
 @pytest.mark.parametrize("cause", ["", "Drop Table", "x" * 65, "line\nbreak"])

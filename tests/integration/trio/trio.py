@@ -11,6 +11,7 @@ from fraud_detection.config import FraudDetectionConfig
 from fraud_detection.detector import Detector
 from fraud_detection.fingerprint import Fingerprints
 from fraud_detection.servicer import FraudDetectionServicer
+from tests.support.waiting import eventually_async
 from transaction_verification.servicer import TransactionVerificationServicer
 from utils.clocks.vector_clock import VectorClock
 from utils.generative_ai.client import GenerativeAi
@@ -211,9 +212,12 @@ class Trio(Caller):
     async def begun(self, service: str, start: verification_pb2.RunStart) -> LocalRun:
         """The run of `service`, once the order has reached it."""
         run_id = RunId(start.run_id.order_id, start.run_id.run)
-        while (run := self.verifications[service].runs.hear_of(run_id)) is None or run.deadline is None:  # noqa: ASYNC110
-            await asyncio.sleep(0.005)
-        return run
+
+        def begun_run() -> LocalRun | None:
+            run = self.verifications[service].runs.hear_of(run_id)
+            return run if run is not None and run.deadline is not None else None
+
+        return await eventually_async(begun_run, f"the order reaches {service}")
 
 
 class History:
