@@ -93,6 +93,8 @@ async def test_the_metrics_show_one_leader_and_its_term(tmp_path: Path, monkeypa
 async def test_a_raise_whose_answer_was_lost_is_recognised(cluster: ElectionCluster) -> None:
     leader = await leader_of(cluster)
     two = member(cluster, TWO)
+    # It may have led for a moment while the cluster started.
+    two.keeper.raises = 0
     two.keeper.answers_lost = 1
     epoch = cluster.log.epoch.number
     await cluster.crash(leader)

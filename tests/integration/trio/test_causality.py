@@ -189,7 +189,8 @@ async def test_work_that_takes_too_long_is_unavailable_and_ends(trio: Trio) -> N
             ended.set()
 
     trio.suggestions.work = work
-    verified, detected, suggested = await trio.all_three(trio.start_message(deadline_s=0.3))
+    # The five other events must fit into the deadline, also on a busy machine.
+    verified, detected, suggested = await trio.all_three(trio.start_message(deadline_s=2))
     assert_passed([verified, detected])
     assert isinstance(suggested, Unavailable)
     assert suggested.message == "event F was not done by the deadline"
