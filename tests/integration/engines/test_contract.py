@@ -11,7 +11,7 @@ from tests.support.etcd import ENGINES
 from tests.support.etcd_cluster import cluster
 from tests.support.journal import Journal
 from tests.support.raft_cluster import Member, RaftCluster
-from tests.unit.order_executor.world import eventually
+from tests.support.waiting import eventually_async
 from utils.raft.errors import NotLeaderError, ProposalRefusedError, RaftError
 
 TIMEOUT_S = 20.0
@@ -35,15 +35,17 @@ async def record(nodes: JournalCluster, command: bytes, *, but: JournalMember | 
 
     `but`: not to this node, which may still believe in itself.
     """
-    async with asyncio.timeout(TIMEOUT_S):
-        while True:
-            for member in list(nodes.members.values()):
-                if member is not but and member.node.status.ready:
-                    with contextlib.suppress(RaftError):
-                        await member.node.propose(command, timeout_s=5)
-                        return member.node.status.last_applied
-            # Nodes come and go meanwhile: whichever leads next may not be there yet.
-            await asyncio.sleep(0.02)
+
+    async def committed() -> int | None:
+        for member in list(nodes.members.values()):
+            if member is not but and member.node.status.ready:
+                with contextlib.suppress(RaftError):
+                    await member.node.propose(command, timeout_s=5)
+                    return member.node.status.last_applied
+        return None
+
+    # There is no event to wait for, because the next leader may not have started yet.
+    return await eventually_async(committed, "the command is committed", TIMEOUT_S)
 
 
 async def test_one_node_leads_and_only_it_proposes_and_only_in_its_term(nodes: JournalCluster) -> None:
@@ -138,7 +140,7 @@ async def test_a_caller_that_repeats_itself_through_changes_of_leaders_loses_not
     leader = await nodes.leader()
     await leader.node.read_barrier(timeout_s=TIMEOUT_S)
     assert set(leader.machine.commands) == {b"%d" % number for number in range(100)}
-    await eventually(
+    await eventually_async(
         lambda: all(member.machine.commands == leader.machine.commands for member in nodes.members.values()),
         "every node holds the same",
     )

@@ -16,7 +16,7 @@ from order_executor.consensus_election import ConsensusElection
 from order_executor.ports import Election
 from tests.support.etcd import EtcdMembers, Links, etcd_members
 from tests.support.raft_cluster import PartitionedTransport
-from tests.unit.order_executor.world import eventually
+from tests.support.waiting import eventually_async
 from utils.etcd.node import EtcdNode
 from utils.raft.io.node import RaftNode
 from utils.rpc.errors import FailedPrecondition, Unavailable
@@ -37,6 +37,7 @@ class Keeper(FencedLogClient):
         self.way = asyncio.Event()
         self.way.set()
         self.raises = 0
+        self.failed_calls = 0
 
     async def epoch(self) -> Epoch:
         await self._reach()
@@ -69,6 +70,7 @@ class Keeper(FencedLogClient):
     async def _reach(self) -> None:
         await asyncio.sleep(0)
         if self.is_away:
+            self.failed_calls += 1
             raise Unavailable("away")
 
 
@@ -233,7 +235,7 @@ class ElectionCluster:
             epochs = {member.election.status.epoch for member in members}
             return len(chosen) == 1 and leaders == {chosen[0].node_id} and len(epochs) == 1
 
-        await eventually(known, "one node leads, and all know it")
+        await eventually_async(known, "one node leads, and all know it")
         return chosen[0]
 
     def split(self, *groups: Iterable[str]) -> None:
