@@ -171,7 +171,7 @@ class EtcdElectionMember(Member):
             self._links.heal()
 
 
-def member_configs(kind: str, directory: Path, count: int) -> dict[str, ExecutorConfig]:
+def member_configs(kind: str, directory: Path, count: int, timeout_ms: int = 300) -> dict[str, ExecutorConfig]:
     """By node id, for a cluster that knows nobody else."""
     node_ids = [f"order_executor_{number}" for number in range(1, count + 1)]
     ports = reserve_ports(count)
@@ -182,7 +182,7 @@ def member_configs(kind: str, directory: Path, count: int) -> dict[str, Executor
             port=port,
             peers=peers,
             data_dir=str(directory / node_id),
-            election_timeout_ms=300,
+            election_timeout_ms=timeout_ms,
             heartbeat_interval_ms=50,
             election=kind,
             etcd_endpoints=("-",),
@@ -195,10 +195,10 @@ def member_configs(kind: str, directory: Path, count: int) -> dict[str, Executor
 
 
 class ElectionCluster:
-    def __init__(self, kind: str, directory: Path, count: int, etcd: EtcdMembers | None) -> None:
+    def __init__(self, kind: str, directory: Path, count: int, etcd: EtcdMembers | None, timeout_ms: int) -> None:
         self._etcd = etcd
         self.log = FencedLog()
-        self._configs = member_configs(kind, directory, count)
+        self._configs = member_configs(kind, directory, count, timeout_ms)
         self.members: dict[str, Member] = {}
 
     async def start(self, node_id: str) -> Member:
@@ -252,10 +252,12 @@ class ElectionCluster:
 
 
 @contextlib.asynccontextmanager
-async def elections(kind: str, directory: Path, count: int = 3) -> AsyncIterator[ElectionCluster]:
+async def elections(
+    kind: str, directory: Path, count: int = 3, timeout_ms: int = 300
+) -> AsyncIterator[ElectionCluster]:
     async with contextlib.AsyncExitStack() as stack:
         etcd = await stack.enter_async_context(etcd_members(directory)) if kind == "etcd" else None
-        cluster = ElectionCluster(kind, directory, count, etcd)
+        cluster = ElectionCluster(kind, directory, count, etcd, timeout_ms)
         await cluster.start_all()
         try:
             yield cluster

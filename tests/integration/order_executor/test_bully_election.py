@@ -46,16 +46,18 @@ def member(cluster: ElectionCluster, node_id: str) -> BullyMember:
     return bully_member(cluster.members[node_id])
 
 
-async def test_the_highest_node_leads_and_takes_over_again_when_it_is_back(cluster: ElectionCluster) -> None:
-    first = await leader_of(cluster)
-    assert first.node_id == THREE
-    await cluster.crash(first)
-    assert (await leader_of(cluster)).node_id == TWO
-    await cluster.start(THREE)
-    await eventually_async(lambda: member(cluster, THREE).election.status.ready, "the highest leads again")
-    last = await leader_of(cluster)
-    assert last.node_id == THREE
-    assert last.election.status.epoch == cluster.log.epoch.number == first.election.status.epoch + 2
+async def test_the_highest_node_leads_and_takes_over_again_when_it_is_back(tmp_path: Path) -> None:
+    # It counts epochs, so a pause of a busy machine must not look like a dead leader.
+    async with elections("bully", tmp_path, timeout_ms=3_000) as cluster:
+        first = await leader_of(cluster)
+        assert first.node_id == THREE
+        await cluster.crash(first)
+        assert (await leader_of(cluster)).node_id == TWO
+        await cluster.start(THREE)
+        await eventually_async(lambda: member(cluster, THREE).election.status.ready, "the highest leads again")
+        last = await leader_of(cluster)
+        assert last.node_id == THREE
+        assert last.election.status.epoch == cluster.log.epoch.number == first.election.status.epoch + 2
 
 
 class Watching:
