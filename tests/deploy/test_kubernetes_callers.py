@@ -35,7 +35,12 @@ SERVED = {
     "bookstore.v1.DecisionLogService": ("db_node",),
 }
 # Every process offers these, but nobody connects only for them. Operators come through the API server.
-_GENERAL = {"bookstore.v1.MultiplexService", "bookstore.v1.IntrospectionService", "grpc.health.v1.Health"}
+_GENERAL = {
+    "bookstore.v1.MultiplexService",
+    "bookstore.v1.IntrospectionService",
+    "grpc.health.v1.Health",
+    "grpc.reflection.v1alpha.ServerReflection",
+}
 # They have no pod: the lab in containers is for compose.
 _ELSEWHERE = {permissions.OPERATOR, permissions.LAB}
 # Not gRPC.
