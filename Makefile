@@ -51,14 +51,14 @@ test: setup ## Tests every promise of the README on a running bookstore, and eac
 # CI runs these after `make test`. They cover every service, and need neither Docker nor a random seed.
 INTEGRATION_TESTS := \
 	tests/integration tests/formats tests/page/test_ordering.py tests/page/test_course_template.py tests/page/test_absence.py \
-	$(addprefix tests/e2e/test_,checkout.py fulfilment.py macos.py openapi.py refunds.py story.py) \
+	$(addprefix tests/e2e/test_,checkout.py fulfilment.py macos.py refunds.py story.py) \
 	$(addprefix tests/deploy/test_,kubernetes_callers.py kubernetes_meaning.py laptops.py stack.py) \
 	tests/model tests/orders tests/secrets tests/simulation
 
 test-integration: setup ## Tests services together, the page in a browser, and faults: a fixed choice that CI runs
 	@$(PYTEST) -n 3 -m "not slow" $(INTEGRATION_TESTS)
 
-test-all: setup ## Runs every test that 'make test' leaves out, with containers: over an hour
+test-all: setup ## Runs every test that 'make test' leaves out, with containers: about an hour
 	@echo "Testing services together, the page, faults and containers; the first images take minutes to build..."
 	@$(PYTEST) -n 3 $(addprefix --ignore=,$(FIRST_TESTS)) tests
 
