@@ -388,7 +388,7 @@ _CONSEQUENCES: dict[Callable[[Log], None], set[Rule]] = {
 
 
 def test_every_rule_can_be_broken_by_some_plant() -> None:
-    marks = [mark for mark in test_planted_violation_is_found.pytestmark if mark.name == "parametrize"]  # type: ignore[attr-defined]
+    marks = [mark for mark in test_planted_violation_is_found.pytestmark if mark.name == "parametrize"]
     planted = set().union(*(found for _, found in marks[0].args[1]))
     assert planted == set(Rule)
 

@@ -29,6 +29,6 @@ def test_the_lab_shows_the_containers_and_an_approved_order(compose: Compose) ->
                     shown |= json.loads(line.removeprefix("data: "))
                 if shown.keys() >= PARTS and "1 approved and charged once" in str(shown["promise charges"]):
                     break
-        assert all(process["healthy"] for process in shown["processes"])  # type: ignore[attr-defined]
+        assert all(process["healthy"] for process in shown["processes"])
     finally:
         compose(*lab, "rm", "--stop", "--force", "lab")

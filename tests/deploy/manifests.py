@@ -50,8 +50,8 @@ class Pod:
     def selected_by(self, selector: Mapping[str, object]) -> bool:
         """A label selector; the empty one selects everything."""
         assert selector.keys() <= {"matchLabels", "matchExpressions"}
-        expressions: list[Object] = selector.get("matchExpressions", [])  # type: ignore[assignment]
-        labels: Mapping[str, str] = selector.get("matchLabels", {})  # type: ignore[assignment]
+        expressions: list[Object] = selector.get("matchExpressions", [])
+        labels: Mapping[str, str] = selector.get("matchLabels", {})
         assert all(expression["operator"] == "In" for expression in expressions)
         return labels.items() <= self.labels.items() and all(
             self.labels.get(expression["key"]) in expression["values"] for expression in expressions

@@ -81,7 +81,7 @@ class ReplicatedProcesses:
         """None if it does not answer."""
         channel = Channel(self.addresses[node_id])
         try:
-            stub = RaftServiceStub(channel)  # type: ignore[arg-type]
+            stub = RaftServiceStub(channel)
             return await stub.GetRaftStatus(GetRaftStatusRequest(), timeout=_STATUS_TIMEOUT_S)
         except ServiceError:
             return None

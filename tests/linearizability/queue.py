@@ -100,7 +100,7 @@ class QueueClient:
     """`positions`: learns where the orders are."""
 
     def __init__(self, channel: ClusterChannel, positions: dict[int, int]) -> None:
-        self._stub = OrderQueueServiceStub(channel)  # type: ignore[arg-type]
+        self._stub = OrderQueueServiceStub(channel)
         self._positions = positions
 
     async def ask(self, call: Enqueue | GetOrder | Dequeue | Complete) -> int | str | tuple[int, ...] | None:

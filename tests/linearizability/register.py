@@ -64,7 +64,7 @@ class RegisterClient:
 
     def __init__(self, channel: ClusterChannel, key: str, identity: str) -> None:
         self.identity = identity
-        self._stub = DatabaseServiceStub(channel)  # type: ignore[arg-type]
+        self._stub = DatabaseServiceStub(channel)
         self._key = key
         self._sequence = 0
 

@@ -83,7 +83,7 @@ class Stage:
         """All nodes must come to the same state."""
         last = self.invariants.committed_index
         for node in self.nodes:
-            self.run_while(lambda node=node: node.raft is None or node.raft.status.last_applied < last)  # type: ignore[misc]
+            self.run_while(lambda node=node: node.raft is None or node.raft.status.last_applied < last)
             assert node.machine is not None
             assert node.raft is not None
             self.invariants.compare_state(node.node_id, node.raft.status.last_applied, node.machine)

@@ -73,7 +73,7 @@ def test_what_was_told_as_done_is_there_after_a_power_cut_of_all() -> None:
     for _ in range(5):
         leader = stage.leader()
         proposals = [stage.propose(leader) for _ in range(8)]
-        stage.run_while(lambda proposals=proposals: not all(proposal.done() for proposal in proposals))  # type: ignore[misc]
+        stage.run_while(lambda proposals=proposals: not all(proposal.done() for proposal in proposals))
         results = [proposal.result() for proposal in proposals]
         for node in stage.nodes:
             node.cut_power()

@@ -158,7 +158,7 @@ def while_services_fail(shop: Shopper, system: RunningSystem) -> None:
             answers = [clients.submit(shop.checkout, "an order as a service dies", order) for order in orders]
             os.kill(pid, number)
             assert {answer.result().status_code for answer in answers} <= {200, 503}
-        eventually(lambda pid=pid, service=service: system.pid(service) != pid, f"{service} is started again")  # type: ignore[misc]
+        eventually(lambda pid=pid, service=service: system.pid(service) != pid, f"{service} is started again")
     key = shop.text("key of an order while the orchestrator dies")
     order = shop.order("card while the orchestrator dies")
     pid = system.pid(ORCHESTRATOR)

@@ -236,7 +236,7 @@ def obeys_two_leaders_of_one_term(patch: pytest.MonkeyPatch) -> None:
     def step(core: RaftCore, message: object) -> None:
         if core.role is RaftRole.LEADER:
             become_follower(core._state, core.current_term, None, "another leads")
-        original(core, message)  # type: ignore[arg-type]
+        original(core, message)
 
     original = RaftCore.step
     patch.setattr(RaftCore, "step", step)

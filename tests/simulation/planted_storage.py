@@ -144,7 +144,7 @@ def takes_damage_for_a_torn_record(patch: pytest.MonkeyPatch) -> None:
 @planted_bug(killer=f"{_STORAGE}a_broken_end_of_an_older_file_is_damage")
 def cuts_the_end_of_any_file(patch: pytest.MonkeyPatch) -> None:
     """A broken end of an older file, behind which acknowledged records follow, is no torn write."""
-    original = LogFile.open.__func__  # type: ignore[attr-defined]
+    original = LogFile.open.__func__
 
     def open_as_last(cls: type[LogFile], /, files: Files, path: Path, *, is_last: bool, **options: Any) -> Any:
         del is_last

@@ -207,7 +207,7 @@ async def raft_cluster(
 async def running(cluster: _C, settings: Mapping[str, int]) -> AsyncIterator[_C]:
     """From the start of every node to the stop of the last."""
     for node_id, config in cluster.configs.items():
-        cluster.configs[node_id] = dataclasses.replace(config, **settings)  # type: ignore[arg-type]
+        cluster.configs[node_id] = dataclasses.replace(config, **settings)
     try:
         for node_id in list(cluster.configs):
             await cluster.start(node_id)

@@ -88,7 +88,7 @@ def traceparent() -> tuple[str, str, str]:
 
 async def refund(system: RunningSystem, order_id: str) -> None:
     channel = ClusterChannel([system.address(node) for node in QUEUE_NODES])
-    stub = refund_pb2_grpc.RefundServiceStub(channel)  # type: ignore[arg-type]
+    stub = refund_pb2_grpc.RefundServiceStub(channel)
     request = refund_pb2.RequestRefundRequest(order_id=order_id, operator="ada", reason="Came back unopened.")
     await stub.RequestRefund(request, timeout=10)
     await channel.close()

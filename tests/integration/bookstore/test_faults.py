@@ -37,7 +37,7 @@ class Echo:
         self.port = free_ports([NAME])[NAME]
         spec = ProcessSpec(NAME, (sys.executable, "-c", ECHO, str(self.port)), dict(os.environ), self.port, "grpc")
         self._changed = asyncio.Event()
-        self.supervisor = Supervisor([spec], directory, AlwaysHealthy(), self._changed.set)  # type: ignore[arg-type]
+        self.supervisor = Supervisor([spec], directory, AlwaysHealthy(), self._changed.set)
         self.faults = Faults(self.supervisor.processes, self._changed.set)
 
     @property

@@ -40,7 +40,7 @@ class Watched:
             ProcessSpec(name, (sys.executable, "-c", program), dict(os.environ), 1, "grpc")
             for name, program in programs.items()
         ]
-        self.supervisor = Supervisor(specs, directory, AlwaysHealthy(), self._changed.set)  # type: ignore[arg-type]
+        self.supervisor = Supervisor(specs, directory, AlwaysHealthy(), self._changed.set)
 
     def __getitem__(self, name: str) -> Supervised:
         return self.supervisor.processes[name]

@@ -39,7 +39,7 @@ async def database_cluster(directory: Path, engine: str = "raft") -> AsyncIterat
 
     def add_services(member: DatabaseMember) -> None:
         servicer = DatabaseServicer(member.node, member.machine, Freshness(member.node))
-        database_pb2_grpc.add_DatabaseServiceServicer_to_server(servicer, member.server)  # type: ignore[arg-type]
+        database_pb2_grpc.add_DatabaseServiceServicer_to_server(servicer, member.server)
         ParticipantServicer(ReplicatedParticipant(member.node, member.machine)).add_to(member.server)
 
     async with cluster(engine, directory, DatabaseMachine, node_ids=NODE_IDS, add_services=add_services) as running:
@@ -51,7 +51,7 @@ class Coordinator:
 
     def __init__(self, channel: Channel | ClusterChannel) -> None:
         self._channel = channel
-        self._stub = two_phase_commit_pb2_grpc.ParticipantServiceStub(channel)  # type: ignore[arg-type]
+        self._stub = two_phase_commit_pb2_grpc.ParticipantServiceStub(channel)
 
     async def prepare(self, *transactions: Transaction, timeout_s: float = TIMEOUT_S) -> list[Vote]:
         request = pb.PrepareRequest(transactions=[convert.transaction_to_proto(item) for item in transactions])
@@ -127,7 +127,7 @@ class DatabaseProcesses:
     async def status(self, node_id: str) -> database_pb2.GetDatabaseStatusResponse | None:
         """None if the node does not answer."""
         channel = Channel(self.peers[node_id])
-        stub = database_pb2_grpc.DatabaseServiceStub(channel)  # type: ignore[arg-type]
+        stub = database_pb2_grpc.DatabaseServiceStub(channel)
         try:
             return await stub.GetDatabaseStatus(database_pb2.GetDatabaseStatusRequest(), timeout=2)
         except ServiceError:

@@ -53,7 +53,7 @@ async def test_one_node_leads_and_only_it_proposes_and_only_in_its_term(nodes: J
     term = leader.node.status.term
     assert leader.node.status.leader_address == leader.address
     for member in others_than(nodes, leader):
-        await member.until(lambda member=member: member.node.status.leader_id is not None)  # type: ignore[misc]
+        await member.until(lambda member=member: member.node.status.leader_id is not None)
         assert member.node.status.leader_id == leader.config.node_id
         assert member.node.status.leader_address == leader.address
         assert not member.node.status.ready

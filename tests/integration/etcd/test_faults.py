@@ -112,7 +112,7 @@ async def test_without_a_majority_of_etcd_nothing_is_committed_and_nobody_is_rea
     with pytest.raises(RaftError):
         await leader.node.propose(b"perhaps", timeout_s=TIMEOUT_S)
     for member in nodes.members.values():
-        await member.until(lambda member=member: member.node.status.leader_id is None)  # type: ignore[misc]
+        await member.until(lambda member=member: member.node.status.leader_id is None)
     for name in (first, second):
         nodes.etcd.resume(name)
     await record(nodes, b"with a majority")

@@ -59,7 +59,7 @@ async def test_a_primary_that_was_stopped_past_its_lease_does_not_act_on_what_wa
     before = await decrement(everyone)
     stopped = await database.primary()
     channel = Channel(database.peers[stopped])
-    stub = database_pb2_grpc.DatabaseServiceStub(channel)  # type: ignore[arg-type]
+    stub = database_pb2_grpc.DatabaseServiceStub(channel)
     key = f"stock:{BOOK}"
     read = pb.ReadRequest(key=key, consistency=pb.CONSISTENCY_LINEARIZABLE)
 

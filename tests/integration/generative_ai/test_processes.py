@@ -27,8 +27,8 @@ class Shop(Caller):
     """Asks for suggestions too."""
 
     async def suggest(self, start: object) -> suggestions_pb2.SuggestBooksResponse:
-        stub = suggestions_pb2_grpc.SuggestionsServiceStub(self.channels[SUGGESTIONS])  # type: ignore[arg-type]
-        request = suggestions_pb2.SuggestBooksRequest(start=start, titles=["Dune"], limit=3)  # type: ignore[arg-type]
+        stub = suggestions_pb2_grpc.SuggestionsServiceStub(self.channels[SUGGESTIONS])
+        request = suggestions_pb2.SuggestBooksRequest(start=start, titles=["Dune"], limit=3)
         response: suggestions_pb2.SuggestBooksResponse = await stub.SuggestBooks(request, timeout=10)
         return response
 

@@ -79,9 +79,9 @@ def _proposal_watch(election: Election) -> Callable[[], bool]:
     """Whether what is proposed from now on is under way; whether it will be recorded is open."""
     if isinstance(election, ConsensusElection):
         raft = election._node
-        last_log_index = raft.status.last_log_index  # type: ignore[attr-defined]
+        last_log_index = raft.status.last_log_index
         # In this node's log.
-        return lambda: raft.status.last_log_index > last_log_index  # type: ignore[attr-defined]
+        return lambda: raft.status.last_log_index > last_log_index
     turns = itertools.count()
     # The call is on the wire to the database.
     return lambda: next(turns) > 3
@@ -140,7 +140,7 @@ class _CrashingQueue:
 
 def install(node: ExecutorNode, trap: Trap) -> None:
     """Puts the trap between the node's executor and its ports."""
-    node.election.record = _crashing_record(node.election, trap)  # type: ignore[method-assign, assignment]
+    node.election.record = _crashing_record(node.election, trap)
     neighbours = cast("partial[LeaderEpoch]", node.executor._new_epoch).keywords
     neighbours["queue"] = _CrashingQueue(neighbours["queue"], trap)
     neighbours["participants"] = {

@@ -124,7 +124,7 @@ class BullyMember(Member):
         self.election.add_to(self.server)
         self._heard = frozenset(config.peers)
         self._send = self.election._messenger.send
-        self.election._messenger.send = self._deliver  # type: ignore[method-assign]
+        self.election._messenger.send = self._deliver
 
     async def start(self) -> None:
         await self.server.start()

@@ -105,14 +105,14 @@ class Neighbours:
     async def start(self, name: str) -> None:
         server = RpcServer(f"127.0.0.1:{self.ports[name]}", node_id=name)
         if name == "queue":
-            queue = QueueServicer(self._world.queue)  # type: ignore[abstract]
-            add_OrderQueueServiceServicer_to_server(queue, server)  # type: ignore[arg-type]
+            queue = QueueServicer(self._world.queue)
+            add_OrderQueueServiceServicer_to_server(queue, server)
         else:
             double = self._world.database if name == "database" else self._world.payment
-            add_ParticipantServiceServicer_to_server(ParticipantServicer(double), server)  # type: ignore[abstract, arg-type]
+            add_ParticipantServiceServicer_to_server(ParticipantServicer(double), server)
         if name == "database":
             decisions = DecisionLogServicer(self._database_node, self.database_machine)
-            add_DecisionLogServiceServicer_to_server(decisions, server)  # type: ignore[arg-type]
+            add_DecisionLogServiceServicer_to_server(decisions, server)
         await server.start()
         self._servers[name] = server
 
@@ -171,7 +171,7 @@ def addresses(environments: dict[str, dict[str, str]]) -> list[str]:
 async def end_doubts(world: World, executor_addresses: list[str]) -> None:
     """A Prepare that was under way when its sender died may come last; then the participant asks."""
     channel = ClusterChannel(executor_addresses)
-    stub = CoordinatorServiceStub(channel)  # type: ignore[arg-type]
+    stub = CoordinatorServiceStub(channel)
     for participant in (world.database, world.payment):
         attempts = participant.memory.in_doubt
         request = two_phase_commit_pb2.ResolveRequest(attempts=[attempt_to_proto(attempt) for attempt in attempts])

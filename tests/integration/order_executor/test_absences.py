@@ -36,7 +36,7 @@ async def channel_to(address: str) -> AsyncIterator[Channel]:
 
 async def status_of(address: str) -> Status:
     async with channel_to(address) as channel:
-        stub = OrderExecutorServiceStub(channel)  # type: ignore[arg-type]
+        stub = OrderExecutorServiceStub(channel)
         return await stub.GetExecutorStatus(order_executor_pb2.GetExecutorStatusRequest(), timeout=5)
 
 
@@ -161,7 +161,7 @@ async def test_questions_are_answered_by_who_may(tmp_path: Path) -> None:
             attempt = two_phase_commit_pb2.Attempt(order_id=order_id(0), epoch=statuses[leader].epoch, number=9)
             for address in statuses:
                 async with channel_to(address) as channel:
-                    stub = CoordinatorServiceStub(channel)  # type: ignore[arg-type]
+                    stub = CoordinatorServiceStub(channel)
                     request = two_phase_commit_pb2.ResolveRequest(attempts=[attempt])
                     if address == leader:
                         (resolution,) = (await stub.Resolve(request, timeout=5)).resolutions

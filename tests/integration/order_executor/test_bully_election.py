@@ -214,7 +214,7 @@ async def test_decisions_of_which_a_rival_changed_some_between_two_pages_are_not
     finished = [RecordFinished(decision.order_id) for decision in decisions[:2]]
     await database.record(await database.raise_epoch(0, TWO, "earlier"), *map(RecordDecision, decisions), *finished)
     server = RpcServer("127.0.0.1:0", node_id="db-node1")
-    add_DecisionLogServiceServicer_to_server(database, server)  # type: ignore[arg-type]
+    add_DecisionLogServiceServicer_to_server(database, server)
     await server.start()
     channel = ClusterChannel([f"127.0.0.1:{server.port}"])
     election = BullyElection(member_configs("bully", tmp_path, 1)[ONE], FencedLogClient(channel))

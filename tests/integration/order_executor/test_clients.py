@@ -47,7 +47,7 @@ async def test_a_participant_that_answers_out_of_order_is_not_believed(
     prepare, decide = world.database.prepare, world.database.decide
 
     def spoil(answers: list[Vote] | list[Acknowledgement]) -> list[Vote] | list[Acknowledgement]:
-        return {"turned": answers[::-1], "short": answers[:1], "doubled": [answers[0], answers[0]]}[wrong]  # type: ignore[return-value]
+        return {"turned": answers[::-1], "short": answers[:1], "doubled": [answers[0], answers[0]]}[wrong]
 
     async def spoiled_prepare(asked: Sequence[Transaction], finished_below: int) -> list[Vote] | list[Acknowledgement]:
         return spoil(await prepare(asked, finished_below))

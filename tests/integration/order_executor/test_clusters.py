@@ -115,7 +115,7 @@ async def test_five_nodes_bear_the_loss_of_two(tmp_path: Path) -> None:
                     await processes[leader].wait()
                     await eventually_async(
                         lambda epoch=epoch: world.queue.highest_epoch > epoch, "another leader polls"
-                    )  # type: ignore[misc]
+                    )
             await end_doubts(world, addresses(environments))
             assert sum(process.returncode is None for process in processes.values()) == 3
     world.assert_books_agree()

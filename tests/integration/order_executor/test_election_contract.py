@@ -102,7 +102,7 @@ async def test_epochs_grow_also_for_a_node_that_comes_back(cluster: ElectionClus
         epochs.append(epoch_of(following.election))
         await cluster.start(leader.node_id)
         await eventually_async(
-            lambda back=leader.node_id: cluster.members[back].election.status.leader_id is not None,  # type: ignore[misc]
+            lambda back=leader.node_id: cluster.members[back].election.status.leader_id is not None,
             "it is back",
         )
     assert epochs == sorted(epochs)

@@ -28,7 +28,7 @@ class QueueClient:
 
     def __init__(self, addresses: Sequence[str]) -> None:
         self._channel = ClusterChannel(addresses)
-        self.stub = OrderQueueServiceStub(self._channel)  # type: ignore[arg-type]
+        self.stub = OrderQueueServiceStub(self._channel)
 
     async def enqueue(self, number: int, quantity: int = 1) -> pb.OrderRecord:
         return (await self.stub.Enqueue(enqueue_request(number, quantity), timeout=TIMEOUT_S)).record

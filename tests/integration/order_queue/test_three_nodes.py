@@ -169,7 +169,7 @@ def _has_ended(node: QueueNode, count: int) -> bool:
 async def stub_at(address: str) -> AsyncIterator[OrderQueueServiceStub]:
     """Of one node, and no other."""
     channel = Channel(address)
-    yield OrderQueueServiceStub(channel)  # type: ignore[arg-type]
+    yield OrderQueueServiceStub(channel)
     await channel.close()
 
 

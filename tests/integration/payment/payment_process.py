@@ -46,8 +46,8 @@ class PaymentProcess:
         self._log = directory / "payment.log"
         self._process: asyncio.subprocess.Process | None = None
         self._channel = Channel(f"127.0.0.1:{self.port}")
-        self._participant = two_phase_commit_pb2_grpc.ParticipantServiceStub(self._channel)  # type: ignore[arg-type]
-        self.payments = payment_pb2_grpc.PaymentServiceStub(self._channel)  # type: ignore[arg-type]
+        self._participant = two_phase_commit_pb2_grpc.ParticipantServiceStub(self._channel)
+        self.payments = payment_pb2_grpc.PaymentServiceStub(self._channel)
 
     async def start(self) -> None:
         with self._log.open("ab") as log:
@@ -133,7 +133,7 @@ async def executor_double() -> AsyncIterator[tuple[ExecutorDouble, str]]:
     """And its address."""
     executor = ExecutorDouble()
     server = RpcServer("127.0.0.1:0", node_id="order_executor_1")
-    two_phase_commit_pb2_grpc.add_CoordinatorServiceServicer_to_server(executor, server)  # type: ignore[arg-type]
+    two_phase_commit_pb2_grpc.add_CoordinatorServiceServicer_to_server(executor, server)
     await server.start()
     try:
         yield executor, f"127.0.0.1:{server.port}"

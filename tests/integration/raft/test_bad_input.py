@@ -93,7 +93,7 @@ def message(sender: str = "node_2", recipient: str = "node_1", **body: Any) -> p
 
 
 def entry(index: int, term: int, kind: int = pb.Entry.KIND_COMMAND, data: bytes = b"x") -> pb.Entry:
-    return pb.Entry(index=index, term=term, kind=kind, data=data)  # type: ignore[arg-type]
+    return pb.Entry(index=index, term=term, kind=kind, data=data)
 
 
 def append(prev_index: int, prev_term: int, *entries: pb.Entry, sender: str = "node_2", **fields: int) -> pb.Message:

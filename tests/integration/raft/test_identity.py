@@ -90,7 +90,7 @@ async def test_a_node_speaks_for_itself_alone_on_a_direct_connection(target: Tar
 
 async def test_a_node_joins_under_its_own_name_alone(target: Target, identities: Identities) -> None:
     channel = Channel(target.address, identities.of("order_queue/order_queue_3"))
-    stub: Any = raft_pb2_grpc.RaftAdminServiceStub(channel)  # type: ignore[arg-type]
+    stub: Any = raft_pb2_grpc.RaftAdminServiceStub(channel)
     with pytest.raises(PermissionDenied, match="cannot speak for 'order_queue_2'"):
         await stub.Join(pb.JoinRequest(cluster_id=CLUSTER, node_id="order_queue_2", address="h:1"), timeout=10)
     # Its own name passes, to be refused for what it says.

@@ -21,7 +21,7 @@ Get = payment_pb2.GetPaymentRequest
 
 async def serve(double: PaymentDouble, address: str = "127.0.0.1:0") -> RpcServer:
     server = RpcServer(address, node_id="payment-service")
-    payment_pb2_grpc.add_PaymentServiceServicer_to_server(double, server)  # type: ignore[arg-type]
+    payment_pb2_grpc.add_PaymentServiceServicer_to_server(double, server)
     await server.start()
     return server
 
@@ -46,7 +46,7 @@ async def channel(server: RpcServer) -> AsyncIterator[Channel]:
 
 
 def stub_of(channel: object) -> payment_pb2_grpc.PaymentServiceStub:
-    return payment_pb2_grpc.PaymentServiceStub(channel)  # type: ignore[arg-type]
+    return payment_pb2_grpc.PaymentServiceStub(channel)
 
 
 class Relay:

@@ -41,14 +41,14 @@ def double() -> PaymentDouble:
 async def server(identities: Identities, double: PaymentDouble) -> AsyncIterator[RpcServer]:
     credentials = identities.of("payment/payment-service")
     server = RpcServer("127.0.0.1:0", node_id="payment-service", credentials=credentials)
-    payment_pb2_grpc.add_PaymentServiceServicer_to_server(double, server)  # type: ignore[arg-type]
+    payment_pb2_grpc.add_PaymentServiceServicer_to_server(double, server)
     await server.start()
     yield server
     await server.stop(0)
 
 
 def stub_of(channel: object) -> payment_pb2_grpc.PaymentServiceStub:
-    return payment_pb2_grpc.PaymentServiceStub(channel)  # type: ignore[arg-type]
+    return payment_pb2_grpc.PaymentServiceStub(channel)
 
 
 async def call(server: RpcServer, credentials: Credentials, host: str = "127.0.0.1") -> str:
@@ -97,7 +97,7 @@ async def test_one_stream_carries_what_a_caller_may_call_and_refuses_the_rest(
 ) -> None:
     channel = Channel(f"127.0.0.1:{server.port}", identities.of("orchestrator/orchestrator"))
     health = health_pb2_grpc.HealthStub(channel)
-    introspection = introspection_pb2_grpc.IntrospectionServiceStub(channel)  # type: ignore[arg-type]
+    introspection = introspection_pb2_grpc.IntrospectionServiceStub(channel)
     try:
         await health.Check(health_pb2.HealthCheckRequest(), timeout=10)
         with pytest.raises(errors.PermissionDenied):

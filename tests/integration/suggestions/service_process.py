@@ -57,20 +57,20 @@ class Service:
             )
             for service, verification in self.verifications.items()
         ]
-        stub = suggestions_pb2_grpc.SuggestionsServiceStub(self.channel)  # type: ignore[arg-type]
+        stub = suggestions_pb2_grpc.SuggestionsServiceStub(self.channel)
         performing = asyncio.gather(*others)
         response: suggestions_pb2.SuggestBooksResponse = await stub.SuggestBooks(request, timeout=6)
         await performing
         return response
 
     async def search(self, query: str, limit: int = 5) -> suggestions_pb2.SearchBooksResponse:
-        stub = suggestions_pb2_grpc.DiscoveryServiceStub(self.channel)  # type: ignore[arg-type]
+        stub = suggestions_pb2_grpc.DiscoveryServiceStub(self.channel)
         request = suggestions_pb2.SearchBooksRequest(query=query, limit=limit)
         response: suggestions_pb2.SearchBooksResponse = await stub.SearchBooks(request, timeout=5)
         return response
 
     async def recommend(self, *titles: str) -> suggestions_pb2.RecommendBooksResponse:
-        stub = suggestions_pb2_grpc.DiscoveryServiceStub(self.channel)  # type: ignore[arg-type]
+        stub = suggestions_pb2_grpc.DiscoveryServiceStub(self.channel)
         request = suggestions_pb2.RecommendBooksRequest(titles=titles, limit=3)
         response: suggestions_pb2.RecommendBooksResponse = await stub.RecommendBooks(request, timeout=5)
         return response

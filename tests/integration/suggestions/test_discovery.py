@@ -114,7 +114,7 @@ async def test_customers_are_not_offered_what_they_bought(postgres: PostgresServ
 
 async def test_malformed_questions_are_refused(postgres: PostgresServer) -> None:
     async with running(postgres) as service:
-        stub = suggestions_pb2_grpc.DiscoveryServiceStub(service.channel)  # type: ignore[arg-type]
+        stub = suggestions_pb2_grpc.DiscoveryServiceStub(service.channel)
         for query in ("", "  \t", "x" * 201, "whale\0"):
             with pytest.raises(InvalidArgument):
                 await stub.SearchBooks(suggestions_pb2.SearchBooksRequest(query=query, limit=5), timeout=5)

@@ -92,7 +92,7 @@ async def test_a_known_basket_gets_the_same_books_while_the_database_is_away(pos
 
 async def test_malformed_requests_are_refused(postgres: PostgresServer) -> None:
     async with running(postgres) as service:
-        stub = suggestions_pb2_grpc.SuggestionsServiceStub(service.channel)  # type: ignore[arg-type]
+        stub = suggestions_pb2_grpc.SuggestionsServiceStub(service.channel)
         for request in (
             suggestions_pb2.SuggestBooksRequest(titles=["Dune"], limit=3),
             suggestions_pb2.SuggestBooksRequest(titles=["x" * 201]),

@@ -62,7 +62,7 @@ class Relay(verification_pb2_grpc.VerificationPeerServicer):
 
     def __init__(self, target: str, spoil: Spoil) -> None:
         self._channel = Channel(target)
-        self._stub = verification_pb2_grpc.VerificationPeerStub(self._channel)  # type: ignore[arg-type]
+        self._stub = verification_pb2_grpc.VerificationPeerStub(self._channel)
         self._spoil = spoil
 
     async def Notify(self, request: Any, context: Any) -> verification_pb2.NotifyResponse:
@@ -116,7 +116,7 @@ class Caller:
         }
         request = transaction_verification_pb2.VerifyTransactionRequest(start=start, **(good | fields))
         channel = self.channels[TRANSACTION_VERIFICATION]
-        stub = transaction_verification_pb2_grpc.TransactionVerificationServiceStub(channel)  # type: ignore[arg-type]
+        stub = transaction_verification_pb2_grpc.TransactionVerificationServiceStub(channel)
         return await stub.VerifyTransaction(request, timeout=10)
 
     async def detect(self, start: verification_pb2.RunStart, **fields: Any) -> Any:
@@ -131,12 +131,12 @@ class Caller:
         }
         request = fraud_detection_pb2.DetectFraudRequest(start=start, **(good | fields))
         channel = self.channels[FRAUD_DETECTION]
-        stub = fraud_detection_pb2_grpc.FraudDetectionServiceStub(channel)  # type: ignore[arg-type]
+        stub = fraud_detection_pb2_grpc.FraudDetectionServiceStub(channel)
         return await stub.DetectFraud(request, timeout=10)
 
     async def suggest(self, start: verification_pb2.RunStart) -> Any:
         """SuggestBooks."""
-        stub = suggestions_pb2_grpc.SuggestionsServiceStub(self.channels[SUGGESTIONS])  # type: ignore[arg-type]
+        stub = suggestions_pb2_grpc.SuggestionsServiceStub(self.channels[SUGGESTIONS])
         return await stub.SuggestBooks(suggestions_pb2.SuggestBooksRequest(start=start), timeout=10)
 
     async def all_three(self, start: verification_pb2.RunStart) -> list[Any]:
@@ -152,7 +152,7 @@ class Caller:
         return await self.peer(service).Notify(request, timeout=5)
 
     def peer(self, service: str) -> verification_pb2_grpc.VerificationPeerStub:
-        return verification_pb2_grpc.VerificationPeerStub(self.channels[service])  # type: ignore[arg-type]
+        return verification_pb2_grpc.VerificationPeerStub(self.channels[service])
 
 
 class Trio(Caller):
@@ -171,7 +171,7 @@ class Trio(Caller):
             self.verifications[service].add_to(server)
         transaction_verification_pb2_grpc.add_TransactionVerificationServiceServicer_to_server(
             TransactionVerificationServicer(self.verifications[TRANSACTION_VERIFICATION], lambda: TODAY),
-            self.servers[TRANSACTION_VERIFICATION],  # type: ignore[arg-type]
+            self.servers[TRANSACTION_VERIFICATION],
         )
         config = FraudDetectionConfig()
         fraud_detection_pb2_grpc.add_FraudDetectionServiceServicer_to_server(
@@ -182,11 +182,11 @@ class Trio(Caller):
                 asyncio.get_running_loop().time,
                 self._ai,
             ),
-            self.servers[FRAUD_DETECTION],  # type: ignore[arg-type]
+            self.servers[FRAUD_DETECTION],
         )
         suggestions_pb2_grpc.add_SuggestionsServiceServicer_to_server(
             self.suggestions,
-            self.servers[SUGGESTIONS],  # type: ignore[arg-type]
+            self.servers[SUGGESTIONS],
         )
         for server in self.servers.values():
             await server.start()
@@ -204,7 +204,7 @@ class Trio(Caller):
         """The address of a relay before `service`."""
         server = RpcServer("127.0.0.1:0", node_id="relay")
         relay = Relay(self.addresses[service], spoil)
-        verification_pb2_grpc.add_VerificationPeerServicer_to_server(relay, server)  # type: ignore[arg-type]
+        verification_pb2_grpc.add_VerificationPeerServicer_to_server(relay, server)
         await server.start()
         self._relays.append((server, relay))
         return f"127.0.0.1:{server.port}"

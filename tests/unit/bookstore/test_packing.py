@@ -112,7 +112,7 @@ async def test_an_order_that_somebody_else_packs_or_refunds_meanwhile_is_on_no_p
         queue.records["second"].sent.CopyFrom(Sent(operator="bob", packing_list="other"))
         return answer
 
-    queue.ListOrders = list_orders  # type: ignore[method-assign]
+    queue.ListOrders = list_orders
     await pack(queue, tmp_path)
     (text,) = pages(tmp_path)
     assert "Joan" in text

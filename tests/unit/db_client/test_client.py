@@ -65,7 +65,7 @@ async def serving(*nodes: Node) -> AsyncIterator[DatabaseClient]:
     servers = []
     for node in nodes:
         server = RpcServer("127.0.0.1:0", node_id="db-node")
-        database_pb2_grpc.add_DatabaseServiceServicer_to_server(node, server)  # type: ignore[arg-type]
+        database_pb2_grpc.add_DatabaseServiceServicer_to_server(node, server)
         await server.start()
         servers.append(server)
     client = DatabaseClient([f"127.0.0.1:{server.port}" for server in servers])
@@ -103,7 +103,7 @@ async def test_an_answer_of_known_age_is_preferred() -> None:
 async def test_nodes_that_are_away_are_passed_over() -> None:
     nobody = [f"127.0.0.1:{port}" for port in reserve_ports(2)]
     server = RpcServer("127.0.0.1:0", node_id="db-node3")
-    database_pb2_grpc.add_DatabaseServiceServicer_to_server(Node(), server)  # type: ignore[arg-type]
+    database_pb2_grpc.add_DatabaseServiceServicer_to_server(Node(), server)
     await server.start()
     client = DatabaseClient([*nobody, f"127.0.0.1:{server.port}"])
     for _ in range(3):
@@ -152,4 +152,4 @@ async def test_a_fraction_or_a_lone_address_is_refused_with_its_cause() -> None:
         DatabaseClient("127.0.0.1:1")
     async with contextlib.aclosing(DatabaseClient(["127.0.0.1:1"])) as client:
         with pytest.raises(TypeError, match=r"a whole number or a text, not 9\.99"):
-            await client.write("price:a", 9.99, timeout_s=1)  # type: ignore[arg-type]
+            await client.write("price:a", 9.99, timeout_s=1)

@@ -23,13 +23,13 @@ class Pair:
         self.primary_freshness = Freshness(self.primary)
         servicer = DatabaseServicer(self.primary, Database(), self.primary_freshness)
         self.server = RpcServer("127.0.0.1:0", node_id="db-node1")
-        add_DatabaseServiceServicer_to_server(servicer, self.server)  # type: ignore[arg-type]
+        add_DatabaseServiceServicer_to_server(servicer, self.server)
         self.replica = FakeConsensus(Database())
         self.replica.become(node_id="db-node2", leader_address=f"127.0.0.1:{self.server.port}", ready=False)
         self.freshness = Freshness(self.replica)
 
         self._loop, self._time, self._later_s = asyncio.get_running_loop(), asyncio.get_running_loop().time, 0.0
-        self._loop.time = lambda: self._time() + self._later_s  # type: ignore[method-assign]
+        self._loop.time = lambda: self._time() + self._later_s
 
     def pass_time(self, seconds: float) -> None:
         """Of which nobody has to wait for any."""

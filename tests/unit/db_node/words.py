@@ -47,11 +47,11 @@ class Database(DatabaseMachine):
         """Of one copy of Book A, unless `Book_B=2` or so says otherwise."""
         quantities = {title.replace("_", " "): quantity for title, quantity in copies.items()} or {"Book A": 1}
         (vote,) = self.run(Prepare((OrderedCopies(of, 10, quantities),), finished_below))
-        return vote  # type: ignore[no-any-return]
+        return vote
 
     def decide(self, decision: Decision) -> Acknowledgement:
         (acknowledgement,) = self.run(Decide((decision,)))
-        return acknowledgement  # type: ignore[no-any-return]
+        return acknowledgement
 
     def restock(self, of: Attempt, position: int = 10, **copies: int) -> Any:
         """As `prepare`."""

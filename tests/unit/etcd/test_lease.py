@@ -40,7 +40,7 @@ class EtcdDouble:
 
 
 async def granted(etcd: EtcdDouble) -> Lease:
-    return await Lease.grant(etcd, GRANTED_S)  # type: ignore[arg-type]
+    return await Lease.grant(etcd, GRANTED_S)
 
 
 async def test_it_counts_from_before_it_was_asked_for_and_a_little_less() -> None:

@@ -98,7 +98,7 @@ def test_the_page_s_way_of_posting_is_understood(shop: Shop) -> None:
         content_type="text/plain;charset=UTF-8",
         headers={"Origin": PAGE},
     )
-    check_answer("post", "/checkout", answer)  # type: ignore[arg-type]
+    check_answer("post", "/checkout", answer)
     assert answer.get_json()["status"] == "Order Approved"
     assert answer.headers["Access-Control-Allow-Origin"] == PAGE
 
@@ -114,16 +114,14 @@ def test_checkout_tells_a_rejection_with_every_reason(shop: Shop) -> None:
 
 def test_a_rejection_after_acceptance_suggests_nothing(shop: Shop) -> None:
     out_of_stock = (Reason("out_of_stock", "Sold out."),)
-    shop.queue.on_wait = lambda record: shop.queue.end(  # type: ignore[method-assign]
-        record.order_id, OrderState.REJECTED, reasons=out_of_stock
-    )
+    shop.queue.on_wait = lambda record: shop.queue.end(record.order_id, OrderState.REJECTED, reasons=out_of_stock)
     told = shop.post().get_json()
     assert (told["status"], told["suggestedBooks"], told["amountCents"]) == ("Order Rejected", [], 1999)
 
 
 def test_an_order_that_takes_longer_is_told_as_pending() -> None:
     shop = Shop(wait_s=0.1)
-    shop.queue.on_wait = lambda record: None  # type: ignore[method-assign]
+    shop.queue.on_wait = lambda record: None
     answer = shop.post()
     assert answer.status_code == 504
     told = answer.get_json()

@@ -154,7 +154,7 @@ def test_a_rejection_is_kept_before_it_is_told(key: str | None) -> None:
 @pytest.mark.parametrize("error", [GONE, DeadlineExceeded("late"), ResourceExhausted("full")])
 def test_a_rejection_with_a_key_is_not_told_unless_it_is_kept(error: Exception) -> None:
     shop = Shop(REJECTED)
-    shop.queue.before = fail_first(1, "record_rejection", error)  # type: ignore[arg-type]
+    shop.queue.before = fail_first(1, "record_rejection", error)
     with pytest.raises(ComponentUnavailable):
         shop.order("key")
     assert shop.order("key").reasons == REJECTED.reasons
@@ -202,7 +202,7 @@ def test_a_service_that_stays_away_is_waited_for_while_enough_is_left_for_the_qu
 @pytest.mark.parametrize("error", [GONE, DeadlineExceeded("late")])
 def test_an_enqueue_of_unknown_outcome_is_sent_again_and_makes_one_order(error: Exception) -> None:
     shop = Shop()
-    shop.queue.after = fail_first(2, "enqueue", error)  # type: ignore[arg-type]
+    shop.queue.after = fail_first(2, "enqueue", error)
     record = shop.order()
     assert shop.queue.calls == ["enqueue"] * 3
     assert list(shop.queue.records) == [record.order_id]
@@ -390,7 +390,7 @@ def test_the_question_for_the_outcome_waits_for_a_request_that_runs_here() -> No
             asked.set()
             wait_for(order_id, timeout_s=timeout_s)
 
-        shop.checkout._flights.wait_for = ask_and_wait  # type: ignore[method-assign]
+        shop.checkout._flights.wait_for = ask_and_wait
         questions = []
 
         def meanwhile() -> None:
@@ -433,7 +433,7 @@ def test_waiting_goes_on_while_the_queue_changes_its_leader() -> None:
 
 def test_an_order_that_does_not_end_in_time_is_pending() -> None:
     shop = Shop(wait_s=0.05)
-    shop.queue.on_wait = lambda record: None  # type: ignore[method-assign]
+    shop.queue.on_wait = lambda record: None
     assert shop.order_and_wait().state is OrderState.PENDING
 
 
@@ -452,7 +452,7 @@ def test_one_more_than_may_wait_is_told_at_once_that_it_is_pending() -> None:
         assert go_on.wait(TIMEOUT_S)
         shop.queue.end(record.order_id, OrderState.APPROVED)
 
-    shop.queue.on_wait = on_wait  # type: ignore[method-assign]
+    shop.queue.on_wait = on_wait
     with ThreadPoolExecutor(1) as client:
         first = client.submit(shop.order_and_wait)
         assert waiting.wait(TIMEOUT_S)

@@ -163,5 +163,5 @@ def test_an_unknown_order_is_not_found(shop: Shop, kind: str, order_id: str) -> 
 def test_an_unknown_format_is_refused(shop: Shop) -> None:
     shop.stories.known[ORDER_ID] = PENDING
     answer = shop.client.get(f"/v2/orders/{ORDER_ID}/clock?format=png")
-    check_answer("get", "/v2/orders/{orderId}/clock", answer)  # type: ignore[arg-type]
+    check_answer("get", "/v2/orders/{orderId}/clock", answer)
     assert (answer.status_code, answer.get_json()["error"]["code"]) == (400, "request_invalid")

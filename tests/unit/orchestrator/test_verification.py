@@ -81,7 +81,7 @@ def test_the_services_are_called_at_the_same_time(verify: type[_Verify]) -> None
     together = threading.Barrier(3, timeout=5)
 
     class Meeting(FakeTrio):
-        def begin(self, service, order, run):  # type: ignore[no-untyped-def]
+        def begin(self, service, order, run):
             together.wait()
             return super().begin(service, order, run)
 

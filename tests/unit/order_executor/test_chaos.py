@@ -95,7 +95,7 @@ async def test_all_end_on_the_same_decision_whatever_is_lost_doubled_or_late(see
         for term in range(2, TERMS + 1):
             # In turn: a decision is under way, or an order that only one participant has voted on.
             moment = (lambda: bool(decisions.unfinished())) if term % 2 else half_prepared
-            await eventually_async(lambda moment=moment: moment() or world.queue.is_done, "something is under way")  # type: ignore[misc]
+            await eventually_async(lambda moment=moment: moment() or world.queue.is_done, "something is under way")
             node.become(term=term, ready=False)
             await eventually_async(lambda: executor.orders_in_flight == 0, "the deposed leader lets go")
             unfinished += len(decisions.unfinished())

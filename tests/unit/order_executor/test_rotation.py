@@ -21,7 +21,7 @@ async def test_leadership_is_handed_on_after_so_many_orders_with_none_in_hand() 
     setup = Setup(world, rotate_after=3)
     async with setup.running():
         for term in range(1, 4):
-            await eventually_async(lambda term=term: setup.node.transfers == term, "it hands over")  # type: ignore[misc]
+            await eventually_async(lambda term=term: setup.node.transfers == term, "it hands over")
             assert setup.executor.orders_in_flight == 0
             assert len(world.queue.results) == 3 * term
             polls = len(world.queue.polls)

@@ -184,7 +184,7 @@ async def test_the_log_does_not_get_again_what_is_erased() -> None:
         proposed.append(command)
         return await propose(command, timeout_s=timeout_s)
 
-    queue.consensus.propose = noted  # type: ignore[method-assign]
+    queue.consensus.propose = noted
     assert (await queue.erase(1)).erased
     assert len(proposed) == 1
     assert SEALED not in proposed[0]

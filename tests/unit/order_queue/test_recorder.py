@@ -192,7 +192,7 @@ async def test_orders_are_recorded_also_when_their_age_cannot_be_read() -> None:
     async def away(age_s: float) -> int:
         raise psycopg.OperationalError("gone")
 
-    store.recorded_before = away  # type: ignore[method-assign]
+    store.recorded_before = away
     queue.commit(words.rejection(1))
     async with recording(queue, store):
         await eventually_async(lambda: queue.machine.unrecorded_count == 0, "all orders are recorded")

@@ -27,7 +27,7 @@ def apply(machine: QueueMachine, *commands: Any) -> list[Any]:
     """Applies the commands at the next log indexes."""
     applied = getattr(machine, "_test_index", 0)
     outcomes = [machine.apply(index, encode(command)) for index, command in enumerate(commands, applied + 1)]
-    machine._test_index = applied + len(commands)  # type: ignore[attr-defined]
+    machine._test_index = applied + len(commands)
     return outcomes
 
 

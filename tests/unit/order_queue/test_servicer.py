@@ -68,7 +68,7 @@ async def test_a_queue_that_fills_up_while_the_proposal_travels_refuses_too() ->
         queue.commit(filler)
         return await travelling(command, timeout_s=timeout_s)
 
-    queue.consensus.propose = propose  # type: ignore[method-assign]
+    queue.consensus.propose = propose
     with pytest.raises(ResourceExhausted):
         await queue.enqueue(1)
 

@@ -35,7 +35,7 @@ def test_the_largest_order_passes() -> None:
 
 def _set(**fields: object) -> Callable[[pb.QueuedOrder], None]:
     def change(message: pb.QueuedOrder) -> None:
-        message.MergeFrom(pb.QueuedOrder(**fields))  # type: ignore[arg-type]
+        message.MergeFrom(pb.QueuedOrder(**fields))
 
     return change
 
@@ -170,7 +170,7 @@ def test_good_results_pass_unchanged() -> None:
 async def test_a_wrong_poll_is_refused(fields: dict[str, Any], named: str) -> None:
     good = {"executor_id": "order_executor_1", "epoch": 1, "max_orders": 1}
     servicer = Harness().servicer
-    await servicer.Dequeue(pb.DequeueRequest(**good), Context())  # type: ignore[arg-type]
+    await servicer.Dequeue(pb.DequeueRequest(**good), Context())
     with pytest.raises(InvalidArgument, match=named):
         await servicer.Dequeue(pb.DequeueRequest(**{**good, **fields}), Context())
 

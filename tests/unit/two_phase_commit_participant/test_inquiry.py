@@ -64,7 +64,7 @@ class Doubter:
 async def coordinator() -> AsyncIterator[tuple[Coordinator, ClusterChannel]]:
     servicer = Coordinator()
     server = RpcServer("127.0.0.1:0", node_id="order_executor_1")
-    two_phase_commit_pb2_grpc.add_CoordinatorServiceServicer_to_server(servicer, server)  # type: ignore[arg-type]
+    two_phase_commit_pb2_grpc.add_CoordinatorServiceServicer_to_server(servicer, server)
     await server.start()
     channel = ClusterChannel([f"127.0.0.1:{server.port}"])
     yield servicer, channel

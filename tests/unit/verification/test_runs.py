@@ -24,7 +24,7 @@ def run_id(number: int) -> RunId:
 
 
 def table(**limits: float) -> RunTable:
-    return RunTable(FRAUD_DETECTION, RunLimits(**limits))  # type: ignore[arg-type]
+    return RunTable(FRAUD_DETECTION, RunLimits(**limits))
 
 
 @pytest.mark.parametrize(

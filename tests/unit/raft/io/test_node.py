@@ -129,7 +129,7 @@ async def test_a_command_that_is_not_bytes_never_gets_into_the_log() -> None:
         while not node.status.ready:
             await node.changed()
         with pytest.raises(TypeError, match="must be bytes, not str"):
-            await node.propose("text", timeout_s=_WAIT_S)  # type: ignore[arg-type]
+            await node.propose("text", timeout_s=_WAIT_S)
         await node.propose(b"command", timeout_s=_WAIT_S)
         assert machine.commands == [b"command"]
 

@@ -108,7 +108,7 @@ def test_a_flipped_bit_keeps_the_node_from_starting(tmp_path: Path, where: str) 
 def test_the_log_of_another_node_is_not_used(tmp_path: Path, changed: dict[str, str]) -> None:
     reopened(tmp_path)
     with pytest.raises(ConfigError, match="is the log of node_1 in c"):
-        storage_in(tmp_path, **changed).open()  # type: ignore[arg-type]
+        storage_in(tmp_path, **changed).open()
 
 
 def test_two_processes_do_not_write_one_log(tmp_path: Path) -> None:

@@ -69,7 +69,7 @@ class Inbox:
 @contextlib.asynccontextmanager
 async def _served(servicer: raft_pb2_grpc.RaftServiceServicer, port: int = 0) -> AsyncIterator[int]:
     server = RpcServer(f"127.0.0.1:{port}", node_id="node_2")
-    raft_pb2_grpc.add_RaftServiceServicer_to_server(servicer, server)  # type: ignore[arg-type]
+    raft_pb2_grpc.add_RaftServiceServicer_to_server(servicer, server)
     await server.start()
     try:
         yield server.port
