@@ -66,11 +66,12 @@ def main() -> None:
 
 
 def _version() -> str:
-    # In a checkout the package is not installed, so it has no metadata.
-    project = Path(__file__).parent.with_name("pyproject.toml")
-    if project.exists():
-        return str(tomllib.loads(project.read_text(encoding="utf-8"))["project"]["version"])
-    return importlib.metadata.version("bookstore")
+    try:
+        return importlib.metadata.version("bookstore")
+    except importlib.metadata.PackageNotFoundError:
+        # A checkout and the images run the code without installing it.
+        project = Path(__file__).parent.with_name("pyproject.toml").read_text(encoding="utf-8")
+        return str(tomllib.loads(project)["project"]["version"])
 
 
 def _down(data_directory: Path, _: argparse.Namespace) -> None:

@@ -50,8 +50,9 @@ def _lock_file() -> int:
 
 
 def _lock(port: int) -> bool:
+    descriptor = _lock_file()
     try:
-        fcntl.lockf(_lock_file(), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
+        fcntl.lockf(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
     except (BlockingIOError, PermissionError):
         return False
     return True
