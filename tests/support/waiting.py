@@ -26,10 +26,17 @@ def eventually(condition: Callable[[], T | None], what: What, timeout_s: float =
 
 
 async def eventually_async(
-    condition: Callable[[], Awaitable[T | None] | T | None], what: What, timeout_s: float = TIMEOUT_S
+    condition: Callable[[], Awaitable[T | None] | T | None],
+    what: What,
+    timeout_s: float = TIMEOUT_S,
+    *,
+    is_brief: bool = False,
 ) -> T:
-    """Like `eventually`, on the clock of the event loop, which may be virtual. `condition` may be a coroutine."""
-    pause_s = _pauses(asyncio.get_running_loop().time, what, timeout_s)
+    """Like `eventually`, on the clock of the event loop, which may be virtual. `condition` may be a coroutine.
+
+    With `is_brief` the pause does not grow. That is for a state that passes, and is reliable only in virtual time.
+    """
+    pause_s = _pauses(asyncio.get_running_loop().time, what, timeout_s, _PAUSE_S_FIRST if is_brief else _PAUSE_S_MAX)
     while True:
         result = condition()
         if inspect.isawaitable(result):
@@ -39,12 +46,14 @@ async def eventually_async(
         await asyncio.sleep(pause_s())
 
 
-def _pauses(now: Callable[[], float], what: What, timeout_s: float) -> Callable[[], float]:
+def _pauses(
+    now: Callable[[], float], what: What, timeout_s: float, longest_s: float = _PAUSE_S_MAX
+) -> Callable[[], float]:
     began = now()
 
     def pause_s() -> float:
         waited_s = now() - began
         assert waited_s < timeout_s * PATIENCE, f"not within {timeout_s} s: {what() if callable(what) else what}"
-        return min(max(_PAUSE_S_FIRST, waited_s / 10), _PAUSE_S_MAX)
+        return min(max(_PAUSE_S_FIRST, waited_s / 10), longest_s)
 
     return pause_s

@@ -69,7 +69,11 @@ def assert_stories_hold(results: Mapping[str, OrderResult]) -> None:
         votes = [
             event for event in attempt if event.name == "declined" or (result.approved and event.name == "prepared")
         ]
-        assert all(event.clock.happened_before(decided.clock) for event in votes)
+        heard = [event for event in votes if event.clock.happened_before(decided.clock)]
+        # A participant that answered "busy" can decline a duplicate of the Prepare, whose answer nobody reads.
+        was_busy = {event.host for event in attempt if event.name == "busy"}
+        assert all(event.name == "declined" and event.host in was_busy for event in votes if event not in heard)
+        assert heard or not votes
         assert not result.approved or (len(votes), len(ends)) == (2, 2)
 
 
@@ -95,7 +99,9 @@ async def test_all_end_on_the_same_decision_whatever_is_lost_doubled_or_late(see
         for term in range(2, TERMS + 1):
             # In turn: a decision is under way, or an order that only one participant has voted on.
             moment = (lambda: bool(decisions.unfinished())) if term % 2 else half_prepared
-            await eventually_async(lambda moment=moment: moment() or world.queue.is_done, "something is under way")
+            await eventually_async(
+                lambda moment=moment: moment() or world.queue.is_done, "something is under way", is_brief=True
+            )
             node.become(term=term, ready=False)
             await eventually_async(lambda: executor.orders_in_flight == 0, "the deposed leader lets go")
             unfinished += len(decisions.unfinished())
