@@ -24,7 +24,7 @@ $(VENV)/.complete: pyproject.toml uv.lock
 	@echo "Installing packages (under a minute the first time)..."
 	@"$(UV)" sync --quiet --locked --python "$$(python3 -c 'import sys; print(sys.executable)')"
 	@echo "Installing PostgreSQL..."
-	@$(PYTHON) -m bookstore.postgres_programs >/dev/null || echo "The next 'make up' tries again."
+	@$(PYTHON) -m bookstore.launcher.postgres_programs >/dev/null || echo "The next 'make up' tries again."
 	@touch $@
 
 up: setup ## Starts the bookstore on http://localhost:8080 and stops it on Ctrl-C
@@ -71,7 +71,7 @@ check: setup ## Checks style, types, import rules and generated code
 	@$(VENV)/bin/mypy
 	@$(VENV)/bin/mypy --platform darwin --cache-dir .mypy_cache/darwin
 	@$(VENV)/bin/lint-imports
-	@$(PYTHON) -m bookstore.protobuf --check
+	@$(PYTHON) -m utils.pb.generate --check
 
 format: setup ## Formats the code
 	@$(VENV)/bin/ruff format .
@@ -87,7 +87,7 @@ audit: setup ## Asks osv.dev for known vulnerabilities of the locked packages
 		echo "Nothing is known about vulnerabilities: osv.dev cannot be asked from here."; else exit $$status; fi
 
 proto: setup ## Generates the code of utils/pb/*.proto
-	@$(PYTHON) -m bookstore.protobuf
+	@$(PYTHON) -m utils.pb.generate
 
 golden: setup ## Writes the golden files of new formats (docs/formats.md)
 	@$(PYTHON) -m tests.formats

@@ -23,8 +23,8 @@ from benchmarks.costs import costs_of, cpu_total_ms, settle, usage
 from benchmarks.drive import ENDED, REQUEST_TIMEOUT_S, LoadPhase, drive, running_bookstore
 from benchmarks.plain_shop import running_plain_shop
 from benchmarks.steps import step_times_ms
-from bookstore.shop_client import CLUSTERS
-from bookstore.system import ORCHESTRATOR
+from bookstore.launcher.system import ORCHESTRATOR
+from bookstore.testing.shop_client import CLUSTERS
 
 CLUSTER_SIZES = (1, 3, 5)
 CLIENTS = (1, 8, 32)

@@ -8,9 +8,9 @@ from collections import Counter
 from typing import Any, Final
 
 from benchmarks.processes import cpu_ms
-from bookstore.running import RunningSystem
-from bookstore.shop_client import CLUSTERS, runtime
-from bookstore.system import ORCHESTRATOR, PAGE, POSTGRES, TRIO
+from bookstore.launcher.system import ORCHESTRATOR, PAGE, POSTGRES, VERIFICATION_SERVICES
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import CLUSTERS, runtime
 from utils.pb import introspection_pb2, introspection_pb2_grpc
 from utils.rpc.channel import Channel
 
@@ -80,7 +80,7 @@ def costs_of(used: Counter[str], orders: int) -> dict[str, Any]:
         "verification_rpcs_per_order": per_order(
             sum(count for name, count in calls.items() if _VERIFICATION.search(name))
         ),
-        "verification_cpu_ms_per_order": per_order(sum(services[name] for name in TRIO)),
+        "verification_cpu_ms_per_order": per_order(sum(services[name] for name in VERIFICATION_SERVICES)),
     }
 
 

@@ -15,9 +15,9 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from bookstore.running import RunningSystem
-from bookstore.shop_client import order_body, set_stock
-from bookstore.system import HOST
+from bookstore.launcher.system import HOST
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import order_body, set_stock
 
 TITLES = ("Harry Potter", "The Great Gatsby", "To Kill a Mockingbird", "1984", "Pride and Prejudice")
 COPIES = 1_000_000

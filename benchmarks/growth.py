@@ -23,9 +23,9 @@ from benchmarks.checkout import WARM_UP_S
 from benchmarks.costs import settle
 from benchmarks.drive import drive, running_bookstore
 from benchmarks.processes import cpu_ms, running, wait_until
-from bookstore import postgres
-from bookstore.running import RunningSystem
-from bookstore.system import HOST, ORCHESTRATOR, POSTGRES, TRIO, free_ports, processes
+from bookstore.launcher import postgres
+from bookstore.launcher.system import HOST, ORCHESTRATOR, POSTGRES, VERIFICATION_SERVICES, free_ports, processes
+from bookstore.testing.running import RunningSystem
 
 CLIENTS = (8, 32, 128)
 CELLS = (1, 2)
@@ -45,7 +45,7 @@ def running_cells(system: RunningSystem, count: int) -> Iterator[tuple[list[int]
     orchestrators = [ports[ORCHESTRATOR]]
     with ExitStack() as stack:
         for number in range(2, count + 1):
-            own = free_ports((ORCHESTRATOR, *TRIO))
+            own = free_ports((ORCHESTRATOR, *VERIFICATION_SERVICES))
             cell = []
             for spec in processes(system.data_directory, {**ports, **own}, url, {ORCHESTRATOR: LIMITS}):
                 if spec.name in own:

@@ -18,8 +18,8 @@ from typing import Final
 import httpx
 
 from benchmarks.drive import drive, running_bookstore
-from bookstore.running import RunningSystem
-from bookstore.system import ORCHESTRATOR
+from bookstore.launcher.system import ORCHESTRATOR
+from bookstore.testing.running import RunningSystem
 
 CLIENTS: Final = 32
 WARM_UP_S: Final = 5.0

@@ -27,7 +27,7 @@ from stdnum import luhn
 
 from benchmarks.drive import COPIES
 from benchmarks.processes import cpu_ms, running, running_postgres, wait_until
-from bookstore.system import HOST, free_ports, ports_in_use
+from bookstore.launcher.system import HOST, free_ports, ports_in_use
 from utils.catalogue import load_catalogue
 from utils.domain.money import SHIPPING_CENTS
 

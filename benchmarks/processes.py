@@ -8,8 +8,8 @@ from pathlib import Path
 
 import psutil
 
-from bookstore import postgres
-from bookstore.system import POSTGRES, free_ports
+from bookstore.launcher import postgres
+from bookstore.launcher.system import POSTGRES, free_ports
 
 _TIMEOUT_S = 120
 

@@ -7,7 +7,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
-from bookstore.system import ORCHESTRATOR
+from bookstore.launcher.system import ORCHESTRATOR
 
 _BEGINNING: Final = "request received"
 # The events in the log. If several services write one, the step ends with the last of them.

@@ -16,8 +16,8 @@ from typing import Final
 
 from benchmarks.costs import cpu_total_ms, settle
 from benchmarks.drive import drive, running_bookstore
-from bookstore.running import RunningSystem
-from bookstore.system import ORCHESTRATOR
+from bookstore.launcher.system import ORCHESTRATOR
+from bookstore.testing.running import RunningSystem
 from tests.support.otlp import OtlpReceiver
 
 CLIENTS: Final = 32

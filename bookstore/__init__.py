@@ -1,6 +1,10 @@
-"""Runs a bookstore as local processes, operates it, and generates the protobuf code."""
+"""Runs and operates a bookstore: `cli` is the command line, `launcher` runs the processes, `shop` has the rules."""
 
 import os
+
+from bookstore import moved
+
+moved.install()
 
 # The supervisor uses gRPC while it starts processes, and gRPC's fork handlers sometimes abort a child. Children that
 # only call exec do not need these handlers. gRPC reads the variable when it is first imported.

@@ -7,7 +7,7 @@ import msgspec
 
 from db_node.keyspace import Keyspace, Quantities, Refusal, RefusalReason, Stored, Value, WriteResult
 from db_node.remembered_requests import Answered, RememberedRequests, RequestId
-from utils.clocks.story import DATABASE, PackedClock, Story, tell, unpack_clock
+from utils.clocks.history import DATABASE, EventHistory, PackedClock, append_event, unpack_clock
 from utils.domain.order_ids import OrderIds
 from utils.formats import Format
 from utils.two_phase_commit.actions import OrderDecision
@@ -89,7 +89,7 @@ class RecordDecisions(msgspec.Struct, frozen=True, tag=True):
 Command = Write | WriteAll | DecrementStock | Seed | Prepare | Decide | Restock | RaiseEpoch | RecordDecisions
 # The results of the commands, in their order. RecordDecisions returns the present epoch if its own is over.
 Recorded = tuple[OrderDecision | None, ...]
-Result = WriteResult | None | tuple[Vote, ...] | tuple[Acknowledgement, ...] | Story | Epoch | Recorded
+Result = WriteResult | None | tuple[Vote, ...] | tuple[Acknowledgement, ...] | EventHistory | Epoch | Recorded
 
 COMMAND: Format[Command] = Format("a command of the database", Command, version=4)
 encode = COMMAND.encode
@@ -193,7 +193,7 @@ class DatabaseMachine:
         self._requests.remember(command.request_id, result)
         return result
 
-    def _restock(self, command: Restock) -> Story | Refusal:
+    def _restock(self, command: Restock) -> EventHistory | Refusal:
         """Returns the same story when it is repeated."""
         order_id = command.order_id
         if order_id not in self._restocked:
@@ -202,7 +202,7 @@ class DatabaseMachine:
             if (refusal := self.keyspace.restock(command.quantities)) is not None:
                 return refusal
             self._restocked.add(order_id)
-        return tell((), DATABASE, "restocked", unpack_clock(command.clock))
+        return append_event((), DATABASE, "restocked", unpack_clock(command.clock))
 
     def _is_committed(self, order_id: str, position: int) -> bool:
         """Believes the caller if the order is finished and forgotten."""

@@ -67,7 +67,7 @@ WriteResult = Written | StockLeft | Refusal
 
 
 class Keyspace:
-    """Also the Business of the database as a participant. For every book, 0 <= reserved <= stock."""
+    """Also the ResourceManager of the database as a participant. For every book, 0 <= reserved <= stock."""
 
     def __init__(self, stored: dict[str, Stored], held: Iterable[Quantities] = ()) -> None:
         """`held` is what each undecided order has reserved."""

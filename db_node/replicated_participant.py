@@ -6,7 +6,7 @@ from typing import Any
 
 from db_node.database_machine import Command, DatabaseMachine, Decide, OrderedCopies, Prepare, Restock, encode
 from db_node.keyspace import Quantities, Refusal
-from utils.clocks.story import Story
+from utils.clocks.history import EventHistory
 from utils.domain.order import PricedItem
 from utils.raft.consensus import Consensus
 from utils.raft.io.service_errors import raft_errors
@@ -46,7 +46,7 @@ class ReplicatedParticipant:
     async def compensate(self, compensation: Compensation) -> Compensated:
         quantities = _copies(compensation.items)
         restock = Restock(compensation.order_id, compensation.position, quantities, compensation.clock)
-        story: Story | Refusal = await self._propose(restock)
+        story: EventHistory | Refusal = await self._propose(restock)
         if isinstance(story, Refusal):
             raise FailedPrecondition(story.message, reason=story.reason)
         return Compensated(story=story)
@@ -55,7 +55,7 @@ class ReplicatedParticipant:
         """Only the primary asks about its attempts. It replicates the answers."""
         return self._machine.records.in_doubt if self._node.status.ready else ()
 
-    async def story(self, order_id: str) -> Story:
+    async def story(self, order_id: str) -> EventHistory:
         with raft_errors():
             await self._node.read_barrier(timeout_s=TIMEOUT_S)
         record = self._machine.records.get(order_id)

@@ -12,7 +12,7 @@ from fraud_detection.contacts import looks_random, odd_name, unlike_name
 from fraud_detection.domains import domain_of
 from fraud_detection.rules import Assessment, OrderFacts, Signal, SignalKind
 from utils.domain.order import Reason
-from utils.generative_ai.question import Question
+from utils.generative_ai.prompt import Prompt
 
 # The model gets only so many items, and the number of all.
 _ITEMS_MAX: Final = 20
@@ -33,7 +33,7 @@ class Opinion(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     concern: Literal["none", "resale", "stolen_payment", "false_identity", "automation"]
 
 
-RISK: Final = Question(
+RISK: Final = Prompt(
     name="fraud",
     instructions=(
         "You help an online bookshop to find fraudulent orders. You are given the features of one order and the signals"

@@ -16,10 +16,10 @@ from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from bookstore.faults import Fault, Faults, check
 from lab.board import Board
 from lab.customers import Customers
 from lab.experiments import Experiments
+from lab.faults.injector import Fault, Faults, check
 from utils.rpc.errors import ServiceError
 from utils.web_page import PageHeaders
 

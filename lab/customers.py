@@ -10,7 +10,7 @@ from typing import Any, Final
 import httpx
 import msgspec
 
-from bookstore.shop_client import order_body
+from bookstore.testing.shop_client import order_body
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import LAB_EDITION, price_key, stock_key
 

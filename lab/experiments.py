@@ -7,10 +7,10 @@ from typing import Final
 
 import msgspec
 
-from bookstore.faults import WAITS, Fault, FaultKind, Faults
-from bookstore.system import PAYMENT
+from bookstore.launcher.system import PAYMENT
 from lab.board import Board
 from lab.customers import Customers, Purchase
+from lab.faults.injector import WAITS, Fault, FaultKind, Faults
 from utils.rpc.errors import ServiceError
 
 _POLL_S: Final = 0.01

@@ -10,11 +10,11 @@ from typing import Any, Final
 
 import httpx
 
-from bookstore.faults import Faults
-from bookstore.state import ProcessState
-from bookstore.system import ORCHESTRATOR, PARTICIPANTS, TRIO
+from bookstore.launcher.state import ProcessState
+from bookstore.launcher.system import ORCHESTRATOR, PARTICIPANTS, VERIFICATION_SERVICES
 from lab import session
 from lab.board import Board
+from lab.faults.injector import Faults
 from utils.config import from_environment, variable
 from utils.observe.logging import configure_logging
 from utils.rpc.service import run_service
@@ -65,7 +65,7 @@ async def _components(shop: httpx.AsyncClient) -> Mapping[str, Any]:
 
 
 def _processes(components: Mapping[str, Any]) -> list[ProcessState]:
-    parts = {**PARTICIPANTS, **{name: name for name in TRIO}}
+    parts = {**PARTICIPANTS, **{name: name for name in VERIFICATION_SERVICES}}
     healthy = {name: bool(components.get(part, {}).get("ready")) for name, part in parts.items()}
     healthy[ORCHESTRATOR] = bool(components)
     return [ProcessState(name, 0, None, is_healthy, 0) for name, is_healthy in healthy.items()]

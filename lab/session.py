@@ -9,12 +9,12 @@ from typing import Any, Final
 import httpx
 import uvicorn
 
-from bookstore.faults import Faults, unavailable_faults
 from lab.app import Views, lab_app
 from lab.board import Audience, Board
 from lab.clusters import ClusterWatch, watch_queue
 from lab.customers import Customers
 from lab.experiments import Experiments
+from lab.faults.injector import Faults, unavailable_faults
 from lab.promises import Promises
 from utils.db_client.client import DatabaseClient
 from utils.observe.logging import get_logger

@@ -8,10 +8,10 @@ from flask import Flask, Response, g, request
 from flask_cors import CORS
 from werkzeug.exceptions import HTTPException
 
-from orchestrator.answers import error_answer, json_response, problem_response
 from orchestrator.edge import PROBLEM
 from orchestrator.origins import origin_patterns
 from orchestrator.problems import Problem
+from orchestrator.responses import error_answer, json_response, problem_response
 from orchestrator.routes import Routes
 from utils.observe import metrics, tracing
 from utils.observe.logging import get_logger

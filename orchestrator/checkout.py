@@ -24,7 +24,7 @@ from orchestrator.problems import (
 from orchestrator.schemas import CheckoutRequest, PricedCheckout, parse_checkout
 from orchestrator.single_flight import SingleFlight
 from orchestrator.verification import Verdict
-from utils.clocks.story import Story
+from utils.clocks.history import EventHistory
 from utils.domain.money import AMOUNT_CENTS_MAX, SHIPPING_CENTS
 from utils.domain.order import ORDER_ID, PricedItem, QueuedOrder, Reason
 from utils.domain.order_record import OrderRecord, OrderState
@@ -274,7 +274,7 @@ class Checkout:
         )
 
     def _enqueue(
-        self, order: QueuedOrder, delivery: bytes, fingerprint: bytes, story: Story, ticket: Ticket
+        self, order: QueuedOrder, delivery: bytes, fingerprint: bytes, story: EventHistory, ticket: Ticket
     ) -> OrderRecord:
         """Repeats the call until its outcome is known. The queue recognises the order by its id."""
         attempt = 0

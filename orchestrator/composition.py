@@ -5,22 +5,22 @@ import contextlib
 from flask import Flask
 
 from orchestrator.app import create_app
+from orchestrator.catalogue_cache import Shelf
 from orchestrator.checkout import Checkout, CheckoutLimits
 from orchestrator.clients.book_guide import BookGuideClient
 from orchestrator.clients.database import BlockingDatabase
+from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.probes import ReadinessProber
-from orchestrator.clients.stories import StoriesClient
-from orchestrator.clients.trio import Service, TrioClient
+from orchestrator.clients.verification import Service, VerificationClient
 from orchestrator.config import OrchestratorConfig
 from orchestrator.deadline import LatestEnd
 from orchestrator.discovery import Discovery
 from orchestrator.identity import Identities
 from orchestrator.routes import Routes
-from orchestrator.shelf import Shelf
 from orchestrator.verification import Verification
 from utils.catalogue import sample_books
-from utils.clocks.story import DATABASE, ORDER_EXECUTOR, ORDER_QUEUE
+from utils.clocks.history import DATABASE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.rpc.blocking import BlockingRuntime
 from utils.sealing import Sealer
 
@@ -36,7 +36,7 @@ def compose(config: OrchestratorConfig, latest: LatestEnd) -> tuple[Flask, conte
         Service.SUGGESTIONS: config.suggestions,
     }
     clusters = {ORDER_QUEUE: config.order_queue, ORDER_EXECUTOR: config.order_executor, DATABASE: config.db_nodes}
-    trio_client = TrioClient(runtime, trio)
+    trio_client = VerificationClient(runtime, trio)
     closing.callback(trio_client.close)
     guide = BookGuideClient(runtime, config.suggestions)
     closing.callback(guide.close)
@@ -68,7 +68,7 @@ def compose(config: OrchestratorConfig, latest: LatestEnd) -> tuple[Flask, conte
         ),
         latest=latest,
     )
-    stories = StoriesClient(runtime, clusters, participants)
+    stories = HistoryClient(runtime, clusters, participants)
     closing.callback(stories.close)
     routes = Routes(checkout, shelf, Discovery(guide), stories, prober)
     return create_app(routes, cors_origins=config.cors_origins), closing

@@ -7,10 +7,11 @@ from typing import Any, Final
 
 from flask import Blueprint, Request, Response, g, request
 
-from orchestrator.answers import STATUSES, book_answers, error_answer, json_response, order_answer, order_location
+from orchestrator.catalogue_cache import Shelf
 from orchestrator.checkout import Checkout, Ticket
-from orchestrator.clients.stories import StoriesClient
+from orchestrator.clients.history import HistoryClient
 from orchestrator.discovery import Discovery
+from orchestrator.history import OrderHistory, clock_answer, shiviz_answer, trace_answer
 from orchestrator.json_body import decode_object
 from orchestrator.part import part_of
 from orchestrator.problems import (
@@ -23,8 +24,7 @@ from orchestrator.problems import (
     UnsupportedMediaType,
 )
 from orchestrator.readiness import Component
-from orchestrator.shelf import Shelf
-from orchestrator.story import OrderStory, clock_answer, shiviz_answer, trace_answer
+from orchestrator.responses import STATUSES, book_answers, error_answer, json_response, order_answer, order_location
 from utils.domain.order import ORDER_ID
 from utils.domain.order_record import OrderRecord, OrderState
 
@@ -45,7 +45,7 @@ class Routes:
     """The views. `g.order_id` names the order of the request, for the log."""
 
     def __init__(
-        self, checkout: Checkout, shelf: Shelf, discovery: Discovery, stories: StoriesClient, probe: Probe
+        self, checkout: Checkout, shelf: Shelf, discovery: Discovery, stories: HistoryClient, probe: Probe
     ) -> None:
         self._checkout = checkout
         self._shelf = shelf
@@ -167,7 +167,7 @@ class Routes:
         g.order_id = ticket.order_id
         return ticket, self._checkout.accept(ticket, _body(request))
 
-    def _story(self, order_id: str) -> OrderStory:
+    def _story(self, order_id: str) -> OrderHistory:
         if not ORDER_ID.fullmatch(order_id):
             raise OrderNotFound("No order has such an id.")
         g.order_id = order_id

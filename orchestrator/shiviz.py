@@ -10,11 +10,11 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from utils.clocks.story import StoryEvent
+from utils.clocks.history import HistoryEvent
 from utils.clocks.vector_clock import VectorClock
 
 
-def in_causal_order(events: Iterable[StoryEvent]) -> list[StoryEvent]:
+def in_causal_order(events: Iterable[HistoryEvent]) -> list[HistoryEvent]:
     """Sorts the events so that each comes after all that happened before it, and renumbers their clocks without gaps.
 
     The clocks can have gaps, because an event is lost with the only process that knew it, and because each leader of a
@@ -29,7 +29,7 @@ def in_causal_order(events: Iterable[StoryEvent]) -> list[StoryEvent]:
     return sorted(recounted, key=lambda event: (sum(event.clock.entries.values()), event.host))
 
 
-def shiviz_log(events: Iterable[StoryEvent], text: Callable[[StoryEvent], str]) -> str:
+def shiviz_log(events: Iterable[HistoryEvent], text: Callable[[HistoryEvent], str]) -> str:
     """`text` returns one line for an event. The names of hosts must not contain blanks."""
     return "".join(
         f"{text(event)}\n{event.host} {json.dumps(event.clock.entries)}\n" for event in in_causal_order(events)

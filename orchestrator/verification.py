@@ -11,10 +11,10 @@ from contextvars import copy_context
 from dataclasses import dataclass
 from typing import Final
 
-from orchestrator.clients.trio import Finding, Service, ServiceResult, TrioClient, VerificationRun
+from orchestrator.clients.verification import Finding, Service, ServiceResult, VerificationClient, VerificationRun
 from orchestrator.problems import ComponentUnavailable
 from orchestrator.schemas import PricedCheckout
-from utils.clocks.story import Story, StoryEvent, pack
+from utils.clocks.history import EventHistory, HistoryEvent, pack
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import REASONS_MAX, Book, PaymentInstrument, Reason
 from utils.observe import metrics, tracing
@@ -40,7 +40,7 @@ class Verdict:
     instrument: PaymentInstrument | None
     books: tuple[Book, ...]
     # The received request, and all events that the services reported.
-    story: Story = ()
+    story: EventHistory = ()
 
 
 class _Collected:
@@ -71,7 +71,7 @@ class _Collected:
         found = (self.findings[service].outcome.reasons for service in Service if service in self.findings)
         return tuple(dict.fromkeys(reason for reasons in found for reason in reasons))[:REASONS_MAX]
 
-    def story(self, start: StoryEvent) -> Story:
+    def story(self, start: HistoryEvent) -> EventHistory:
         """Returns the events that the services reported, each after all that happened before it."""
         events = [event for finding in self.findings.values() for event in finding.outcome.events]
         events.sort(key=lambda event: sum(event.clock.entries.values()))
@@ -86,7 +86,7 @@ class _Collected:
 class Verification:
     """Thread-safe."""
 
-    def __init__(self, trio: TrioClient, *, node_id: str, timeout_s: float) -> None:
+    def __init__(self, trio: VerificationClient, *, node_id: str, timeout_s: float) -> None:
         self._trio = trio
         self._node_id = node_id
         self._timeout_s = timeout_s
@@ -116,7 +116,7 @@ class Verification:
         metrics.record("bookstore.verification.duration", duration_s)
         log.info("verification ended", order_id=order.order_id, run=run.run, duration_ms=round(duration_s * 1_000, 1))
         self._trio.forget(run, final_clock := collected.clock(run.clock), collected.findings.keys())
-        story = collected.story(StoryEvent(self._node_id, "received", run.clock))
+        story = collected.story(HistoryEvent(self._node_id, "received", run.clock))
         return _verdict(order.order_id, collected, final_clock, story)
 
     def _collect(self, running: dict[Future[Finding], Service], run: VerificationRun) -> _Collected:
@@ -142,7 +142,7 @@ class Verification:
         return collected
 
 
-def _verdict(order_id: str, collected: _Collected, final_clock: VectorClock, story: Story) -> Verdict:
+def _verdict(order_id: str, collected: _Collected, final_clock: VectorClock, story: EventHistory) -> Verdict:
     for service, error in collected.failures.items():
         log.warning("a service gave no answer", order_id=order_id, peer=service, error=_message(error))
     reasons = collected.reasons()

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from order_executor.rotation import rotate_after
-from utils.clocks.story import DATABASE, PAYMENT
+from utils.clocks.history import DATABASE, PAYMENT
 from utils.config import ConfigError, variable
 from utils.engines import ETCD, RAFT
 from utils.etcd.config import EtcdConfig

@@ -17,7 +17,7 @@ from order_executor.ports import Claimed, Election, OrderQueue
 from order_executor.refunds import Refunds
 from order_executor.retry_policy import DRAIN_TIMEOUT_S, PAUSE_S_MAX, POLL_WAIT_S, is_worth_a_line, until_answered
 from order_executor.rotation import Rotation
-from utils.clocks.story import PackedClock, Story, last_clock, pack_clock, unpack_clock
+from utils.clocks.history import EventHistory, PackedClock, last_clock, pack_clock, unpack_clock
 from utils.domain.order import QueuedOrder
 from utils.domain.order_record import OrderResult
 from utils.observe import tracing
@@ -106,7 +106,7 @@ class LeaderEpoch:
         order = self._orders.get(attempt.order_id)
         return attempt.epoch == self.epoch and order is not None and order.coordinator.has_given_up(attempt)
 
-    def story(self, order_id: str) -> tuple[Attempt, Story] | None:
+    def story(self, order_id: str) -> tuple[Attempt, EventHistory] | None:
         """Returns the present attempt of an order in hand, and what this leader has done for the order."""
         order = self._orders.get(order_id)
         return None if order is None else (order.coordinator.attempt, order.clock.story)

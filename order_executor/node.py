@@ -15,7 +15,7 @@ from order_executor.queue_client import OrderQueueClient
 from order_executor.retry_policy import OPERATION_TIMEOUT_S
 from order_executor.rotation import rotate_after
 from order_executor.servicer import ExecutorServicer
-from utils.clocks.story import DATABASE, PAYMENT
+from utils.clocks.history import DATABASE, PAYMENT
 from utils.engines import claim, consensus_node
 from utils.observe import metrics
 from utils.pb.order_executor_pb2_grpc import add_OrderExecutorServiceServicer_to_server

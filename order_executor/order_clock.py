@@ -7,14 +7,14 @@ later epochs count higher.
 
 import msgspec
 
-from utils.clocks.story import (
+from utils.clocks.history import (
     EVENTS_MAX,
     ORDER_EXECUTOR,
+    EventHistory,
     PackedClock,
-    Story,
+    append_event,
     last_clock,
     pack_clock,
-    tell,
     unpack_clock,
 )
 from utils.clocks.vector_clock import VectorClock
@@ -33,16 +33,16 @@ class OrderClock:
         self._known = unpack_clock(heard).merge(VectorClock({ORDER_EXECUTOR: epoch * COUNTS_PER_EPOCH}))
         self._asking: Attempt | None = None
         self._decision: OrderDecision | None = None
-        self._story: Story = ()
+        self._story: EventHistory = ()
         # The latest story from each participant.
-        self._elsewhere: dict[str, Story] = {}
+        self._elsewhere: dict[str, EventHistory] = {}
 
     @property
     def now(self) -> PackedClock:
         return pack_clock(self._known)
 
     @property
-    def story(self) -> Story:
+    def story(self) -> EventHistory:
         """The latest events of the executors, and the latest that each participant has told."""
         parts = (self._story, *self._elsewhere.values())
         return tuple(event for part in parts for event in part[-(TOLD_MAX // len(parts)) :])
@@ -50,7 +50,7 @@ class OrderClock:
     def voted(self, clock: PackedClock) -> None:
         self._known = self._known.merge(unpack_clock(clock))
 
-    def acknowledged(self, participant: str, story: Story) -> None:
+    def acknowledged(self, participant: str, story: EventHistory) -> None:
         """Acknowledgements may come in any order, so only the latest story stays."""
         clock = last_clock(story)
         if last_clock(self._elsewhere.get(participant, ())) <= clock:
@@ -77,6 +77,6 @@ class OrderClock:
         self._known = self._known.merge(last_clock(decision.story))
 
     def _tell(self, name: str, attempt: Attempt) -> None:
-        story = tell(self._story, ORDER_EXECUTOR, name, self._known, epoch=attempt.epoch, number=attempt.number)
+        story = append_event(self._story, ORDER_EXECUTOR, name, self._known, epoch=attempt.epoch, number=attempt.number)
         self._story = story[-EVENTS_MAX:]
         self._known = last_clock(story)

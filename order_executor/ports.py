@@ -6,7 +6,7 @@ from typing import Any, Protocol
 
 import msgspec
 
-from utils.clocks.story import PackedClock, Story
+from utils.clocks.history import EventHistory, PackedClock
 from utils.domain.order import QueuedOrder
 from utils.domain.order_record import OrderResult
 from utils.rpc.errors import NotLeader
@@ -50,7 +50,7 @@ class OrderQueue(Protocol):
     ) -> Sequence[UnfinishedRefund]:
         """Returns refunds that are not held. Waits up to `wait_s` for a first one."""
 
-    async def complete_refund(self, order_id: str, refund_code: str, story: Story) -> None:
+    async def complete_refund(self, order_id: str, refund_code: str, story: EventHistory) -> None:
         """A repeated call changes nothing."""
 
 

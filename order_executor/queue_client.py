@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from order_executor.ports import Claimed, ClaimedOrder, UnfinishedRefund
 from order_executor.retry_policy import OPERATION_TIMEOUT_S
-from utils.clocks.story import Story
+from utils.clocks.history import EventHistory
 from utils.domain.order_record import OrderResult
 from utils.pb import order_queue_pb2, refund_pb2
 from utils.pb.convert import (
@@ -66,7 +66,7 @@ class OrderQueueClient:
         response = await self._refunds.PollRefunds(request, timeout=wait_s + OPERATION_TIMEOUT_S)
         return [_refund_from_proto(message) for message in response.refunds]
 
-    async def complete_refund(self, order_id: str, refund_code: str, story: Story) -> None:
+    async def complete_refund(self, order_id: str, refund_code: str, story: EventHistory) -> None:
         request = refund_pb2.CompleteRefundRequest(order_id=order_id, refund_code=refund_code, story=story)
         await self._refunds.CompleteRefund(request, timeout=OPERATION_TIMEOUT_S)
 

@@ -14,7 +14,7 @@ import msgspec
 
 from order_executor.ports import OrderQueue, UnfinishedRefund
 from order_executor.retry_policy import REFUND_POLL_WAIT_S, until_answered
-from utils.clocks.story import DATABASE, PAYMENT, last_clock, pack_clock, unpack_clock
+from utils.clocks.history import DATABASE, PAYMENT, last_clock, pack_clock, unpack_clock
 from utils.observe import tracing
 from utils.observe.logging import get_logger
 from utils.two_phase_commit.io.participant_service import Participant

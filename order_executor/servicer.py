@@ -5,7 +5,7 @@ from typing import Any
 from order_executor.executor import Executor
 from order_executor.ports import Election
 from utils.pb import order_executor_pb2, story_pb2, two_phase_commit_pb2
-from utils.pb.convert import order_id_from_proto, story_to_proto
+from utils.pb.convert import history_to_proto, order_id_from_proto
 from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceServicer
 from utils.pb.story_pb2_grpc import StoryServiceServicer
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceServicer
@@ -51,11 +51,11 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
         order_id = order_id_from_proto(request.order_id)
         self._check_leads()
         if (decision := self._election.decisions.decision(order_id)) is not None:
-            return story_pb2.GetStoryResponse(events=story_to_proto(decision.story))
+            return story_pb2.GetStoryResponse(events=history_to_proto(decision.story))
         leading = self._executor.leading
         if leading is not None and (in_hand := leading.story(order_id)) is not None:
             attempt, story = in_hand
-            return story_pb2.GetStoryResponse(events=story_to_proto(story), under_way=attempt_to_proto(attempt))
+            return story_pb2.GetStoryResponse(events=history_to_proto(story), under_way=attempt_to_proto(attempt))
         return story_pb2.GetStoryResponse()
 
     def _check_leads(self) -> None:

@@ -5,7 +5,7 @@ docs/formats.md says how the format of a command may change.
 
 import msgspec
 
-from utils.clocks.story import Story
+from utils.clocks.history import EventHistory
 from utils.domain.order import QUEUE_VERSION, QueuedOrder, Reason
 from utils.domain.order_record import OrderRecord, OrderResult, Sent
 from utils.formats import Format
@@ -26,7 +26,7 @@ class Enqueue(msgspec.Struct, frozen=True, tag=True):
     fingerprint: bytes
     bounds: Bounds
     # What happened during verification.
-    story: Story = ()
+    story: EventHistory = ()
     # See OrderRecord.
     delivery: bytes = b""
 
@@ -40,7 +40,7 @@ class RecordRejection(msgspec.Struct, frozen=True, tag=True):
     risk_score: int
     bounds: Bounds
     # What happened during verification.
-    story: Story = ()
+    story: EventHistory = ()
 
 
 # The tag is the name in the log.
@@ -83,7 +83,7 @@ class CompleteRefund(msgspec.Struct, frozen=True, tag=True):
     order_id: str
     refund_code: str
     # What happened during the refund.
-    story: Story = ()
+    story: EventHistory = ()
 
 
 class MarkSent(msgspec.Struct, frozen=True, tag=True):

@@ -11,12 +11,12 @@ from order_queue.commands import Bounds
 from order_queue.config import QueueConfig
 from order_queue.eraser import Eraser
 from order_queue.fulfilment_servicer import FulfilmentServicer
+from order_queue.history_servicer import HistoryServicer
 from order_queue.queue_machine import QueueMachine
 from order_queue.record_store import RecordStore
 from order_queue.recorder import OrderRecorder
 from order_queue.refund_servicer import RefundServicer
 from order_queue.servicer import OrderQueueServicer
-from order_queue.story import StoryServicer
 from order_queue.wakeups import Wakeups, WakingMachine
 from utils.engines import claim, consensus_node
 from utils.observe.logging import get_logger
@@ -53,7 +53,7 @@ class QueueNode:
         shared = (self.consensus, self.machine, self.claims, self.wakeups, bounds)
         self._fulfilment = FulfilmentServicer(*shared, archive=self._archive)
         add_OrderQueueServiceServicer_to_server(OrderQueueServicer(*shared, archive=self._archive), self._server)  # type: ignore[arg-type]
-        add_StoryServiceServicer_to_server(StoryServicer(*shared, archive=self._archive), self._server)  # type: ignore[arg-type]
+        add_StoryServiceServicer_to_server(HistoryServicer(*shared, archive=self._archive), self._server)  # type: ignore[arg-type]
         add_RefundServiceServicer_to_server(RefundServicer(*shared, archive=self._archive), self._server)  # type: ignore[arg-type]
         add_FulfilmentServiceServicer_to_server(self._fulfilment, self._server)  # type: ignore[arg-type]
         self._tasks: list[asyncio.Task[None]] = []

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from order_queue import commands
 from order_queue.order_heap import OrderHeap
-from utils.clocks.story import ORDER_QUEUE, last_clock, tell, unpack_clock
+from utils.clocks.history import ORDER_QUEUE, append_event, last_clock, unpack_clock
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import QUEUE_VERSION
 from utils.domain.order_ids import OrderIds
@@ -192,7 +192,7 @@ class QueueMachine:
             command.fingerprint,
             risk_score=order.risk_score,
             order=order,
-            story=tell(command.story, ORDER_QUEUE, "enqueued", VectorClock(order.clock)),
+            story=append_event(command.story, ORDER_QUEUE, "enqueued", VectorClock(order.clock)),
             delivery=command.delivery,
         )
         self._pending[order.order_id] = record
@@ -210,7 +210,7 @@ class QueueMachine:
             risk_score=command.risk_score,
             reasons=command.reasons,
             ended_index=index,
-            story=tell(command.story, ORDER_QUEUE, "rejection recorded", VectorClock()),
+            story=append_event(command.story, ORDER_QUEUE, "rejection recorded", VectorClock()),
         )
         self._keep_ended(record)
         return commands.Registered(record, is_new=True)
@@ -237,7 +237,7 @@ class QueueMachine:
                     reasons=result.reasons,
                     confirmation_code=result.confirmation_code,
                     ended_index=index,
-                    story=tell(story, ORDER_QUEUE, "completed", heard, epoch=result.epoch),
+                    story=append_event(story, ORDER_QUEUE, "completed", heard, epoch=result.epoch),
                 )
                 self._keep_ended(record)
                 ended.append(record)
@@ -290,7 +290,7 @@ class QueueMachine:
             is_alarm = record.refund.refund_code != command.refund_code
             return commands.RefundCompleted(order_id, is_new=False, is_alarm=is_alarm)
         refund = replace(record.refund, refund_code=command.refund_code, done_index=index)
-        story = tell((*record.story, *command.story), ORDER_QUEUE, "refunded", last_clock(record.story))
+        story = append_event((*record.story, *command.story), ORDER_QUEUE, "refunded", last_clock(record.story))
         del self._unfinished_refunds[order_id]
         self._change_ended(replace(record, refund=refund, story=story))
         return commands.RefundCompleted(order_id, is_new=True, is_alarm=False)
@@ -326,7 +326,7 @@ def _changed(record: OrderRecord, command: commands.Change, index: int) -> Order
             if record.state is not OrderState.APPROVED:
                 return None
             refund = Refund(command.operator, command.reason, command.restock, command.requested_at_ms, index)
-            story = tell(record.story, ORDER_QUEUE, "refund requested", VectorClock())
+            story = append_event(record.story, ORDER_QUEUE, "refund requested", VectorClock())
             return replace(record, refund=refund, story=story)
         case commands.MarkSent(sent=sent):
             if record.is_sent:

@@ -11,13 +11,13 @@ from typing import Any
 from order_queue import commands, validation
 from order_queue.node_servicer import NodeServicer, poll_deadline, remaining_s
 from order_queue.wakeups import REFUNDS, refund_of
-from utils.clocks.story import last_clock
+from utils.clocks.history import last_clock
 from utils.domain.order import TEXT_LENGTH_MAX
 from utils.domain.order_record import OrderRecord
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import refund_pb2 as pb, refund_pb2_grpc
-from utils.pb.convert import clock_to_proto, order_record_to_proto, packed_story_from_proto, priced_item_to_proto
+from utils.pb.convert import clock_to_proto, order_record_to_proto, packed_history_from_proto, priced_item_to_proto
 from utils.rpc.errors import FailedPrecondition, NotFound
 
 log = get_logger()
@@ -50,7 +50,7 @@ class RefundServicer(NodeServicer, refund_pb2_grpc.RefundServiceServicer):
         command = commands.CompleteRefund(
             validation.order_id(request.order_id),
             validation.required_text("refund_code", request.refund_code),
-            packed_story_from_proto(request.story),
+            packed_history_from_proto(request.story),
         )
         result = await self._propose(command, context)
         assert isinstance(result, commands.RefundCompleted)

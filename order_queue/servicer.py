@@ -8,12 +8,12 @@ from order_queue import commands, validation
 from order_queue.measures import measure
 from order_queue.node_servicer import NodeServicer, poll_deadline, queue_full, remaining_s
 from order_queue.wakeups import WORK, end_of
-from utils.clocks.story import last_clock
+from utils.clocks.history import last_clock
 from utils.domain.order_record import OrderRecord
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import order_queue_pb2 as pb, order_queue_pb2_grpc
-from utils.pb.convert import clock_to_proto, order_record_to_proto, packed_story_from_proto, queued_order_to_proto
+from utils.pb.convert import clock_to_proto, order_record_to_proto, packed_history_from_proto, queued_order_to_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotFound, NotLeader
 
@@ -25,7 +25,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
 
     async def Enqueue(self, request: pb.EnqueueRequest, context: Any) -> pb.EnqueueResponse:
         order = validation.queued_order(request.order)
-        fingerprint, story = validation.fingerprint(request.fingerprint), packed_story_from_proto(request.story)
+        fingerprint, story = validation.fingerprint(request.fingerprint), packed_history_from_proto(request.story)
         command = commands.Enqueue(order, fingerprint, self._bounds, story, validation.delivery(request.delivery))
         deadline = poll_deadline(request.wait_ms, context)
         record = await self._register(order.order_id, command, context)
@@ -42,7 +42,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             validation.reasons(request.reasons),
             validation.risk_score(request.risk_score),
             self._bounds,
-            packed_story_from_proto(request.story),
+            packed_history_from_proto(request.story),
         )
         record = await self._register(command.order_id, command, context)
         return pb.RecordRejectionResponse(record=order_record_to_proto(record))

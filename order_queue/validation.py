@@ -147,7 +147,7 @@ def _result(message: order_queue_pb2.OrderResult) -> OrderResult:
         approved=message.approved,
         confirmation_code=message.confirmation_code,
         reasons=() if message.approved else reasons(message.reasons),
-        story=convert.packed_story_from_proto(message.story),
+        story=convert.packed_history_from_proto(message.story),
         clock=convert.packed_clock_from_proto(message.clock),
     )
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import msgspec
 
-from payment.luck import Luck
-from utils.clocks.story import PAYMENT, tell, unpack_clock
+from payment.simulated_gateway import SimulatedGateway
+from utils.clocks.history import PAYMENT, append_event, unpack_clock
 from utils.domain.order import PaymentInstrument
 from utils.rpc.errors import FailedPrecondition
 from utils.two_phase_commit.io.journal import RECORDS, Function, Journal
@@ -82,9 +82,9 @@ class Payment(msgspec.Struct, frozen=True):
 
 
 class Payments:
-    """A StoredBusiness (utils.two_phase_commit.io.journal)."""
+    """A StoredResourceManager (utils.two_phase_commit.io.journal)."""
 
-    def __init__(self, database: sqlite3.Connection, luck: Luck) -> None:
+    def __init__(self, database: sqlite3.Connection, luck: SimulatedGateway) -> None:
         self._database = database
         self._luck = luck
 
@@ -122,7 +122,7 @@ class Payments:
             code = self._luck.refund_code(payment.attempt)
             payment = msgspec.structs.replace(payment, state=PaymentState.REFUNDED, refund_code=code)
             self.put(payment)
-        return Compensated(payment.refund_code, tell((), PAYMENT, "refunded", unpack_clock(compensation.clock)))
+        return Compensated(payment.refund_code, append_event((), PAYMENT, "refunded", unpack_clock(compensation.clock)))
 
     def get(self, order_id: str) -> Payment | None:
         """Returns None for an order that was never prepared."""

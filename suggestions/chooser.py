@@ -7,7 +7,7 @@ import msgspec
 
 from utils.domain.order import Book
 from utils.generative_ai.client import GenerativeAi
-from utils.generative_ai.question import Question
+from utils.generative_ai.prompt import Prompt
 
 # The model gets only so many titles of a large basket.
 _TITLES_MAX: Final = 20
@@ -21,7 +21,7 @@ class Choice(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     ]
 
 
-CHOOSE: Final = Question(
+CHOOSE: Final = Prompt(
     name="suggestions",
     instructions=(
         "You recommend books in a bookshop. You are given the titles in a customer's basket, candidate books, and how"

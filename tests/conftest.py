@@ -7,7 +7,7 @@ import httpx
 import pytest
 from hypothesis import settings
 
-from bookstore.running import RunningSystem
+from bookstore.testing.running import RunningSystem
 from tests.e2e.shop_http import shop_http
 from tests.support.speed import PATIENCE
 from utils.portability import allow_open_files
@@ -15,7 +15,7 @@ from utils.portability import allow_open_files
 # Some tests open more connections than the 256 files that macOS allows at first.
 allow_open_files(4_096)
 
-# Luck has no place in a test: cards are always authorised, bank transfers always declined.
+# SimulatedGateway has no place in a test: cards are always authorised, bank transfers always declined.
 LUCK = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_BANK_SUCCESS_RATE": "0"}
 
 

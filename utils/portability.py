@@ -116,7 +116,7 @@ def _listening(port: int) -> socket.socket | None:
 
 
 def why_no_packet_loss() -> str:
-    """Returns why bookstore/packet_loss.py cannot work here, or "" if it can."""
+    """Returns why lab/faults/packet_loss.py cannot work here, or "" if it can."""
     return "" if is_linux() and hasattr(os, "pidfd_open") else "only Linux can drop the packets of a process"
 
 

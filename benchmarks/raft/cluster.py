@@ -16,7 +16,7 @@ import msgspec
 from benchmarks.raft.load import Figures, Load, drive
 from benchmarks.raft.our_node import METHOD
 from benchmarks.raft.worker import Answer, Order
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 
 WAIT_S_MAX = 60.0
 SNAPSHOT_ENTRIES = 10_000

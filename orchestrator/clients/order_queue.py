@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from utils.clocks.story import Story
+from utils.clocks.history import EventHistory
 from utils.domain.order import QueuedOrder, Reason
 from utils.domain.order_record import OrderRecord
 from utils.pb import order_queue_pb2 as pb, order_queue_pb2_grpc
@@ -33,7 +33,7 @@ class BlockingOrderQueue:
         order: QueuedOrder,
         delivery: bytes,
         fingerprint: bytes,
-        story: Story,
+        story: EventHistory,
         *,
         wait_s: float,
         timeout_s: float,
@@ -57,7 +57,7 @@ class BlockingOrderQueue:
         fingerprint: bytes,
         reasons: tuple[Reason, ...],
         risk_score: int,
-        story: Story,
+        story: EventHistory,
         *,
         timeout_s: float,
     ) -> OrderRecord:

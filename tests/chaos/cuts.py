@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator, Set as AbstractSet
 
-from bookstore.shop_client import CLUSTERS
-from bookstore.system import PORTS
+from bookstore.launcher.system import PORTS
+from bookstore.testing.shop_client import CLUSTERS
 from tests.chaos.schedule import Kind
 
 CLIENTS = "clients"

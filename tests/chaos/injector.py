@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from bookstore.shop_client import CLUSTERS
+from bookstore.testing.shop_client import CLUSTERS
 from tests.chaos.history import Disturbance, Recorder
 from tests.chaos.machines import Machines
 from tests.chaos.observer import Observer

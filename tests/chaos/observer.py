@@ -13,8 +13,8 @@ import msgspec
 import psycopg
 from msgspec.structs import replace
 
-from bookstore.shop_client import CLUSTERS
-from bookstore.system import DB_NODES, ORCHESTRATOR, PAYMENT, QUEUE_NODES, TRIO
+from bookstore.launcher.system import DB_NODES, ORCHESTRATOR, PAYMENT, QUEUE_NODES, VERIFICATION_SERVICES
+from bookstore.testing.shop_client import CLUSTERS
 from tests.chaos.evidence import Capture, Evidence, HandOut, Record, Shelved
 from tests.chaos.machines import Machines
 from tests.support.waiting import eventually
@@ -43,7 +43,7 @@ _PAGE = 500
 _ASKED_AT_ONCE = 200
 
 # Who logs as the services do, and what they log.
-_LOGGING = (*itertools.chain.from_iterable(CLUSTERS.values()), PAYMENT, ORCHESTRATOR, *TRIO)
+_LOGGING = (*itertools.chain.from_iterable(CLUSTERS.values()), PAYMENT, ORCHESTRATOR, *VERIFICATION_SERVICES)
 _HANDED_OUT = '"event": "orders handed out"'
 _ALARM = '"event": "alarm: '
 

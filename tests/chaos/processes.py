@@ -10,10 +10,11 @@ from pathlib import Path
 
 import psutil
 
-from bookstore import inner_faults, state
-from bookstore.postgres import database_url
-from bookstore.running import RunningSystem
-from bookstore.system import HOST, ORCHESTRATOR, PORTS, POSTGRES
+from bookstore.launcher import state
+from bookstore.launcher.postgres import database_url
+from bookstore.launcher.system import HOST, ORCHESTRATOR, PORTS, POSTGRES
+from bookstore.testing.running import RunningSystem
+from lab.faults import in_process
 from tests.chaos.cuts import CLIENTS, CUTS, EVERYBODY, ways
 from tests.chaos.machines import Harm
 from tests.chaos.schedule import Kind
@@ -86,9 +87,9 @@ class Processes(RunningSystem):
 
     def _crash(self, points: list[str], _duration_s: float) -> None:
         (point,) = points
-        inner_faults.arm(self._points, point)
+        in_process.arm(self._points, point)
         try:
-            eventually(lambda: inner_faults.has_sprung(self._points), f"a process comes to {point}", _CRASH_TIMEOUT_S)
+            eventually(lambda: in_process.has_sprung(self._points), f"a process comes to {point}", _CRASH_TIMEOUT_S)
         except AssertionError as error:
             raise TimeoutError(f"nobody came to {point} in {_CRASH_TIMEOUT_S:.0f} s") from error
 

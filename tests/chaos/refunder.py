@@ -5,7 +5,7 @@ import threading
 from collections.abc import Callable
 
 from tests.chaos.history import APPROVED, Recorder
-from tests.chaos.shelf import PLENTIFUL
+from tests.chaos.inventory import PLENTIFUL
 from utils.rpc.errors import ServiceError
 
 THINK_S = (0.2, 1.5)

@@ -16,11 +16,11 @@ from tests.chaos.evidence import Evidence
 from tests.chaos.gaps import longest_by_phase
 from tests.chaos.history import REFUNDED, Exchange, History, Recorder
 from tests.chaos.injector import Injector
+from tests.chaos.inventory import Shelf
 from tests.chaos.machines import Machines
 from tests.chaos.observer import Observer
 from tests.chaos.refunder import Refunder
 from tests.chaos.schedule import Fault, schedule
-from tests.chaos.shelf import Shelf
 from tests.chaos.shop_door import ShopDoor
 from tests.chaos.shopper import Shopper
 from tests.chaos.verdict import Verdict
@@ -36,7 +36,7 @@ CALM_TIMEOUT_S = END_S_MAX + 10.0
 EDITIONS_PER_MINUTE = 12
 # What is promised while one node of one of the three clusters is lost, and everything else is there.
 GAP_S_MAX = 3.0
-# Luck has no place here: what a client may expect follows from how it pays.
+# SimulatedGateway has no place here: what a client may expect follows from how it pays.
 LUCK = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_BANK_SUCCESS_RATE": "0"}
 
 

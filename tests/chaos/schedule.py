@@ -6,9 +6,9 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
-from bookstore.inner_faults import points_of
-from bookstore.shop_client import CLUSTERS
-from bookstore.system import ORCHESTRATOR, PAYMENT, POSTGRES, TRIO
+from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, POSTGRES, VERIFICATION_SERVICES
+from bookstore.testing.shop_client import CLUSTERS
+from lab.faults.in_process import points_of
 
 PAUSE_S = (1.0, 8.0)
 CUT_S = (1.0, 8.0)
@@ -154,7 +154,7 @@ def _node_of_each_cluster(random_source: random.Random, possible: Collection[Kin
 
 def _single_service(random_source: random.Random, possible: Collection[Kind]) -> Fault:
     """Payment most of all: it takes part in every transaction."""
-    name = _draw(random_source, {PAYMENT: 6, ORCHESTRATOR: 4, POSTGRES: 2, **dict.fromkeys(TRIO, 1)})
+    name = _draw(random_source, {PAYMENT: 6, ORCHESTRATOR: 4, POSTGRES: 2, **dict.fromkeys(VERIFICATION_SERVICES, 1)})
     kind = _draw(random_source, _suitable(possible, [name]))
     return _fault(random_source, kind, _crash(random_source, name) if kind is Kind.CRASH else Target(name, name))
 

@@ -6,8 +6,8 @@ import threading
 from dataclasses import dataclass
 from typing import Any
 
-from bookstore.shop_client import expiration, order_body
-from bookstore.system import HOST
+from bookstore.launcher.system import HOST
+from bookstore.testing.shop_client import expiration, order_body
 from tests.chaos.history import Exchange, Means, Purchase, Recorder, Route
 from tests.support.shop import bank_transfer_body
 

@@ -5,7 +5,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.chaos.history import Exchange, Purchase, Recorder, Route
-from tests.chaos.shelf import Shelf
+from tests.chaos.inventory import Shelf
 from tests.chaos.shop_door import ShopDoor
 
 # Above what the shop lets a client wait (25 s).

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.inner_faults import POINTS, points_of
-from bookstore.shop_client import CLUSTERS
-from bookstore.system import PAYMENT
+from bookstore.launcher.system import PAYMENT
+from bookstore.testing.shop_client import CLUSTERS
+from lab.faults.in_process import POINTS, points_of
 from tests.chaos.processes import Processes
 from tests.chaos.run import LUCK, Plan, new_seed, play
 from tests.chaos.schedule import Fault, Kind, Target

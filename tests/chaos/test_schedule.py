@@ -5,9 +5,9 @@ from collections import Counter
 
 import pytest
 
-from bookstore.inner_faults import POINTS
-from bookstore.shop_client import CLUSTERS
-from bookstore.system import ORCHESTRATOR, PAYMENT, POSTGRES, TRIO
+from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, POSTGRES, VERIFICATION_SERVICES
+from bookstore.testing.shop_client import CLUSTERS
+from lab.faults.in_process import POINTS
 from tests.chaos.cuts import CUTS, EVERYBODY, ways
 from tests.chaos.schedule import LEADER, PAUSE_S, Fault, Kind, schedule
 
@@ -36,7 +36,14 @@ def test_as_many_cycles_strike_everybody_in_every_way(cycles: int, possible: tup
     }
     assert crashes == {str(point) for point in POINTS if (point.service, point.victim) != ("log", "service")}
     struck = {target.node for fault in faults for target in fault.targets}
-    assert struck >= {LEADER, PAYMENT, ORCHESTRATOR, POSTGRES, *TRIO, *itertools.chain.from_iterable(CLUSTERS.values())}
+    assert struck >= {
+        LEADER,
+        PAYMENT,
+        ORCHESTRATOR,
+        POSTGRES,
+        *VERIFICATION_SERVICES,
+        *itertools.chain.from_iterable(CLUSTERS.values()),
+    }
 
 
 def test_only_disks_that_orders_are_written_to_are_full() -> None:

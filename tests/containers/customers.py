@@ -12,7 +12,7 @@ from typing import Any
 
 import httpx
 
-from bookstore.shop_client import order_body
+from bookstore.testing.shop_client import order_body
 from tests.containers.compose import ORCHESTRATOR_URL, ROOT
 
 CLIENTS = 8

@@ -11,8 +11,8 @@ from typing import Any
 
 import httpx
 
-from bookstore.shop_client import CLUSTERS
-from bookstore.system import ORCHESTRATOR, PAYMENT, POSTGRES, TRIO
+from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, POSTGRES, VERIFICATION_SERVICES
+from bookstore.testing.shop_client import CLUSTERS
 from tests.chaos.machines import Harm
 from tests.chaos.schedule import Kind
 from tests.containers.compose import ORCHESTRATOR_URL, Compose, docker, docker_logs, is_ready
@@ -39,7 +39,7 @@ class Containers:
 
     def __init__(self, compose: Compose) -> None:
         self._compose = compose
-        names = (*_PORTS, ORCHESTRATOR, POSTGRES, *TRIO)
+        names = (*_PORTS, ORCHESTRATOR, POSTGRES, *VERIFICATION_SERVICES)
         running = compose.inspect()
         # A container keeps its id for as long as it is not made anew.
         self._ids = {name: str(running[name]["Id"]) for name in names}

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.shop_client import CLUSTERS
+from bookstore.testing.shop_client import CLUSTERS
 from tests.chaos.run import Plan, new_seed, play
 from tests.chaos.schedule import LEADER, Fault, Kind, Target, schedule
 from tests.containers.compose import Compose

@@ -139,14 +139,14 @@ def test_the_authority_is_reached_by_nobody(containers: dict[str, dict[str, Any]
     assert key not in others
 
 
-_TRIO = {"transaction_verification", "fraud_detection", "suggestions"}
+_VERIFICATION_SERVICES = {"transaction_verification", "fraud_detection", "suggestions"}
 _CORE = {"order_queue_1", "order_executor_1", "db-node1"}
 REACHED = {
     "frontend": {"orchestrator"},
-    "orchestrator": {"frontend", *_TRIO, *_CORE, "payment-service"},
-    "transaction_verification": {"orchestrator", *_TRIO},
-    "fraud_detection": {"orchestrator", *_TRIO},
-    "suggestions": {"orchestrator", *_TRIO, "postgres", "db-node1"},
+    "orchestrator": {"frontend", *_VERIFICATION_SERVICES, *_CORE, "payment-service"},
+    "transaction_verification": {"orchestrator", *_VERIFICATION_SERVICES},
+    "fraud_detection": {"orchestrator", *_VERIFICATION_SERVICES},
+    "suggestions": {"orchestrator", *_VERIFICATION_SERVICES, "postgres", "db-node1"},
     "order_queue_1": {"orchestrator", *_CORE, "postgres"},
     "order_executor_1": {"orchestrator", *_CORE, "payment-service"},
     "db-node1": {"orchestrator", *_CORE, "suggestions"},

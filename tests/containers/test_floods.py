@@ -6,7 +6,7 @@ from collections import Counter
 import httpx
 import pytest
 
-from bookstore.shop_client import order_body
+from bookstore.testing.shop_client import order_body
 from tests.containers.compose import ORCHESTRATOR_URL, Compose
 from tests.containers.customers import DB_NODES, PLENTY, bookstore, checkout
 

@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 from cryptography import x509
 
-from bookstore.shop_client import runtime
+from bookstore.testing.shop_client import runtime
 from tests.containers.compose import Compose, docker
 from tests.containers.customers import CLIENTS, bookstore, customers
 from tests.support.waiting import eventually

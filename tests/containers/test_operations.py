@@ -2,7 +2,7 @@
 
 import pytest
 
-from bookstore.shop_client import CLUSTERS
+from bookstore.testing.shop_client import CLUSTERS
 from tests.containers.compose import Compose, docker
 from tests.containers.customers import CLIENTS, PLENTY, bookstore, checkout, customers, stock
 

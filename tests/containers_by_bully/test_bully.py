@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from bookstore.shop_client import runtime
+from bookstore.testing.shop_client import runtime
 from tests.containers.compose import ROOT, Compose, docker_is_there
 from tests.containers.customers import checkout
 from tests.support.needs import skip_without

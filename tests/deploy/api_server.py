@@ -12,7 +12,7 @@ from pathlib import Path
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from bookstore.ports import is_in_use, reserve_ports
+from bookstore.launcher.ports import is_in_use, reserve_ports
 from tests.support.needs import needs
 from tests.support.waiting import eventually
 

@@ -13,13 +13,13 @@ from tests.deploy.manifests import BASE, OVERLAYS, Pod, of_kind, pods
 from utils.identity import permissions
 
 everywhere = pytest.mark.parametrize("directory", [BASE, *OVERLAYS], ids=lambda path: path.name)
-TRIO = ("transaction_verification", "fraud_detection", "suggestions")
+VERIFICATION_SERVICES = ("transaction_verification", "fraud_detection", "suggestions")
 SERVED = {
     "bookstore.v1.TransactionVerificationService": ("transaction_verification",),
     "bookstore.v1.FraudDetectionService": ("fraud_detection",),
     "bookstore.v1.SuggestionsService": ("suggestions",),
     "bookstore.v1.DiscoveryService": ("suggestions",),
-    "bookstore.v1.VerificationPeer": TRIO,
+    "bookstore.v1.VerificationPeer": VERIFICATION_SERVICES,
     "bookstore.v1.OrderQueueService": ("order_queue",),
     "bookstore.v1.RefundService": ("order_queue",),
     "bookstore.v1.FulfilmentService": ("order_queue",),
@@ -57,7 +57,11 @@ def allowed_by_the_table() -> set[tuple[str, str]]:
                 if caller not in _ELSEWHERE:
                     pairs.add((workloads[callee if caller == permissions.SAME else caller], workloads[callee]))
     # Each verification service calls the other two, but not itself.
-    return {(caller, callee) for caller, callee in pairs if caller != callee or callee.replace("-", "_") not in TRIO}
+    return {
+        (caller, callee)
+        for caller, callee in pairs
+        if caller != callee or callee.replace("-", "_") not in VERIFICATION_SERVICES
+    }
 
 
 def allowed_by_policies(directory: Path) -> set[tuple[str, str]]:

@@ -35,7 +35,7 @@ CONFIGURATIONS: Mapping[str, type[Any]] = {
     "suggestions": suggestions.config.SuggestionsConfig,
 }
 PROCESSES = {process.node_id: process for process in processes()}
-TRIO = ("transaction_verification", "fraud_detection", "suggestions")
+VERIFICATION_SERVICES = ("transaction_verification", "fraud_detection", "suggestions")
 everywhere = pytest.mark.parametrize("directory", [BASE, *OVERLAYS], ids=lambda path: path.name)
 
 
@@ -80,7 +80,11 @@ def compose_environment(process: Process, pod: Pod) -> dict[str, str]:
     for other in PROCESSES.values():
         hosts = hosts_of(other)
         # After the name that all replicas share comes that of each.
-        host = hosts[pod.index + 1] if other.module in TRIO and process.module == "orchestrator" else hosts[0]
+        host = (
+            hosts[pod.index + 1]
+            if other.module in VERIFICATION_SERVICES and process.module == "orchestrator"
+            else hosts[0]
+        )
         environment = {
             name: re.sub(rf"\b{re.escape(other.service)}:(?=\d)", f"{host}:", value)
             for name, value in environment.items()
@@ -94,7 +98,7 @@ def differences(process: Process) -> set[str]:
     A pod's role cannot depend on its number, and all customers may have the address of one load balancer. Only
     orchestrators use the addresses of the verification services.
     """
-    return {"role", "http_threads_per_address", *(() if process.module == "orchestrator" else TRIO)}
+    return {"role", "http_threads_per_address", *(() if process.module == "orchestrator" else VERIFICATION_SERVICES)}
 
 
 @everywhere

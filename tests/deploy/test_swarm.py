@@ -15,8 +15,8 @@ from typing import Any
 import httpx
 import pytest
 
-from bookstore.shop_client import order_body
-from bookstore.system import free_ports
+from bookstore.launcher.system import free_ports
+from bookstore.testing.shop_client import order_body
 from deploy.compose_file import ROOT
 from tests.containers.compose import Compose, docker
 from tests.support.needs import skip_without

@@ -6,8 +6,8 @@ from typing import Any
 
 import httpx
 
-from bookstore.running import RunningSystem
-from bookstore.shop_client import order_body
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import order_body
 from tests.support.shop import captures, stock
 from tests.support.waiting import eventually
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import httpx
 
-from bookstore.running import RunningSystem
+from bookstore.testing.running import RunningSystem
 from tests.support.shiviz import LoggedEvent, parse
 from tests.support.waiting import eventually
 from utils.verification.events import CAUSAL_ORDER, OWNER, SERVICES, SUGGESTIONS, Event, events_of

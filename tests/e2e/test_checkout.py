@@ -7,10 +7,10 @@ import httpx
 import psycopg
 import pytest
 
-from bookstore.postgres import database_url
-from bookstore.running import RunningSystem
-from bookstore.shop_client import expiration, order_body
-from bookstore.system import POSTGRES
+from bookstore.launcher.postgres import database_url
+from bookstore.launcher.system import POSTGRES
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import expiration, order_body
 from tests.support.shop import captures
 from tests.support.waiting import eventually
 

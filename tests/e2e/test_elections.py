@@ -9,8 +9,8 @@ from pathlib import Path
 import httpx
 import pytest
 
-from bookstore.running import RunningSystem
-from bookstore.system import BULLY_EXECUTORS, PAYMENT, nodes_of
+from bookstore.launcher.system import BULLY_EXECUTORS, PAYMENT, nodes_of
+from bookstore.testing.running import RunningSystem
 from tests.e2e.customers_log import CustomersLog
 from tests.e2e.shop_http import shop_http
 from tests.support.shop import executor_leader

@@ -10,8 +10,8 @@ from pathlib import Path
 import httpx
 import pytest
 
-from bookstore.running import RunningSystem
-from bookstore.shop_client import order_body, runtime
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import order_body, runtime
 from tests.e2e.customers_log import CustomersLog
 from tests.e2e.shop_http import shop_http
 from tests.support.etcd import EtcdMembers, needs_etcd

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.running import RunningSystem
-from bookstore.shop_client import CLUSTERS, order_body
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import CLUSTERS, order_body
 from tests.e2e.shop_http import shop_http
 from tests.support.shop import captures, leader
 from tests.support.waiting import eventually

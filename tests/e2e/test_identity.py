@@ -11,10 +11,10 @@ import httpx
 import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
-from bookstore.certificates import call_as
-from bookstore.running import RunningSystem
-from bookstore.shop_client import order_body, runtime
-from bookstore.system import ORCHESTRATOR, PAGE, POSTGRES
+from bookstore.launcher.certificates import call_as
+from bookstore.launcher.system import ORCHESTRATOR, PAGE, POSTGRES
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import order_body, runtime
 from tests.e2e.shop_http import shop_http
 from tests.support.identities import Identities
 from tests.support.shop import captures, stock

@@ -9,10 +9,10 @@ from pathlib import Path
 import httpx
 import pytest
 
-from bookstore import state
-from bookstore.postgres_programs import VARIABLE, programs
-from bookstore.shop_client import order_body
-from bookstore.system import HOST, ORCHESTRATOR
+from bookstore.launcher import state
+from bookstore.launcher.postgres_programs import VARIABLE, programs
+from bookstore.launcher.system import HOST, ORCHESTRATOR
+from bookstore.testing.shop_client import order_body
 from tests.support.model import model_files
 from tests.support.waiting import eventually
 

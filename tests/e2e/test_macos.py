@@ -10,9 +10,9 @@ import httpx
 import psutil
 import pytest
 
-from bookstore.running import RunningSystem
-from bookstore.shop_client import CLUSTERS, order_body
-from bookstore.system import ORCHESTRATOR, PAYMENT, PORTS
+from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, PORTS
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import CLUSTERS, order_body
 from tests import inside
 from tests.e2e.shop_http import shop_http
 from tests.inside import macos

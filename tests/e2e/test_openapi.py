@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.running import RunningSystem
+from bookstore.testing.running import RunningSystem
 
 pytestmark = pytest.mark.system
 

@@ -10,9 +10,9 @@ from pathlib import Path
 import httpx
 import pytest
 
-from bookstore import state
-from bookstore.shop_client import order_body
-from bookstore.system import DB_NODES, PORTS, ports_in_use
+from bookstore.launcher import state
+from bookstore.launcher.system import DB_NODES, PORTS, ports_in_use
+from bookstore.testing.shop_client import order_body
 from tests.e2e.shop_http import checked
 from tests.support.waiting import eventually
 

@@ -10,7 +10,7 @@ from db_node.remembered_requests import RequestId
 from order_queue import commands as queue
 from payment.payments import Charge, Payment, PaymentState
 from utils.catalogue.details import BookDetails
-from utils.clocks.story import ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, StoryEvent, pack, pack_clock
+from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, HistoryEvent, pack, pack_clock
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
 from utils.domain.order_record import OrderResult, Sent
@@ -26,7 +26,7 @@ from utils.two_phase_commit.participant import Phase, Record
 
 _FIRST, _SECOND, _THIRD = (digit * 32 for digit in "abc")
 _CLOCK = VectorClock({"orchestrator": 1, "transaction_verification": 3, "fraud_detection": 2, "suggestions": 1})
-_VERIFIED = pack(StoryEvent("suggestions", "F books", _CLOCK))
+_VERIFIED = pack(HistoryEvent("suggestions", "F books", _CLOCK))
 _REASON = Reason("card_expired", "The card has expired.", "/creditCard/expirationDate")
 _CARD = PaymentInstrument(PaymentMethod.CARD, "visa", "1111")
 _BOUNDS = queue.Bounds(1_000, 2_000)
@@ -44,10 +44,10 @@ _ORDER = QueuedOrder(
     customer_hash="0123456789abcdef",
 )
 _DELIVERED = QueuedOrder("d" * 32, (PricedItem("Book C", 1, 900),), 0, 900, _CARD, customer_hash="fedcba98")
-_DECIDED = pack(StoryEvent(ORDER_EXECUTOR, "committed", _CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR), 3, 1))
+_DECIDED = pack(HistoryEvent(ORDER_EXECUTOR, "committed", _CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR), 3, 1))
 _DECIDED_CLOCK = pack_clock(_CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR))
 
-_STORY = (pack(StoryEvent(PAYMENT, "committed", _CLOCK.tick(PAYMENT), 3, 1)),)
+_STORY = (pack(HistoryEvent(PAYMENT, "committed", _CLOCK.tick(PAYMENT), 3, 1)),)
 
 QUEUE_COMMANDS: Final[dict[str, queue.Command]] = {
     "Enqueue": queue.Enqueue(_ORDER, b"\x01fingerprint", _BOUNDS, (_VERIFIED,)),

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from db_node.database_machine import Command as DatabaseCommand
 from order_queue.commands import Command as QueueCommand
 from order_queue.queue_machine import SNAPSHOT as QUEUE_SNAPSHOT
-from payment.luck import Luck
+from payment.simulated_gateway import SimulatedGateway
 from tests.formats import samples
 from tests.formats.written import CLUSTER_ID, COMMANDS, GOLDEN, MACHINES, NODE_ID, applied, read, written
 from tests.support.payment import PaymentCore
@@ -137,7 +137,7 @@ def test_payments_journals_of_every_version_are_read(path: Path, tmp_path: Path)
     connection = sqlite3.connect(file)
     connection.executescript(path.read_text())
     connection.close()
-    core = PaymentCore(Luck("", None, 0), file)
+    core = PaymentCore(SimulatedGateway("", None, 0), file)
     kept = core.journal.database.execute("SELECT count(*) FROM records").fetchone()[0]
     assert kept >= 3
     meant = samples.PAYMENTS[:kept]

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from db_node.database_machine import COMMAND
 from payment.payments import SCHEMA
 from tests.formats.samples import DATABASE_COMMANDS

@@ -14,7 +14,7 @@ from order_queue import record_store
 from order_queue.commands import COMMAND as QUEUE_COMMAND
 from order_queue.queue_machine import SNAPSHOT as QUEUE_SNAPSHOT, QueueMachine
 from payment import payments
-from payment.luck import Luck
+from payment.simulated_gateway import SimulatedGateway
 from suggestions import book_store
 from tests.formats import samples
 from tests.support.payment import PaymentCore
@@ -83,7 +83,7 @@ def raft_files(directory: Path) -> tuple[Path, Path]:
 def payment_journal(directory: Path) -> str:
     """The statements that make the same database."""
     path = directory / "payment.sqlite"
-    core = PaymentCore(Luck("", None, 0), path)
+    core = PaymentCore(SimulatedGateway("", None, 0), path)
     core.records.finish_below(samples.FINISHED_BELOW)
     for record, payment in samples.PAYMENTS:
         core.records.put(record)

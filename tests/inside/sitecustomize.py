@@ -7,9 +7,9 @@ if "FAKE_MACOS_EVENTS" in os.environ:
 
     macos.install()
 if "INNER_FAULTS" in os.environ:
-    from bookstore import inner_faults
+    from lab.faults import in_process
 
-    inner_faults.install()
+    in_process.install()
 if "grpc_proxy" in os.environ:
     # The product ignores the proxy of its environment. Here the proxy is the network that tests cut.
     from utils.rpc import transport

@@ -6,7 +6,7 @@ import httpx
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from bookstore.running import RunningSystem
+from bookstore.testing.running import RunningSystem
 from tests.support.chromium import SCREENSHOTS, launched_chromium, needs_chromium, new_page
 from tests.support.waiting import eventually
 

@@ -7,9 +7,9 @@ from typing import Any
 import httpx
 import pytest
 
-from bookstore.lab import Lab
-from bookstore.system import ORCHESTRATOR, PAYMENT
+from bookstore.launcher.system import ORCHESTRATOR, PAYMENT
 from lab import session
+from lab.server import Lab
 
 
 async def test_after_an_error_the_same_link_shows_the_lab_again(monkeypatch: pytest.MonkeyPatch) -> None:

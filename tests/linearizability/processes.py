@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import TypeVar
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from tests.support.network import Network
 from tests.support.waiting import eventually_async
 from utils.pb.raft_pb2 import GetRaftStatusRequest, GetRaftStatusResponse

@@ -10,8 +10,8 @@ from typing import Any
 import msgspec
 
 from db_node.database_machine import DatabaseMachine, Decide, OrderedCopies, Prepare, Seed, encode
-from payment.luck import Luck
 from payment.payments import PaymentState
+from payment.simulated_gateway import SimulatedGateway
 from tests.model.participant import Resource, code_of
 from tests.model.parts import Parts
 from tests.model.words import (
@@ -50,7 +50,7 @@ TITLE = "The Last Copy"
 _CARD = PaymentInstrument(PaymentMethod.CARD, "visa", "1111")
 _TRANSFER = PaymentInstrument(PaymentMethod.BANK_TRANSFER, "bank", "1111")
 # Who pays by card is authorised, who pays by transfer is declined.
-_LUCK = Luck("model", 1.0, 0.0)
+_LUCK = SimulatedGateway("model", 1.0, 0.0)
 _TABLES = ("records", "payments")
 Tables = tuple[tuple[Any, ...], tuple[Any, ...]]
 

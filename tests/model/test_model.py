@@ -19,7 +19,7 @@ from tests.model.scenarios import (
     explore_without,
     world_of,
 )
-from tests.orders import planted_commit
+from tests.orders import mutants_commit
 from utils.two_phase_commit.coordinator import Coordinator
 from utils.two_phase_commit.messages import Attempt, Decision, Vote
 from utils.two_phase_commit.participant import ParticipantCore
@@ -102,16 +102,16 @@ def tells_an_old_rejection_only(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Coordinator, "_told", told)
 
 
-PLANTED_BUGS = (
-    planted_commit.presumes_abort_of_its_own_epoch.plant,
-    planted_commit.an_abort_leaves_no_mark.plant,
-    planted_commit.counts_late_votes.plant,
+MUTANTS = (
+    mutants_commit.presumes_abort_of_its_own_epoch.plant,
+    mutants_commit.an_abort_leaves_no_mark.plant,
+    mutants_commit.counts_late_votes.plant,
     lowers_the_fence,
     tells_an_old_rejection_only,
 )
 
 
-@pytest.mark.parametrize("plant", PLANTED_BUGS, ids=lambda plant: plant.__name__)
+@pytest.mark.parametrize("plant", MUTANTS, ids=lambda plant: plant.__name__)
 def test_a_bug_planted_in_the_code_is_found(
     plant: Callable[[pytest.MonkeyPatch], None], monkeypatch: pytest.MonkeyPatch
 ) -> None:

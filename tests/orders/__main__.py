@@ -3,14 +3,14 @@
 import argparse
 import sys
 
-from tests.orders.planted import PLANTED_BUGS
-from tests.simulation.planting import plant_all
+from tests.orders.mutants import MUTANTS
+from tests.simulation.mutation import plant_all
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.orders", description=__doc__)
     parser.add_argument("names", nargs="*", help="of bugs; otherwise all are planted")
-    kills = plant_all(PLANTED_BUGS, parser.parse_args().names)
+    kills = plant_all(MUTANTS, parser.parse_args().names)
     return 0 if all(kill.is_killed for kill in kills) else 1
 
 

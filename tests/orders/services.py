@@ -9,7 +9,6 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any
 
-from bookstore.inner_faults import Point
 from db_node.database_machine import (
     DatabaseMachine,
     Decide,
@@ -19,12 +18,13 @@ from db_node.database_machine import (
     Seed,
     encode as encode_database,
 )
+from lab.faults.in_process import Point
 from order_executor.ports import Claimed, ClaimedOrder, LeaderStatus, UnfinishedRefund
 from order_queue import commands
 from order_queue.queue_machine import QueueMachine
-from payment.luck import Luck
+from payment.simulated_gateway import SimulatedGateway
 from tests.support.payment import PaymentCore
-from utils.clocks.story import Story
+from utils.clocks.history import EventHistory
 from utils.db_client.keys import stock_key
 from utils.domain.order import QueuedOrder
 from utils.domain.order_record import OrderRecord, OrderResult
@@ -34,7 +34,7 @@ from utils.two_phase_commit.decision_log import Command, DecisionLog, encode as 
 from utils.two_phase_commit.messages import Acknowledgement, Compensated, Compensation, Decision, Transaction, Vote
 
 # Who pays by card is authorised, who pays by transfer is declined.
-LUCK = Luck("sweep", 1.0, 0.0)
+LUCK = SimulatedGateway("sweep", 1.0, 0.0)
 _BOUNDS = commands.Bounds(pending_max=100, unrecorded_max=100)
 _LINK_S = 0.001
 
@@ -158,7 +158,7 @@ class Queue(Service):
         )
         return refunds
 
-    async def complete_refund(self, order_id: str, refund_code: str, story: Story) -> None:
+    async def complete_refund(self, order_id: str, refund_code: str, story: EventHistory) -> None:
         def end() -> None:
             self.conflicts += self._apply(commands.CompleteRefund(order_id, refund_code)).is_alarm
 

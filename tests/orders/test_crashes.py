@@ -12,8 +12,8 @@ from functools import partial
 
 import pytest
 
-from bookstore.inner_faults import POINTS, Point
 from db_node.keyspace import Entry
+from lab.faults.in_process import POINTS, Point
 from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch
 from payment.payments import PaymentState

@@ -15,8 +15,8 @@ from typing import Final
 import httpx
 from playwright.sync_api import Browser
 
-from bookstore.running import RunningSystem
-from bookstore.shop_client import order_body
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import order_body
 from tests.page.customer import Customer
 from tests.page.visit import expect_approved, open_shop
 from tests.support.chromium import hook, launched_chromium

@@ -8,7 +8,7 @@ from typing import TypeVar
 import pytest
 from playwright.sync_api import Browser, Page
 
-from bookstore.running import RunningSystem
+from bookstore.testing.running import RunningSystem
 from tests.page.visit import defects_of, open_shop
 from tests.support.chromium import SCREENSHOTS, launched_chromium
 

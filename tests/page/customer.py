@@ -21,9 +21,9 @@ from typing import Any, Final
 import httpx
 from playwright.sync_api import Browser, Error, Locator, Page, Route, expect
 
-from bookstore.running import RunningSystem
-from bookstore.shop_client import RPC_TIMEOUT_S, runtime
-from bookstore.system import ORCHESTRATOR
+from bookstore.launcher.system import ORCHESTRATOR
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import RPC_TIMEOUT_S, runtime
 from tests.support.chromium import TIMEOUT_MS, hook
 from tests.support.shop import captures, stock
 from tests.support.waiting import eventually

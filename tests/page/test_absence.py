@@ -10,8 +10,8 @@ from urllib.parse import urlsplit
 import pytest
 from playwright.sync_api import Browser, Page, Route, expect
 
-from bookstore.running import RunningSystem
-from bookstore.system import ORCHESTRATOR, PAGE, PAYMENT
+from bookstore.launcher.system import ORCHESTRATOR, PAGE, PAYMENT
+from bookstore.testing.running import RunningSystem
 from tests.page.customer import Customer
 from tests.page.visit import Posted, expect_approved, order
 from tests.support.chromium import hook, launched_chromium, needs_chromium, new_page, press

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from bookstore.running import RunningSystem
-from bookstore.shop_client import expiration
-from bookstore.system import HOST, ORCHESTRATOR, PAGE
+from bookstore.launcher.system import HOST, ORCHESTRATOR, PAGE
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import expiration
 from tests.support.chromium import launched_chromium, needs_chromium, new_page
 
 pytestmark = [pytest.mark.system, needs_chromium]

@@ -8,7 +8,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect
 
-from bookstore.running import RunningSystem
+from bookstore.testing.running import RunningSystem
 from tests.page.visit import expect_approved, expect_rejected, open_shop, order
 from tests.support.chromium import needs_chromium
 

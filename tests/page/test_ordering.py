@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from bookstore.running import RunningSystem
+from bookstore.testing.running import RunningSystem
 from tests.page.visit import Posted, copies_on_shelf, expect_approved, expect_rejected, open_shop, order
 from tests.support.chromium import hook, needs_chromium
 from tests.support.shop import captures, stock

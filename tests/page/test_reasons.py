@@ -3,7 +3,7 @@
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from bookstore.running import RunningSystem
+from bookstore.testing.running import RunningSystem
 from tests.page.visit import expect_rejected, open_shop, order
 from tests.support.chromium import hook, needs_chromium, press
 

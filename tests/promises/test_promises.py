@@ -13,11 +13,11 @@ from typing import Any
 import httpx
 import pytest
 
-from bookstore.certificates import call_as
-from bookstore.postgres import database_url
-from bookstore.running import RunningSystem
-from bookstore.shop_client import CLUSTERS, expiration, order_body, runtime, set_stock
-from bookstore.system import PAYMENT, POSTGRES
+from bookstore.launcher.certificates import call_as
+from bookstore.launcher.postgres import database_url
+from bookstore.launcher.system import PAYMENT, POSTGRES
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import CLUSTERS, expiration, order_body, runtime, set_stock
 from tests.conftest import LUCK
 from tests.e2e.customers_log import CustomersLog
 from tests.page.visit import expect_approved, open_shop, order

@@ -16,9 +16,9 @@ import httpx
 import psutil
 import pytest
 
-from bookstore.postgres import database_url
-from bookstore.running import RunningSystem
-from bookstore.system import ORCHESTRATOR, POSTGRES, TRIO
+from bookstore.launcher.postgres import database_url
+from bookstore.launcher.system import ORCHESTRATOR, POSTGRES, VERIFICATION_SERVICES
+from bookstore.testing.running import RunningSystem
 from orchestrator.edge import BODY_BYTES_MAX
 from tests.secrets.marks import Mark, ShortMark, card, report, search
 from tests.secrets.shopper import CVV, EXPIRY, TIMEOUT_S, Order, Shopper
@@ -151,7 +151,11 @@ def while_services_fail(shop: Shopper, system: RunningSystem) -> None:
         assert answer.status_code == 503
     finally:
         os.kill(stopped, signal.SIGCONT)
-    for service, number in ((TRIO[0], signal.SIGABRT), (TRIO[1], signal.SIGSEGV), (TRIO[1], signal.SIGKILL)):
+    for service, number in (
+        (VERIFICATION_SERVICES[0], signal.SIGABRT),
+        (VERIFICATION_SERVICES[1], signal.SIGSEGV),
+        (VERIFICATION_SERVICES[1], signal.SIGKILL),
+    ):
         pid = system.pid(service)
         with ThreadPoolExecutor(8) as clients:
             orders = [shop.order(f"card while {service} ends by {number.name}") for _ in range(8)]
@@ -187,7 +191,7 @@ def secrets_of(data_directory: Path) -> list[Mark]:
     secrets = [Mark(str(path), path.read_text()) for path in kept if path.parent.name == KEPT_IN[0]]
     keys = [path for path in kept if "PRIVATE KEY" in path.read_text()]
     assert {path.name for path in kept} >= {POSTGRES, "order_id_key", "fraud_key"}
-    assert len(keys) > len(TRIO)
+    assert len(keys) > len(VERIFICATION_SERVICES)
     return secrets + [Mark(str(path), path.read_text().splitlines()[2]) for path in keys]
 
 

@@ -11,8 +11,8 @@ import json
 import secrets
 import sys
 
-from tests.simulation import campaign, planting
-from tests.simulation.planted import PLANTED_BUGS
+from tests.simulation import campaign, mutation
+from tests.simulation.mutants import MUTANTS
 from tests.simulation.simulation import Simulation
 
 
@@ -27,7 +27,7 @@ def main() -> int:
     arguments = parser.parse_args()
     campaign.silence_logs()
     if arguments.planted is not None:
-        kills = planting.plant_all(PLANTED_BUGS, arguments.planted)
+        kills = mutation.plant_all(MUTANTS, arguments.planted)
         return 0 if all(kill.is_killed for kill in kills) else 1
     if arguments.seeds is None and not arguments.new_base:
         print(Simulation(arguments.seed).run())
@@ -41,8 +41,8 @@ def _run_all(first_seed: int, seeds: int) -> int:
     for what, count in sorted(findings.totals.items()):
         print(f"{count:10d} {what}")
     print(f"{findings}; {findings.played} seeds played, {findings.cpu_s / findings.played:.3f} s of CPU each")
-    scenarios = planting.run_scenarios()
-    kills = planting.plant_all(PLANTED_BUGS)
+    scenarios = mutation.run_scenarios()
+    kills = mutation.plant_all(MUTANTS)
     result = {
         "seeds": findings.counted,
         "simulated_hours": round(findings.simulated_s / 3600, 2),

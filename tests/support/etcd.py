@@ -12,7 +12,7 @@ from typing import Any
 import httpx
 import pytest
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from tests.support.needs import needs
 from tests.support.network import Network
 from tests.support.waiting import eventually_async

@@ -3,9 +3,9 @@
 import weakref
 from pathlib import Path
 
-from payment.luck import Luck
 from payment.payments import Charge, Payments, PaymentState, open_journal
-from utils.clocks.story import PAYMENT
+from payment.simulated_gateway import SimulatedGateway
+from utils.clocks.history import PAYMENT
 from utils.two_phase_commit.io.journal import StoredRecords
 from utils.two_phase_commit.messages import Acknowledgement, Compensated, Compensation, Decision, Transaction, Vote
 from utils.two_phase_commit.participant import ParticipantCore, Record
@@ -16,7 +16,7 @@ IN_MEMORY = Path(":memory:")
 class PaymentCore:
     """Whatever it answers is in the database at once."""
 
-    def __init__(self, luck: Luck, path: Path = IN_MEMORY) -> None:
+    def __init__(self, luck: SimulatedGateway, path: Path = IN_MEMORY) -> None:
         self.journal = open_journal(path)
         # Simulations drop thousands of these, and Python warns of databases that nobody closes.
         weakref.finalize(self, self.journal.close)

@@ -11,7 +11,7 @@ from pathlib import Path
 import psutil
 import psycopg
 
-from bookstore.postgres_programs import programs
+from bookstore.launcher.postgres_programs import programs
 from tests.support.waiting import eventually
 from utils import portability
 

@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from utils.raft.config import RaftConfig
 from utils.raft.core.messages import RaftMessage
 from utils.raft.io.node import RaftNode

@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from bookstore.running import RunningSystem
-from bookstore.shop_client import RPC_TIMEOUT_S, database_of, order_body, runtime, with_channel
-from bookstore.system import PAYMENT
+from bookstore.launcher.system import PAYMENT
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import RPC_TIMEOUT_S, database_of, order_body, runtime, with_channel
 from tests.support.waiting import eventually_async
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import STOCK_PREFIX

@@ -11,7 +11,7 @@ from typing import Any
 import httpx
 import yaml
 
-from bookstore.system import HOST, free_ports
+from bookstore.launcher.system import HOST, free_ports
 from tests.support.waiting import eventually
 
 PROGRAM = shutil.which("prometheus")

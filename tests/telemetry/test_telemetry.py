@@ -12,11 +12,11 @@ from typing import Any, Final
 import httpx
 import pytest
 
-from bookstore.certificates import call_as
-from bookstore.ports import reserve_ports
-from bookstore.running import RunningSystem
-from bookstore.shop_client import order_body, runtime
-from bookstore.system import DB_NODES, EXECUTOR_NODES, PAYMENT, PORTS, POSTGRES, QUEUE_NODES
+from bookstore.launcher.certificates import call_as
+from bookstore.launcher.ports import reserve_ports
+from bookstore.launcher.system import DB_NODES, EXECUTOR_NODES, PAYMENT, PORTS, POSTGRES, QUEUE_NODES
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import order_body, runtime
 from tests.conftest import LUCK
 from tests.e2e.shop_http import shop_http
 from tests.support.needs import needs

@@ -8,7 +8,7 @@ import enum
 
 import msgspec
 
-from utils.clocks.story import PackedClock, Story
+from utils.clocks.history import EventHistory, PackedClock
 from utils.domain.order import QueuedOrder, Reason
 
 
@@ -66,7 +66,7 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     confirmation_code: str = ""
     ended_index: int = 0
     # The events of verification and of the queue. When the order has ended, those of all services.
-    story: Story = ()
+    story: EventHistory = ()
     refund: Refund | None = None
     # A `utils.domain.delivery.Delivery`, sealed for the order's id. Empty for a rejected order, for one that an earlier
     # orchestrator has accepted, and once it is erased.
@@ -108,7 +108,7 @@ class OrderResult(msgspec.Struct, frozen=True):
     confirmation_code: str = ""
     reasons: tuple[Reason, ...] = ()
     # The events of the executors and the participants.
-    story: Story = ()
+    story: EventHistory = ()
     # The clock after all of these events.
     clock: PackedClock = b""
 

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from utils.generative_ai.config import GenerativeAiConfig
 from utils.generative_ai.errors import Failure, GenerativeAiError
-from utils.generative_ai.question import AnswerT, Question, document, parse
+from utils.generative_ai.prompt import AnswerT, Prompt, document, parse
 from utils.observe import metrics
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
@@ -59,7 +59,7 @@ class GenerativeAi:
 
     async def ask(
         self,
-        question: Question[AnswerT],
+        question: Prompt[AnswerT],
         data: object,
         *,
         timeout_s: float,
@@ -87,7 +87,7 @@ class GenerativeAi:
             await self._model.close()
 
     async def _ask(
-        self, question: Question[AnswerT], data: object, timeout_s: float, valid: Callable[[AnswerT], bool]
+        self, question: Prompt[AnswerT], data: object, timeout_s: float, valid: Callable[[AnswerT], bool]
     ) -> AnswerT:
         if self._model is None:
             raise GenerativeAiError(Failure.LOADING)
@@ -111,7 +111,7 @@ class GenerativeAi:
         self._failures = 0
         return answer
 
-    async def _generate(self, model: "GoogleModel", question: Question[AnswerT], data: object, timeout_s: float) -> str:
+    async def _generate(self, model: "GoogleModel", question: Prompt[AnswerT], data: object, timeout_s: float) -> str:
         marker = f"DATA-{secrets.token_hex(8)}"
         try:
             async with asyncio.timeout(timeout_s):

@@ -29,7 +29,7 @@ SERVICES: Final = (
 )  # fmt: skip
 SAME: Final = "the same service"
 
-_TRIO = (TRANSACTION_VERIFICATION, FRAUD_DETECTION, SUGGESTIONS)
+_VERIFICATION_SERVICES = (TRANSACTION_VERIFICATION, FRAUD_DETECTION, SUGGESTIONS)
 
 # gRPC service -> method -> callers.
 TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
@@ -38,7 +38,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "bookstore.v1.FraudDetectionService": {"DetectFraud": (ORCHESTRATOR,)},
     "bookstore.v1.SuggestionsService": {"SuggestBooks": (ORCHESTRATOR,)},
     "bookstore.v1.VerificationPeer": {
-        "Notify": _TRIO,
+        "Notify": _VERIFICATION_SERVICES,
         "Stop": (ORCHESTRATOR,),
         "Forget": (ORCHESTRATOR,),
     },

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import msgspec
 from msgspec.structs import fields
 
-from utils.clocks.story import PackedClock, Story, StoryEvent, pack_clock, unpack, unpack_clock
+from utils.clocks.history import EventHistory, HistoryEvent, PackedClock, pack_clock, unpack, unpack_clock
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import (
     ITEMS_MAX,
@@ -86,7 +86,7 @@ def packed_clock_from_proto(message: vector_clock_pb2.VectorClock) -> PackedCloc
     return pack_clock(_bounded_clock(message))
 
 
-def story_to_proto(story: Story) -> list[vector_clock_pb2.StoryEvent]:
+def history_to_proto(story: EventHistory) -> list[vector_clock_pb2.StoryEvent]:
     return [
         vector_clock_pb2.StoryEvent(
             host=event.host,
@@ -99,15 +99,15 @@ def story_to_proto(story: Story) -> list[vector_clock_pb2.StoryEvent]:
     ]
 
 
-def story_from_proto(messages: Sequence[vector_clock_pb2.StoryEvent]) -> tuple[StoryEvent, ...]:
+def history_from_proto(messages: Sequence[vector_clock_pb2.StoryEvent]) -> tuple[HistoryEvent, ...]:
     """Raises InvalidArgument if a clock is too large."""
     return tuple(
-        StoryEvent(message.host, message.name, _bounded_clock(message.clock), message.epoch, message.number)
+        HistoryEvent(message.host, message.name, _bounded_clock(message.clock), message.epoch, message.number)
         for message in messages
     )
 
 
-def packed_story_from_proto(packed: Sequence[bytes]) -> Story:
+def packed_history_from_proto(packed: Sequence[bytes]) -> EventHistory:
     """Raises InvalidArgument if the story is malformed or too large."""
     if len(packed) > _EVENTS_MAX or any(len(data) > _EVENT_BYTES_MAX for data in packed):
         raise InvalidArgument(f"a story has at most {_EVENTS_MAX} events of at most {_EVENT_BYTES_MAX} bytes")

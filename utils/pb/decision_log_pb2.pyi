@@ -155,7 +155,7 @@ class OrderDecision(_message.Message):
     def reasons(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.Reason]: ...
     @_builtins.property
     def story(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
-        """The events of the executors up to this decision, packed as in utils.clocks.story."""
+        """The events of the executors up to this decision, packed as in utils.clocks.history."""
 
     @_builtins.property
     def participants(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:

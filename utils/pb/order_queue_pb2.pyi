@@ -246,7 +246,7 @@ class EnqueueRequest(_message.Message):
     def order(self) -> Global___QueuedOrder: ...
     @_builtins.property
     def story(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
-        """The events of the order so far, packed as in utils.clocks.story."""
+        """The events of the order so far, packed as in utils.clocks.history."""
 
     def __init__(
         self,
@@ -303,7 +303,7 @@ class RecordRejectionRequest(_message.Message):
     def reasons(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.Reason]: ...
     @_builtins.property
     def story(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
-        """The events of the order so far, packed as in utils.clocks.story."""
+        """The events of the order so far, packed as in utils.clocks.history."""
 
     def __init__(
         self,
@@ -509,7 +509,7 @@ class OrderResult(_message.Message):
     def reasons(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.Reason]: ...
     @_builtins.property
     def story(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
-        """The events of the executors and the participants, packed as in utils.clocks.story."""
+        """The events of the executors and the participants, packed as in utils.clocks.history."""
 
     @_builtins.property
     def clock(self) -> _vector_clock_pb2.VectorClock:

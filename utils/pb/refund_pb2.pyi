@@ -182,7 +182,7 @@ class CompleteRefundRequest(_message.Message):
     refund_code: _builtins.str
     @_builtins.property
     def story(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
-        """The events of the participants, packed as in utils.clocks.story."""
+        """The events of the participants, packed as in utils.clocks.history."""
 
     def __init__(
         self,

@@ -320,7 +320,7 @@ class Acknowledgement(_message.Message):
     def attempt(self) -> Global___Attempt: ...
     @_builtins.property
     def story(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
-        """The events of the participant, packed as in utils.clocks.story."""
+        """The events of the participant, packed as in utils.clocks.history."""
 
     def __init__(
         self,
@@ -387,7 +387,7 @@ class CompensateResponse(_message.Message):
     """Only from payment."""
     @_builtins.property
     def story(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
-        """The events of the participant, packed as in utils.clocks.story. A repeated request gets the same."""
+        """The events of the participant, packed as in utils.clocks.history. A repeated request gets the same."""
 
     def __init__(
         self,

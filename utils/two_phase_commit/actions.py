@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 import msgspec
 
-from utils.clocks.story import DATABASE, PAYMENT, Story
+from utils.clocks.history import DATABASE, PAYMENT, EventHistory
 from utils.domain.order import Reason
 from utils.two_phase_commit.messages import Attempt, Decision
 
@@ -23,7 +23,7 @@ class OrderDecision(msgspec.Struct, frozen=True):
     position: int
     commit: bool
     reasons: tuple[Reason, ...] = ()
-    story: Story = ()
+    story: EventHistory = ()
     participants: tuple[str, ...] = (DATABASE, PAYMENT)
 
     @property

@@ -14,7 +14,7 @@ from utils.pb.convert import (
     order_id_from_proto,
     packed_clock_from_proto,
     packed_clock_to_proto,
-    packed_story_from_proto,
+    packed_history_from_proto,
     priced_item_from_proto,
     priced_item_to_proto,
     reason_from_proto,
@@ -159,7 +159,7 @@ def acknowledgement_from_proto(message: pb.Acknowledgement) -> Acknowledgement:
         message.done,
         message.confirmation_code,
         message.finished,
-        packed_story_from_proto(message.story),
+        packed_history_from_proto(message.story),
     )
 
 

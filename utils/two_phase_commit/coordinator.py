@@ -26,7 +26,7 @@ import enum
 from collections.abc import Callable
 from dataclasses import replace
 
-from utils.clocks.story import PAYMENT
+from utils.clocks.history import PAYMENT
 from utils.domain.order import REASONS_MAX
 from utils.two_phase_commit.actions import (
     Action,

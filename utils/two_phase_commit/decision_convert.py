@@ -3,10 +3,10 @@
 Every `..._from_proto` but that of an epoch raises InvalidArgument for a value that is missing or out of range.
 """
 
-from utils.clocks.story import DATABASE, PAYMENT
+from utils.clocks.history import DATABASE, PAYMENT
 from utils.domain.order import REASONS_MAX
 from utils.pb import decision_log_pb2 as pb
-from utils.pb.convert import order_id_from_proto, packed_story_from_proto, reason_from_proto, reason_to_proto
+from utils.pb.convert import order_id_from_proto, packed_history_from_proto, reason_from_proto, reason_to_proto
 from utils.rpc.errors import InvalidArgument
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.convert import attempt_from_proto, attempt_to_proto
@@ -50,7 +50,7 @@ def order_decision_from_proto(message: pb.OrderDecision) -> OrderDecision:
         message.position,
         message.commit,
         tuple(reason_from_proto(reason) for reason in message.reasons),
-        packed_story_from_proto(message.story),
+        packed_history_from_proto(message.story),
         tuple(message.participants) or (DATABASE, PAYMENT),
     )
 

@@ -1,14 +1,14 @@
 """The messages of two-phase commit (presumed abort; Mohan, Lindsay & Obermarck 1986).
 
 `clock` is the sender's vector clock, packed. It is empty if the sender keeps none. `story` holds the sender's events of
-the order (utils.clocks.story).
+the order (utils.clocks.history).
 """
 
 import enum
 
 import msgspec
 
-from utils.clocks.story import PackedClock, Story
+from utils.clocks.history import EventHistory, PackedClock
 from utils.domain.order import PaymentInstrument, PricedItem, Reason
 
 
@@ -92,7 +92,7 @@ class Acknowledgement(msgspec.Struct, frozen=True):
     # Only with a commit. The customer gets the one of payment.
     confirmation_code: str = ""
     finished: bool = False
-    story: Story = ()
+    story: EventHistory = ()
 
 
 class Compensation(msgspec.Struct, frozen=True):
@@ -113,7 +113,7 @@ class Compensated(msgspec.Struct, frozen=True):
 
     # Only from payment.
     refund_code: str = ""
-    story: Story = ()
+    story: EventHistory = ()
 
 
 class ResolutionKind(enum.StrEnum):

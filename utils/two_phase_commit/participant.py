@@ -15,7 +15,7 @@ A participant keeps one record for each order. The record is about the highest a
 The coordinators say below which position of the queue's log all orders are finished. The participant refuses to prepare
 these orders, and may forget them.
 
-Each change of a record is one event of the order's story (utils.clocks.story). A repeated message changes nothing, so
+Each change of a record is one event of the order's story (utils.clocks.history). A repeated message changes nothing, so
 it adds no event.
 
 This module does no input and output. `Work` is what the business has to know of an order.
@@ -26,7 +26,15 @@ from typing import Generic, Protocol, TypeVar
 
 import msgspec
 
-from utils.clocks.story import EVENTS_MAX, PackedClock, Story, last_clock, pack_clock, tell, unpack_clock
+from utils.clocks.history import (
+    EVENTS_MAX,
+    EventHistory,
+    PackedClock,
+    append_event,
+    last_clock,
+    pack_clock,
+    unpack_clock,
+)
 from utils.domain.order import Reason
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, Vote, VoteKind
 
@@ -41,7 +49,7 @@ class HoldResult(msgspec.Struct, frozen=True):
     reasons: tuple[Reason, ...] = ()
 
 
-class Business(Protocol[Work_contra]):
+class ResourceManager(Protocol[Work_contra]):
     """What a participant does for an order. No method is called again for a repeated message."""
 
     def hold(self, attempt: Attempt, work: Work_contra) -> HoldResult:
@@ -80,7 +88,7 @@ class Record(msgspec.Struct, Generic[Work], frozen=True):
     # Only when committed.
     confirmation_code: str = ""
     # Empty if no message about the order had a clock.
-    story: Story = ()
+    story: EventHistory = ()
 
 
 class Records(Protocol[Work]):
@@ -98,7 +106,7 @@ class Records(Protocol[Work]):
 class ParticipantCore(Generic[Work]):
     """Answers messages. An answer may leave only once the record that it speaks of is durable."""
 
-    def __init__(self, business: Business[Work], records: Records[Work], *, host: str) -> None:
+    def __init__(self, business: ResourceManager[Work], records: Records[Work], *, host: str) -> None:
         """`host` is the participant's name in an order's story."""
         self._business = business
         self._records = records
@@ -168,7 +176,7 @@ class ParticipantCore(Generic[Work]):
             assert record.work is not None
             self._business.release(record.attempt, record.work)
 
-    def _keep(self, before: Record[Work] | None, record: Record[Work] | None, heard: PackedClock) -> Story:
+    def _keep(self, before: Record[Work] | None, record: Record[Work] | None, heard: PackedClock) -> EventHistory:
         """Keeps the record if the message has changed it. Returns the order's story, with an event for the change."""
         if record is None:
             return ()
@@ -177,7 +185,9 @@ class ParticipantCore(Generic[Work]):
         if record != before:
             if heard or story:
                 attempt, clock = record.attempt, unpack_clock(heard)
-                story = tell(story, self._host, record.phase.value, clock, epoch=attempt.epoch, number=attempt.number)
+                story = append_event(
+                    story, self._host, record.phase.value, clock, epoch=attempt.epoch, number=attempt.number
+                )
                 story = story[-EVENTS_MAX:]
             self._records.put(msgspec.structs.replace(record, story=story))
         return story

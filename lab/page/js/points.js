@@ -1,4 +1,4 @@
-// The points of an order at which a process can die or pause. Their names are those of bookstore/inner_faults.py.
+// The points of an order at which a process can die or pause. Their names are those of lab/faults/in_process.py.
 
 const CALLS = {
   order_executor: {

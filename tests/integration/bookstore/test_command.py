@@ -10,9 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from bookstore import __main__, hints, protobuf, state, system
-from bookstore.environment import with_own, without_others
-from bookstore.system import HOST, PORTS, free_ports, ports_in_use, processes, secret, usual_ports
+from bookstore import __main__
+from bookstore.cli import hints
+from bookstore.launcher import state, system
+from bookstore.launcher.environment import with_own, without_others
+from bookstore.launcher.system import HOST, PORTS, free_ports, ports_in_use, processes, secret, usual_ports
+from utils.pb import generate
 
 
 def run(*arguments: str, **settings: str) -> subprocess.CompletedProcess[str]:
@@ -188,7 +191,7 @@ def test_a_secret_is_created_once_and_only_its_owner_can_read_it(tmp_path: Path)
 
 
 def test_protobuf_code_that_is_not_fresh_is_named(tmp_path: Path) -> None:
-    protobuf.generate(tmp_path)
-    assert protobuf.stale_files(tmp_path) == []
+    generate.generate(tmp_path)
+    assert generate.stale_files(tmp_path) == []
     (tmp_path / "utils/pb/payment_pb2.py").write_text("# another version")
-    assert protobuf.stale_files(tmp_path) == ["payment_pb2.py"]
+    assert generate.stale_files(tmp_path) == ["payment_pb2.py"]

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from bookstore import postgres_programs
-from bookstore.postgres_programs import PostgresError, programs
-from bookstore.system import HOST, free_ports
+from bookstore.launcher import postgres_programs
+from bookstore.launcher.postgres_programs import PostgresError, programs
+from bookstore.launcher.system import HOST, free_ports
 
 
 def test_a_chosen_folder_is_taken(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from bookstore import postgres
-from bookstore.running import RunningSystem
-from bookstore.system import HOST, free_ports, ports_in_use
+from bookstore.launcher import postgres
+from bookstore.launcher.system import HOST, free_ports, ports_in_use
+from bookstore.testing.running import RunningSystem
 from tests.support.waiting import eventually
 
 WAIT_S = 60

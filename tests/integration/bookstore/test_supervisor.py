@@ -10,8 +10,8 @@ from pathlib import Path
 import psutil
 import pytest
 
-from bookstore.supervisor import Supervised, Supervisor
-from bookstore.system import ProcessSpec
+from bookstore.launcher.supervisor import Supervised, Supervisor
+from bookstore.launcher.system import ProcessSpec
 
 WAIT_S = 30
 SLEEPER = "import time; print('up', flush=True); time.sleep(600)"
@@ -86,7 +86,7 @@ async def test_a_paused_process_is_stopped_too(watched: Watched) -> None:
 
 
 async def test_a_process_that_ignores_the_signal_is_killed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("bookstore.supervisor.STOP_TIMEOUT_S", 0.5)
+    monkeypatch.setattr("bookstore.launcher.supervisor.STOP_TIMEOUT_S", 0.5)
     watched = Watched(tmp_path, first=SLEEPER, deaf=DEAF)
     watched.supervisor.start()
     await watched.until(lambda: watched.supervisor.all_healthy)
@@ -97,8 +97,8 @@ async def test_a_process_that_ignores_the_signal_is_killed(tmp_path: Path, monke
 
 
 async def test_a_log_stays_short_and_keeps_the_last_lines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("bookstore.supervisor.LOG_BYTES_MAX", 4_096)
-    monkeypatch.setattr("bookstore.supervisor.LOG_INTERVAL_S", 0.05)
+    monkeypatch.setattr("bookstore.launcher.supervisor.LOG_BYTES_MAX", 4_096)
+    monkeypatch.setattr("bookstore.launcher.supervisor.LOG_INTERVAL_S", 0.05)
     watched = Watched(tmp_path, talker=TALKER)
     watched.supervisor.start()
     await watched.until(lambda: watched["talker"].restarts == 1)

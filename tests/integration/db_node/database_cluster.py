@@ -10,7 +10,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from db_node.database_machine import DatabaseMachine
 from db_node.freshness import Freshness
 from db_node.replicated_participant import ReplicatedParticipant

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from order_queue.config import QueueConfig
 from tests.support.etcd import needs_etcd
 from tests.support.identities import Identities

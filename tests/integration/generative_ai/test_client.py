@@ -26,7 +26,7 @@ from utils.generative_ai import google_model
 from utils.generative_ai.client import GenerativeAi, open_generative_ai
 from utils.generative_ai.config import GenerativeAiConfig
 from utils.generative_ai.errors import Failure, GenerativeAiError
-from utils.generative_ai.question import Question
+from utils.generative_ai.prompt import Prompt
 from utils.observe.counters import counters
 
 
@@ -34,7 +34,7 @@ class Number(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     value: Annotated[int, msgspec.Meta(ge=0, le=9)]
 
 
-NUMBER = Question("number", "Say a digit.", Number)
+NUMBER = Prompt("number", "Say a digit.", Number)
 
 
 async def failure(ai: GenerativeAi, timeout_s: float = 20.0) -> Failure:

@@ -10,10 +10,10 @@ import grpc
 import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
-from bookstore.system import free_ports
+from bookstore.launcher.system import free_ports
 from tests.integration.generative_ai.asking import KEY
-from tests.integration.trio.test_processes import is_serving, start_process
-from tests.integration.trio.trio import Caller
+from tests.integration.verification.services import Caller
+from tests.integration.verification.test_processes import is_serving, start_process
 from tests.support.fake_generative_ai import FakeGenerativeAi, refuses
 from tests.support.waiting import eventually_async
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc

@@ -11,7 +11,7 @@ from pathlib import Path
 import httpx
 import pytest
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from tests.integration.orchestrator.cluster import Cluster
 from tests.support.waiting import eventually
 

@@ -15,7 +15,7 @@ from order_executor.consensus_election import ConsensusElection
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.node import ExecutorNode
 from order_executor.ports import Claimed, Election, OrderQueue, UnfinishedRefund
-from utils.clocks.story import Story
+from utils.clocks.history import EventHistory
 from utils.domain.order_record import OrderResult
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command
@@ -134,7 +134,7 @@ class _CrashingQueue:
     ) -> Sequence[UnfinishedRefund]:
         return await self._inner.poll_refunds(held_order_ids, max_refunds, wait_s)
 
-    async def complete_refund(self, order_id: str, refund_code: str, story: Story) -> None:
+    async def complete_refund(self, order_id: str, refund_code: str, story: EventHistory) -> None:
         await self._inner.complete_refund(order_id, refund_code, story)
 
 

@@ -7,7 +7,7 @@ from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Iterable, Sequence
 from pathlib import Path
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from order_executor.bully.core import Message
 from order_executor.bully.election import BullyElection
 from order_executor.bully.fenced_log_client import FencedLogClient

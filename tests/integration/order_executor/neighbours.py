@@ -5,7 +5,7 @@ import contextlib
 from collections.abc import AsyncIterator
 from typing import Any
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from db_node.database_machine import DatabaseMachine
 from db_node.decision_servicer import DecisionLogServicer
 from tests.unit.db_node.fake_consensus import FakeConsensus

@@ -13,7 +13,7 @@ from tests.integration.order_executor.neighbours import addresses, end_doubts, e
 from tests.integration.order_executor.processes import executor_processes
 from tests.support.waiting import eventually_async
 from tests.unit.order_executor.world import World, order_id, queued_order
-from utils.clocks.story import DATABASE
+from utils.clocks.history import DATABASE
 from utils.pb import order_executor_pb2, two_phase_commit_pb2
 from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceStub
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub

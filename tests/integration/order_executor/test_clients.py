@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from tests.integration.order_executor.neighbours import neighbours
 from tests.unit.order_executor.world import World, order_id, queued_order
 from utils.rpc.cluster import ClusterChannel

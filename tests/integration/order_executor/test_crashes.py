@@ -21,7 +21,7 @@ from tests.integration.order_executor.processes import executor_processes
 from tests.support.etcd import ENGINES, endpoints_for
 from tests.support.waiting import eventually_async
 from tests.unit.order_executor.world import World, order_id, queued_order
-from utils.clocks.story import DATABASE, PAYMENT
+from utils.clocks.history import DATABASE, PAYMENT
 from utils.config import from_environment
 
 ORDERS = 8

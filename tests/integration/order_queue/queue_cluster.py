@@ -5,7 +5,7 @@ import contextlib
 from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from order_queue.config import QueueConfig
 from order_queue.node import QueueNode
 from tests.linearizability.processes import ReplicatedProcesses, running

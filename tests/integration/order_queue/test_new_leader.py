@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from order_queue import node as queue_node
 from order_queue.commands import encode
 from order_queue.config import QueueConfig

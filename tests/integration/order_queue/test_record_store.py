@@ -14,7 +14,7 @@ from order_queue.commands import Command, CompleteRefund, Enqueue, ErasePersonal
 from order_queue.record_store import RecordStore, Wanted
 from tests.support.postgres import PostgresServer
 from tests.unit.order_queue import words
-from utils.clocks.story import unpack
+from utils.clocks.history import unpack
 from utils.domain.order_record import OrderRecord, Sent
 
 

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from tests.support.waiting import eventually_async
 from utils.pb import payment_pb2_grpc, two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
 from utils.rpc.channel import Channel

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from tests.support.journal import Journal
 from tests.support.raft_cluster import WAIT_S_MAX
 from tests.support.waiting import eventually_async

@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock
 import grpc
 import pytest
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from tests.integration.raft.target import Target, leader_says, running_target
 from tests.support.identities import Identities
 from tests.support.journal import Journal

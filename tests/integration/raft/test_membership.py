@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from tests.integration.raft.traffic import TIMEOUT_S, addresses, others_than, traffic_on
 from tests.support.journal import Journal
 from tests.support.raft_cluster import RaftCluster, raft_cluster

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from bookstore import cluster as command_line
-from bookstore.ports import reserve_ports
+from bookstore.cli import cluster as command_line
+from bookstore.launcher.ports import reserve_ports
 from tests.integration.raft.traffic import addresses, others_than, traffic_on
 from tests.support.journal import Journal
 from tests.support.raft_cluster import Member, raft_cluster

@@ -7,7 +7,7 @@ import signal
 import sys
 from pathlib import Path
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from tests.integration.order_queue.queue_cluster import TIMEOUT_S, QueueProcesses, queue_processes
 from tests.integration.raft.target import leader_says, running_target
 from tests.support.waiting import eventually_async

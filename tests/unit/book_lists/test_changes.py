@@ -7,10 +7,10 @@ import msgspec
 import pytest
 from hypothesis import HealthCheck, given, settings, strategies as st
 
-from bookstore.book_lists.changes import Change, Comparison, ShopBook
-from bookstore.book_lists.files import write_books
-from bookstore.book_lists.rows import BookRow, read_rows
-from bookstore.book_lists.tables import FileTable, FileTables, read_tables
+from bookstore.shop.book_lists.changes import Change, Comparison, ShopBook
+from bookstore.shop.book_lists.files import write_books
+from bookstore.shop.book_lists.rows import BookRow, read_rows
+from bookstore.shop.book_lists.tables import FileTable, FileTables, read_tables
 from utils.catalogue.details import BookDetails
 
 SOLARIS = ShopBook("Solaris", BookDetails("Stanisław Lem", 1961, ("space",), "A planet.", "9780156027601"), 1_250, 5)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bookstore.book_lists.code_pages import guess
+from bookstore.shop.book_lists.code_pages import guess
 
 LISTS = {
     "Emily Brontë": ("cp1252",),

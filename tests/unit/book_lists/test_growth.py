@@ -9,10 +9,10 @@ from typing import Any
 
 from stdnum import ean
 
-from bookstore.book_lists.changes import Comparison
-from bookstore.book_lists.rows import read_rows
-from bookstore.book_lists.tables import read_tables
-from bookstore.shop_books import write_changes
+from bookstore.shop.book_lists.changes import Comparison
+from bookstore.shop.book_lists.rows import read_rows
+from bookstore.shop.book_lists.tables import read_tables
+from bookstore.shop.catalogue import write_changes
 from utils.db_client.client import DatabaseClient
 
 FEW, MANY = 100, 1_000

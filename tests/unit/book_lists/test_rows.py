@@ -10,10 +10,10 @@ import msgspec
 import openpyxl
 import pytest
 
-from bookstore.book_lists import tables
-from bookstore.book_lists.problems import ListError
-from bookstore.book_lists.rows import BookRow, BookRows, read_rows
-from bookstore.book_lists.tables import read_tables
+from bookstore.shop.book_lists import tables
+from bookstore.shop.book_lists.problems import ListError
+from bookstore.shop.book_lists.rows import BookRow, BookRows, read_rows
+from bookstore.shop.book_lists.tables import read_tables
 
 CLEAN = """Title,Author,ISBN,Price,Copies,Year
 Jane Eyre,Charlotte Brontë,9780141441146,7.50,4,1847
@@ -211,7 +211,7 @@ def test_a_file_that_is_no_list_is_refused(read: Read, content: bytes | str, mes
 
 
 def test_a_file_beyond_the_limits_is_refused(read: Read, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("bookstore.book_lists.rows.ROWS_MAX", 2)
+    monkeypatch.setattr("bookstore.shop.book_lists.rows.ROWS_MAX", 2)
     with pytest.raises(ListError, match="more than 2 rows"):
         read(CLEAN)
     monkeypatch.setattr(tables, "BYTES_MAX", 10)

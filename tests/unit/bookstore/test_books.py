@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore import books
+from bookstore.cli import books
 from utils.catalogue.details import BookDetails, encode
 from utils.db_client.client import DatabaseClient, DatabaseEntry
 from utils.db_client.keys import DETAILS_CHANGED, details_key, price_key, stock_key

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from bookstore import orders
-from bookstore.system import HOST, ORCHESTRATOR, PORTS
+from bookstore.cli import orders
+from bookstore.launcher.system import HOST, ORCHESTRATOR, PORTS
 from tests.unit.lab.scenes import trace
 
 UNKNOWN = "abc"

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 from openpyxl import load_workbook
 
-from bookstore import order_list, packing
-from bookstore.customer_data import CustomerData
-from bookstore.packing_slips import page
+from bookstore.shop import order_list, packing
+from bookstore.shop.packing_slips import page
+from bookstore.shop.privacy import CustomerData
 from orchestrator.identity import Identities
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, Customer

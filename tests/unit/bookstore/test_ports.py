@@ -1,9 +1,9 @@
 import subprocess
 import sys
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 
-RESERVE = "from bookstore.ports import reserve_ports; print(*reserve_ports(1_000))"
+RESERVE = "from bookstore.launcher.ports import reserve_ports; print(*reserve_ports(1_000))"
 
 
 def test_a_reserved_port_is_given_to_nobody_else_although_no_server_has_bound_it() -> None:

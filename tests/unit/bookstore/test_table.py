@@ -2,7 +2,7 @@
 
 import pytest
 
-from bookstore.table import print_table, table_of
+from bookstore.cli.table import print_table, table_of
 
 
 def test_a_long_cell_stays_in_its_line(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:

@@ -9,10 +9,11 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from bookstore import state, up
-from bookstore.health import Prober
-from bookstore.supervisor import Supervisor
-from bookstore.system import ORCHESTRATOR, PAGE, ProcessSpec
+from bookstore.cli import up
+from bookstore.launcher import state
+from bookstore.launcher.health import Prober
+from bookstore.launcher.supervisor import Supervisor
+from bookstore.launcher.system import ORCHESTRATOR, PAGE, ProcessSpec
 
 
 async def reports_until(event: asyncio.Event, supervisor: Supervisor, changed: asyncio.Event, folder: Path) -> None:

@@ -3,14 +3,14 @@
 import msgspec
 import pytest
 
-from utils.clocks.story import StoryEvent, pack
+from utils.clocks.history import HistoryEvent, pack
 from utils.clocks.vector_clock import VectorClock
-from utils.pb.convert import packed_clock_from_proto, packed_clock_to_proto, packed_story_from_proto
+from utils.pb.convert import packed_clock_from_proto, packed_clock_to_proto, packed_history_from_proto
 from utils.pb.vector_clock_pb2 import VectorClock as ClockMessage
 from utils.rpc.errors import InvalidArgument
 
 GOOD = pack(
-    StoryEvent("payment", "prepared", VectorClock({"order_executor": 1 << 20, "payment": 1}), epoch=1, number=1)
+    HistoryEvent("payment", "prepared", VectorClock({"order_executor": 1 << 20, "payment": 1}), epoch=1, number=1)
 )
 
 
@@ -19,7 +19,7 @@ def packed(*fields: object) -> bytes:
 
 
 def test_a_good_story_and_a_good_clock_pass_as_they_are() -> None:
-    assert packed_story_from_proto([GOOD, GOOD]) == (GOOD, GOOD)
+    assert packed_history_from_proto([GOOD, GOOD]) == (GOOD, GOOD)
     clock = packed_clock_from_proto(ClockMessage(entries={"payment": 2, "order_executor_9": 1}))
     again = packed_clock_to_proto(clock)
     assert again is not None
@@ -46,7 +46,7 @@ def test_a_good_story_and_a_good_clock_pass_as_they_are() -> None:
 )
 def test_a_bad_story_is_refused(story: list[bytes]) -> None:
     with pytest.raises(InvalidArgument):
-        packed_story_from_proto(story)
+        packed_history_from_proto(story)
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from utils.db_client import client as db_client
 from utils.db_client.client import DatabaseClient
 from utils.pb import database_pb2 as pb, database_pb2_grpc

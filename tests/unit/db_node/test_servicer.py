@@ -14,7 +14,7 @@ from tests.unit.db_node.fake_consensus import FakeConsensus
 from tests.unit.db_node.words import Database
 from tests.unit.two_phase_commit_participant.words import attempt, commit, compensation, transaction
 from utils.catalogue import load_catalogue
-from utils.clocks.story import unpack
+from utils.clocks.history import unpack
 from utils.db_client.keys import details_key, price_key, stock_key
 from utils.domain.order import TITLE_LENGTH_MAX
 from utils.identity.permissions import LAB

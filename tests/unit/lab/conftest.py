@@ -9,10 +9,10 @@ import httpx
 import pytest
 import uvicorn
 
-from bookstore.faults import Fault
-from bookstore.state import ProcessState
+from bookstore.launcher.state import ProcessState
 from lab.app import Views, lab_app
 from lab.board import Board
+from lab.faults.injector import Fault
 from utils.rpc.blocking import BlockingRuntime
 
 TOKEN = "secret"

@@ -6,7 +6,7 @@ from typing import Any
 import httpx
 import pytest
 
-from bookstore.faults import Fault, FaultKind
+from lab.faults.injector import Fault, FaultKind
 from tests.support.waiting import eventually
 from tests.unit.lab.conftest import FakeLab
 

@@ -8,7 +8,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect
 
-from bookstore.faults import Fault, FaultKind, check, unavailable_faults
+from lab.faults.injector import Fault, FaultKind, check, unavailable_faults
 from tests.inside.macos import DARWIN
 from tests.support.chromium import SCREENSHOTS, launched_chromium, needs_chromium, new_page
 from tests.support.waiting import eventually

@@ -10,7 +10,7 @@ from typing import Any
 import grpc
 import pytest
 
-from bookstore.system import HOST
+from bookstore.launcher.system import HOST
 from tests.support.otlp import OtlpReceiver
 from utils.config import ConfigError
 from utils.observe.telemetry import start_telemetry

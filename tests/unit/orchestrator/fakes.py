@@ -9,15 +9,15 @@ import msgspec
 
 from orchestrator.clients.book_guide import BookGuideClient, FoundBooks, RecommendedBooks
 from orchestrator.clients.database import BlockingDatabase, Snapshot, Stock
+from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.order_queue import BlockingOrderQueue
-from orchestrator.clients.stories import StoriesClient
-from orchestrator.clients.trio import Finding, Service, ServiceResult, TrioClient, VerificationRun
+from orchestrator.clients.verification import Finding, Service, ServiceResult, VerificationClient, VerificationRun
+from orchestrator.history import OrderHistory
 from orchestrator.problems import OrderNotFound
 from orchestrator.schemas import PricedCheckout
-from orchestrator.story import OrderStory
 from tests.support.waiting import TIMEOUT_S
 from utils.catalogue.details import BookDetails
-from utils.clocks.story import Story
+from utils.clocks.history import EventHistory
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, QueuedOrder, Reason
 from utils.domain.order_record import OrderRecord, OrderState
@@ -77,7 +77,7 @@ class Script:
         self.after_stop = after_stop
 
 
-class FakeTrio(TrioClient):
+class FakeTrio(VerificationClient):
     """Records what it is told; by default all is well with every order.
 
     A call whose script has an answer gets it once `hanging_first` others hang.
@@ -122,13 +122,13 @@ class FakeTrio(TrioClient):
         self.forgotten.append((final_clock, set(services)))
 
 
-class FakeStories(StoriesClient):
+class FakeStories(HistoryClient):
     """What is told of orders, by their ids."""
 
     def __init__(self) -> None:
-        self.known: dict[str, OrderStory] = {}
+        self.known: dict[str, OrderHistory] = {}
 
-    def story(self, order_id: str) -> OrderStory:
+    def story(self, order_id: str) -> OrderHistory:
         if order_id not in self.known:
             raise OrderNotFound("There is no order with this id.")
         return self.known[order_id]
@@ -139,7 +139,7 @@ class FakeQueue(BlockingOrderQueue):
 
     def __init__(self) -> None:
         self.records: dict[str, OrderRecord] = {}
-        self.stories: dict[str, Story] = {}
+        self.stories: dict[str, EventHistory] = {}
         self.calls: list[str] = []
         # Answers that may be stale miss every order.
         self.is_behind = False
@@ -152,7 +152,7 @@ class FakeQueue(BlockingOrderQueue):
         order: QueuedOrder,
         delivery: bytes,
         fingerprint: bytes,
-        story: Story,
+        story: EventHistory,
         *,
         wait_s: float,
         timeout_s: float,
@@ -182,7 +182,7 @@ class FakeQueue(BlockingOrderQueue):
         fingerprint: bytes,
         reasons: tuple[Reason, ...],
         risk_score: int,
-        story: Story,
+        story: EventHistory,
         *,
         timeout_s: float,
     ) -> OrderRecord:

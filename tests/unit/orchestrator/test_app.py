@@ -7,13 +7,13 @@ from flask import Flask, Response
 from flask.testing import FlaskClient
 
 from orchestrator.app import create_app
+from orchestrator.catalogue_cache import Shelf
 from orchestrator.checkout import Checkout, CheckoutLimits
 from orchestrator.clients.database import Stock
 from orchestrator.discovery import Discovery
 from orchestrator.identity import Identities
 from orchestrator.readiness import Component
 from orchestrator.routes import Routes
-from orchestrator.shelf import Shelf
 from orchestrator.verification import Verdict
 from tests.unit.orchestrator.api import FILE, check_answer
 from tests.unit.orchestrator.fakes import SEALER, FakeDatabase, FakeGuide, FakeQueue, FakeStories, body, fail_first

@@ -8,7 +8,7 @@ from hypothesis import given, settings, strategies as st
 
 from orchestrator.shiviz import in_causal_order, shiviz_log
 from tests.support.shiviz import parse
-from utils.clocks.story import StoryEvent
+from utils.clocks.history import HistoryEvent
 from utils.clocks.vector_clock import VectorClock
 
 HOSTS = ("queue", "executor", "database")
@@ -19,13 +19,13 @@ class World:
     """Random events on hosts that hear of each other. Some events are lost, and some clocks skip numbers."""
 
     clocks: dict[str, VectorClock] = field(default_factory=lambda: dict.fromkeys(HOSTS, VectorClock()))
-    recorded: list[StoryEvent] = field(default_factory=list)
+    recorded: list[HistoryEvent] = field(default_factory=list)
 
     def happen(self, host: str, *, skipping: int, is_recorded: bool) -> None:
         clock = self.clocks[host].merge(VectorClock({host: self.clocks[host][host] + skipping})).tick(host)
         self.clocks[host] = clock
         if is_recorded:
-            self.recorded.append(StoryEvent(host, f"event {len(self.recorded)}", clock))
+            self.recorded.append(HistoryEvent(host, f"event {len(self.recorded)}", clock))
 
     def hear(self, host: str, sender: str) -> None:
         self.clocks[host] = self.clocks[host].merge(self.clocks[sender])
@@ -36,7 +36,7 @@ happenings = st.tuples(st.just("happen"), hosts, st.sampled_from([0, 0, 0, 1 << 
 hearings = st.tuples(st.just("hear"), hosts, hosts)
 
 
-def history(steps: list[tuple[str, ...]]) -> list[StoryEvent]:
+def history(steps: list[tuple[str, ...]]) -> list[HistoryEvent]:
     world = World()
     for step in steps:
         match step:
@@ -61,9 +61,9 @@ def test_the_log_keeps_to_the_rules_and_says_what_the_clocks_said(steps: list[tu
 
 
 def test_events_stand_after_all_that_happened_before_them() -> None:
-    first = StoryEvent("queue", "enqueued", VectorClock({"queue": 1}))
-    second = StoryEvent("executor", "prepare", VectorClock({"queue": 1, "executor": 7_340_033}))
-    third = StoryEvent("queue", "completed", VectorClock({"queue": 3, "executor": 7_340_033}))
+    first = HistoryEvent("queue", "enqueued", VectorClock({"queue": 1}))
+    second = HistoryEvent("executor", "prepare", VectorClock({"queue": 1, "executor": 7_340_033}))
+    third = HistoryEvent("queue", "completed", VectorClock({"queue": 3, "executor": 7_340_033}))
     ordered = in_causal_order([third, second, first])
     assert [event.name for event in ordered] == ["enqueued", "prepare", "completed"]
     assert [event.clock.entries for event in ordered] == [

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from orchestrator.checkout import Checkout
-from orchestrator.clients.trio import Service
+from orchestrator.clients.verification import Service
 from orchestrator.identity import Identities
 from orchestrator.problems import ComponentUnavailable
 from orchestrator.schemas import PricedCheckout, parse_checkout
@@ -21,7 +21,7 @@ from tests.unit.orchestrator.fakes import (
     body,
     rejected,
 )
-from utils.clocks.story import StoryEvent, pack
+from utils.clocks.history import HistoryEvent, pack
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import PricedItem
 from utils.rpc.errors import DeadlineExceeded, Internal, Unavailable
@@ -69,7 +69,7 @@ def test_an_order_passes_when_every_service_accepts_it(verify: type[_Verify]) ->
     trio = FakeTrio()
     verdict = verify(trio)()
     final = {"orchestrator": 1, "transaction_verification": 3, "fraud_detection": 2, "suggestions": 1}
-    received = pack(StoryEvent("orchestrator", "received", VectorClock({"orchestrator": 1})))
+    received = pack(HistoryEvent("orchestrator", "received", VectorClock({"orchestrator": 1})))
     assert verdict == Verdict((), 7, VectorClock(final), INSTRUMENT, (BOOK,), (received,))
     assert trio.forgotten == [(VectorClock(final), set(Service))]
     assert trio.stops == []

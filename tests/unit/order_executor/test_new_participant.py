@@ -14,8 +14,8 @@ from tests.unit.order_executor.world import (
     order_id,
     queued_order,
 )
-from utils.clocks.story import EVENTS_MAX, unpack
-from utils.pb.convert import packed_story_from_proto
+from utils.clocks.history import EVENTS_MAX, unpack
+from utils.pb.convert import packed_history_from_proto
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import RecordDecision, encode
 from utils.two_phase_commit.messages import Attempt, Transaction
@@ -94,7 +94,7 @@ async def test_the_queue_takes_the_result_of_an_order_that_many_participants_tri
         world.payment.is_away = False
         await setup.all_end()
     story = world.queue.results[order_id(1)].story
-    assert packed_story_from_proto(story) == story
+    assert packed_history_from_proto(story) == story
     assert {unpack(event).name for event in story} >= {"commit decided", "committed"}
 
 

@@ -7,7 +7,7 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 from tests.support.waiting import eventually_async
 from tests.unit.order_executor.setup import Setup
 from tests.unit.order_executor.world import World, order_id, queued_order
-from utils.clocks.story import ORDER_EXECUTOR, tell
+from utils.clocks.history import ORDER_EXECUTOR, append_event
 from utils.clocks.vector_clock import VectorClock
 from utils.observe import tracing
 from utils.observe.sdk import SdkTracer
@@ -27,7 +27,7 @@ async def test_the_decision_of_an_earlier_leader_is_delivered_in_the_same_trace(
     world.queue.put(order)
     for participant in (world.database, world.payment):
         participant.core.prepare(attempt, 0, Transaction(attempt, 0, order.items, order.amount_cents, order.instrument))
-    story = tell((), ORDER_EXECUTOR, "commit decided", clock, epoch=6, number=2)
+    story = append_event((), ORDER_EXECUTOR, "commit decided", clock, epoch=6, number=2)
     setup.decisions.apply(1, encode([RecordDecision(OrderDecision(attempt, 0, commit=True, story=story))]))
     tracing.use(SdkTracer(provider))
     try:

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 
 from order_executor.ports import Claimed, ClaimedOrder, UnfinishedRefund
-from utils.clocks.story import Story
+from utils.clocks.history import EventHistory
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
 from utils.domain.order_record import OrderResult
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, Unavailable
@@ -271,7 +271,7 @@ class QueueDouble:
             found = self._unfinished_refunds(held_order_ids)
         return found[:max_refunds]
 
-    async def complete_refund(self, order_id: str, refund_code: str, story: Story) -> None:
+    async def complete_refund(self, order_id: str, refund_code: str, story: EventHistory) -> None:
         if self.on_complete_refund is not None:
             await self.on_complete_refund(order_id)
         await asyncio.sleep(0.001)

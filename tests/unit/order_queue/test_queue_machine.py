@@ -18,7 +18,7 @@ from order_queue.commands import (
 from order_queue.queue_machine import SNAPSHOT, QueueMachine
 from tests.unit.order_queue import words
 from tests.unit.order_queue.words import approved, complete, enqueue, mark_recorded, order_id, rejected, rejection
-from utils.clocks.story import tell
+from utils.clocks.history import append_event
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order_record import OrderRecord, OrderState
 
@@ -58,7 +58,7 @@ def test_an_order_arrives_at_its_index_and_waits() -> None:
         words.fingerprint(9),
         risk_score=12,
         order=words.order(1, 3),
-        story=tell((), "order_queue", "enqueued", VectorClock(words.order(1, 3).clock)),
+        story=append_event((), "order_queue", "enqueued", VectorClock(words.order(1, 3).clock)),
     )
     assert outcome == Registered(expected, is_new=True)
     assert machine.record(order_id(1)) == expected

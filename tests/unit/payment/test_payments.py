@@ -1,4 +1,4 @@
-"""Luck, authorisation, capture, refund; and what older journals hold."""
+"""SimulatedGateway, authorisation, capture, refund; and what older journals hold."""
 
 import sqlite3
 from pathlib import Path
@@ -6,8 +6,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from payment.luck import Luck
 from payment.payments import SCHEMA, Charge, Payment, PaymentState
+from payment.simulated_gateway import SimulatedGateway
 from tests.support.payment import PaymentCore
 from tests.unit.two_phase_commit_participant.words import (
     CARD,
@@ -23,25 +23,25 @@ from utils.rpc.errors import FailedPrecondition
 from utils.two_phase_commit.messages import VoteKind
 from utils.two_phase_commit.participant import Phase, Record
 
-ALWAYS = Luck("seed", 1.0, 1.0)
-NEVER = Luck("seed", 0.0, 0.0)
+ALWAYS = SimulatedGateway("seed", 1.0, 1.0)
+NEVER = SimulatedGateway("seed", 0.0, 0.0)
 BANK = PaymentInstrument(PaymentMethod.BANK_TRANSFER, "", "0001")
 GOOD_TEST_CARD = PaymentInstrument(PaymentMethod.CARD, "test-approved", "1111")
 BAD_TEST_CARD = PaymentInstrument(PaymentMethod.CARD, "test-declined", "0002")
 
 
-def authorised(luck: Luck, instrument: PaymentInstrument, orders: int = 200) -> list[bool]:
+def authorised(luck: SimulatedGateway, instrument: PaymentInstrument, orders: int = 200) -> list[bool]:
     return [luck.why_declined(order_id(order), instrument) is None for order in range(orders)]
 
 
 @pytest.mark.parametrize(("instrument", "rate"), [(CARD, 0.95), (BANK, 0.90)])
 def test_luck_authorises_its_share_of_the_orders(instrument: PaymentInstrument, rate: float) -> None:
-    share = sum(authorised(Luck("bookstore", None, 0.90), instrument, 4_000)) / 4_000
+    share = sum(authorised(SimulatedGateway("bookstore", None, 0.90), instrument, 4_000)) / 4_000
     assert share == pytest.approx(rate, abs=0.015)
 
 
 def test_test_cards_need_no_luck_unless_a_rate_is_set() -> None:
-    usual = Luck("bookstore", None, 0.90)
+    usual = SimulatedGateway("bookstore", None, 0.90)
     assert all(authorised(usual, GOOD_TEST_CARD))
     assert not any(authorised(usual, BAD_TEST_CARD))
     assert not any(authorised(NEVER, GOOD_TEST_CARD))
@@ -49,20 +49,20 @@ def test_test_cards_need_no_luck_unless_a_rate_is_set() -> None:
 
 
 def test_luck_depends_on_seed_and_order_only() -> None:
-    assert authorised(Luck("a", 0.5, 0.5), CARD) == authorised(Luck("a", 0.5, 0.5), CARD)
-    assert authorised(Luck("a", 0.5, 0.5), CARD) != authorised(Luck("b", 0.5, 0.5), CARD)
-    assert all(authorised(Luck("a", 1.0, 0.0), CARD))
-    assert not any(authorised(Luck("a", 1.0, 0.0), BANK))
+    assert authorised(SimulatedGateway("a", 0.5, 0.5), CARD) == authorised(SimulatedGateway("a", 0.5, 0.5), CARD)
+    assert authorised(SimulatedGateway("a", 0.5, 0.5), CARD) != authorised(SimulatedGateway("b", 0.5, 0.5), CARD)
+    assert all(authorised(SimulatedGateway("a", 1.0, 0.0), CARD))
+    assert not any(authorised(SimulatedGateway("a", 1.0, 0.0), BANK))
 
 
 def test_a_confirmation_code_belongs_to_one_attempt_of_one_seed() -> None:
     attempts = [attempt(number, epoch=epoch, order=order) for number in (1, 2) for epoch in (1, 2) for order in (1, 2)]
-    codes = {Luck(seed, 1, 1).confirmation_code(of) for seed in ("a", "b") for of in attempts}
+    codes = {SimulatedGateway(seed, 1, 1).confirmation_code(of) for seed in ("a", "b") for of in attempts}
     assert len(codes) == 2 * len(attempts)
 
 
 def test_a_new_attempt_has_the_same_luck() -> None:
-    core = PaymentCore(Luck("bookstore", 0.5, 0.5))
+    core = PaymentCore(SimulatedGateway("bookstore", 0.5, 0.5))
     for order in range(50):
         kinds = {
             core.prepare(transaction(attempt(number, epoch=epoch, order=order))).kind

@@ -12,8 +12,8 @@ from unittest import mock
 
 import pytest
 
-from bookstore import postgres
-from bookstore.postgres_programs import PostgresError
+from bookstore.launcher import postgres
+from bookstore.launcher.postgres_programs import PostgresError
 from tests.inside.macos import DARWIN, F_FULLFSYNC
 from utils import portability
 from utils.two_phase_commit.io.journal import Journal

@@ -20,7 +20,7 @@ class Earned(msgspec.Struct, frozen=True):
 
 
 class Points:
-    """A StoredBusiness (utils.two_phase_commit.io.journal)."""
+    """A StoredResourceManager (utils.two_phase_commit.io.journal)."""
 
     def __init__(self, database: sqlite3.Connection) -> None:
         self._database = database

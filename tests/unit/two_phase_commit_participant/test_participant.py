@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.two_phase_commit_participant.fake_business import NO, SOLD_OUT, YES, Node
+from tests.unit.two_phase_commit_participant.fake_resource_manager import NO, SOLD_OUT, YES, Node
 from tests.unit.two_phase_commit_participant.words import abort, attempt, commit
 from utils.two_phase_commit.messages import Acknowledgement, Vote, VoteKind
 from utils.two_phase_commit.participant import MemoryRecords

@@ -2,7 +2,7 @@
 
 from hypothesis import given, strategies as st
 
-from tests.unit.two_phase_commit_participant.fake_business import BUSY, NO, YES, Node
+from tests.unit.two_phase_commit_participant.fake_resource_manager import BUSY, NO, YES, Node
 from tests.unit.two_phase_commit_participant.words import abort, attempt, commit
 from utils.two_phase_commit.messages import Attempt, Vote, VoteKind
 

@@ -11,7 +11,7 @@ from typing import Any, Generic, Protocol, TypeVar
 
 import msgspec
 
-from utils.clocks.story import Story
+from utils.clocks.history import EventHistory
 from utils.formats import FormatTooNewError
 from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
 from utils.raft.io.files import OsFiles
@@ -26,7 +26,7 @@ from utils.two_phase_commit.messages import (
     Transaction,
     Vote,
 )
-from utils.two_phase_commit.participant import Business, ParticipantCore, Phase, Record, Work
+from utils.two_phase_commit.participant import ParticipantCore, Phase, Record, ResourceManager, Work
 
 _T = TypeVar("_T")
 # Called by a schema.
@@ -136,7 +136,7 @@ class StoredRecords(Generic[Work]):
         return [self._decoder.decode(data).attempt for (data,) in rows]
 
 
-class StoredBusiness(Business[Work], Protocol[Work]):
+class StoredResourceManager(ResourceManager[Work], Protocol[Work]):
     """A business with tables in the journal. Its methods are called in a transaction, so they never commit."""
 
     def work(self, transaction: Transaction) -> Work:
@@ -153,7 +153,7 @@ class JournalledParticipant(Generic[Work]):
     """
 
     def __init__(
-        self, journal: Journal, business: StoredBusiness[Work], record: type[Record[Work]], *, host: str
+        self, journal: Journal, business: StoredResourceManager[Work], record: type[Record[Work]], *, host: str
     ) -> None:
         """`record` is `Record[Work]`. `host` is the participant's name in an order's story."""
         self._journal = journal
@@ -182,7 +182,7 @@ class JournalledParticipant(Generic[Work]):
     async def in_doubt(self) -> Sequence[Attempt]:
         return await self.ask(self._records.in_doubt)
 
-    async def story(self, order_id: str) -> Story:
+    async def story(self, order_id: str) -> EventHistory:
         record = await self.ask(lambda: self._records.get(order_id))
         return record.story if record is not None else ()
 

@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 from typing import Any, Protocol, TypeVar
 
-from utils.clocks.story import Story
+from utils.clocks.history import EventHistory
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import story_pb2, story_pb2_grpc, two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
-from utils.pb.convert import order_id_from_proto, packed_story_from_proto, story_to_proto
+from utils.pb.convert import history_to_proto, order_id_from_proto, packed_history_from_proto
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import Internal, InvalidArgument
 from utils.rpc.server import RpcServer
@@ -52,7 +52,7 @@ class LocalParticipant(Participant, Protocol):
     async def in_doubt(self) -> Sequence[Attempt]:
         """The prepared attempts without a decision. Empty if this process may not carry out decisions now."""
 
-    async def story(self, order_id: str) -> Story:
+    async def story(self, order_id: str) -> EventHistory:
         """What has happened to the order here, as far as the participant remembers it."""
 
 
@@ -77,7 +77,7 @@ class ParticipantClient:
     async def compensate(self, compensation: Compensation) -> Compensated:
         request = convert.compensation_to_proto(compensation)
         response = await self._stub.Compensate(request, timeout=self._timeout_s)
-        return Compensated(response.refund_code, packed_story_from_proto(response.story))
+        return Compensated(response.refund_code, packed_history_from_proto(response.story))
 
 
 class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, story_pb2_grpc.StoryServiceServicer):
@@ -113,7 +113,7 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
 
     async def GetStory(self, request: story_pb2.GetStoryRequest, context: Any) -> story_pb2.GetStoryResponse:
         story = await self._participant.story(order_id_from_proto(request.order_id))
-        return story_pb2.GetStoryResponse(events=story_to_proto(story))
+        return story_pb2.GetStoryResponse(events=history_to_proto(story))
 
 
 async def carry_out(participant: Participant, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from bookstore.ports import reserve_ports
+from bookstore.launcher.ports import reserve_ports
 from utils.raft.io.suspicion import Suspicion
 
 _WAIT_S_MAX = 20.0

@@ -1,0 +1,1 @@
+"""The `bookstore` command: all argument parsing, printing and exit statuses."""

@@ -1,0 +1,286 @@
+"""`python -m bookstore cluster`: shows and changes which nodes belong to a cluster.
+
+    python -m bookstore cluster status order_queue
+    python -m bookstore cluster add order_queue order_queue_4 127.0.0.1:15079
+    python -m bookstore cluster remove order_queue order_queue_1
+    python -m bookstore cluster replace order_queue order_queue_2
+    python -m bookstore cluster transfer order_queue order_queue_3
+    python -m bookstore cluster snapshot order_queue
+
+It calls the bookstore that runs here, or the nodes that --nodes names. Compose publishes those of order_queue at
+127.0.0.1:50071 to 50073, those of order_executor at 50061 to 50063, and those of db_node at 50066 to 50068.
+"""
+
+import argparse
+import asyncio
+import contextlib
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from rich.console import Console
+
+from bookstore.cli.nodes import Commands, add_command, addressed_nodes
+from bookstore.cli.table import print_table, table_of
+from utils.node_status import NodeStatus, ask_status
+from utils.pb import raft_pb2, raft_pb2_grpc
+from utils.rpc.channel import Channel
+from utils.rpc.errors import DeadlineExceeded, ServiceError, Unavailable, Unimplemented
+
+CLUSTERS = ("order_queue", "order_executor", "db_node")
+TIMEOUT_S = 15.0
+_LOOK_TIMEOUT_S = 2.0
+_LOOK_AGAIN_S = 0.5
+
+Description = raft_pb2.DescribeClusterResponse
+
+
+def add_parser(commands: Commands) -> None:
+    actions = add_command(commands, "cluster", "show and change which nodes a cluster has", __doc__, run)
+
+    def action(name: str, what: str) -> argparse.ArgumentParser:
+        added = actions.add_parser(name, help=what, description=what)
+        added.add_argument("cluster", choices=CLUSTERS)
+        return added
+
+    action("status", "show the role, term and log of each node")
+    add = action("add", "add a node, and wait until it has caught up and is a voter")
+    add.add_argument("node")
+    add.add_argument("address", help="host:port at which the other nodes reach it")
+    action("remove", "remove a node; it may be the leader").add_argument("node")
+    replace = action("replace", "replace a node that lost its disk by a new one of the same name")
+    replace.add_argument("node")
+    for parser in (add, replace):
+        parser.add_argument("--wait", type=float, default=60.0, metavar="SECONDS", help="wait so long (default: 60)")
+    action("transfer", "hand leadership over").add_argument("node", nargs="?", default="", help="default: any")
+    action("snapshot", "let nodes take a snapshot").add_argument("node", nargs="?", help="default: all")
+
+
+def run(data_directory: Path, arguments: argparse.Namespace) -> None:
+    """If the command fails, exits with a message."""
+    addresses = addressed_nodes(data_directory, arguments, arguments.cluster)
+    try:
+        asyncio.run(act(addresses, arguments))
+    except ServiceError as error:
+        sys.exit(f"{error.message} ({error.code})")
+
+
+async def act(addresses: Sequence[str], arguments: argparse.Namespace) -> None:
+    """Raises ServiceError, or exits with a message."""
+    async with contextlib.AsyncExitStack() as stack:
+        cluster = _Cluster(addresses, stack)
+        try:
+            await cluster.look()
+        except _NoRaftCluster as error:
+            if arguments.action != "status":
+                sys.exit(str(error))
+            await _show_leader(addresses, stack)
+            return
+        match arguments.action:
+            case "status":
+                _show(cluster)
+            case "add":
+                request = raft_pb2.AddNodeRequest(node_id=arguments.node, address=arguments.address)
+                await cluster.ask_leader("AddNode", request)
+                print(f"{arguments.node} is a learner; it becomes a voter once it runs and has caught up.")
+                await _until_voter(cluster, arguments)
+            case "remove":
+                cluster.check_member(arguments.node)
+                await cluster.ask_leader("RemoveNode", raft_pb2.RemoveNodeRequest(node_id=arguments.node))
+                print(f"{arguments.node} is removed: its process can be stopped, and its disk deleted.")
+            case "replace":
+                await cluster.ask_leader("RemoveNode", raft_pb2.RemoveNodeRequest(node_id=arguments.node))
+                start = f"start it with an empty data directory and RAFT_JOIN={cluster.leader_address}"
+                if not arguments.nodes:
+                    start = "`up` starts it once its damaged data are moved away"
+                print(f"{arguments.node} is removed. Waiting for its successor: {start}")
+                await _until_voter(cluster, arguments)
+            case "transfer":
+                target = raft_pb2.TransferLeadershipRequest(node_id=arguments.node)
+                await cluster.ask_leader("TransferLeadership", target)
+                print(f"{await cluster.next_leader()} leads now.")
+            case "snapshot":
+                if arguments.node:
+                    cluster.check_answers(arguments.node)
+                for node_id in [arguments.node] if arguments.node else list(cluster.nodes):
+                    response = await cluster.ask(node_id, "TakeSnapshot", raft_pb2.TakeSnapshotRequest())
+                    print(f"{node_id}: a snapshot of the entries up to {response.last_included_index} is on its disk")
+
+
+class _NoRaftCluster(Exception):
+    """The nodes elect their leader by Bully or etcd."""
+
+
+class _Cluster:
+    """The nodes that answer. An address here may differ from the one in the cluster's configuration."""
+
+    def __init__(self, addresses: Sequence[str], stack: contextlib.AsyncExitStack) -> None:
+        self._addresses = addresses
+        self._stack = stack
+        self._stubs: dict[str, Any] = {}
+        # node id -> (address, description)
+        self.nodes: dict[str, tuple[str, Description]] = {}
+
+    async def look(self) -> None:
+        """Asks all nodes again. Exits if none answers."""
+        self.nodes = {}
+        await self._describe(self._addresses)
+        if not self.nodes:
+            sys.exit(f"no node answers at {', '.join(self._addresses)}")
+        # Also ask members that were not named.
+        others = [member.address for member in self.newest.members if member.node_id not in self.nodes]
+        await self._describe([address for address in others if address not in self._addresses])
+
+    @property
+    def newest(self) -> Description:
+        """The leader's description if it answers, else that of a node in the highest term."""
+        descriptions = [description for _, description in self.nodes.values()]
+        return max(descriptions, key=lambda each: (each.status.term, each.status.role == "leader"))
+
+    @property
+    def leader_address(self) -> str:
+        """The address at which other nodes reach the leader."""
+        status = self.newest.status
+        return status.leader_address or next(iter(self.newest.members)).address
+
+    def check_member(self, node_id: str) -> None:
+        members = [member.node_id for member in self.newest.members]
+        if node_id not in members:
+            sys.exit(f"{node_id} is no member: the members are {', '.join(members)}")
+
+    def check_answers(self, node_id: str) -> None:
+        if node_id not in self.nodes:
+            sys.exit(f"{node_id} does not answer: {', '.join(self.nodes)} do; name its address with --nodes")
+
+    async def ask_leader(self, method: str, request: Any) -> Any:
+        """Repeats the request until a leader answers, also if leadership changes. Exits if that takes too long."""
+        deadline = asyncio.get_running_loop().time() + TIMEOUT_S
+        while asyncio.get_running_loop().time() < deadline:
+            leader_id = self.newest.status.leader_id
+            if leader_id in self.nodes:
+                # A repeated request has no further effect.
+                with contextlib.suppress(Unavailable, DeadlineExceeded):
+                    return await self.ask(leader_id, method, request)
+            await asyncio.sleep(_LOOK_AGAIN_S)
+            await self.look()
+        sys.exit(self._why_no_leader(self.newest.status.leader_id))
+
+    async def next_leader(self) -> str:
+        """Waits for a leader in a later term, and returns its id. Exits if that takes too long."""
+        term, deadline = self.newest.status.term, asyncio.get_running_loop().time() + TIMEOUT_S
+        while asyncio.get_running_loop().time() < deadline:
+            await self.look()
+            status = self.newest.status
+            if status.leader_id and status.term > term:
+                return status.leader_id
+            await asyncio.sleep(_LOOK_AGAIN_S)
+        sys.exit(self._why_no_leader(""))
+
+    async def ask(self, node_id: str, method: str, request: Any) -> Any:
+        return await getattr(self._stub(self.nodes[node_id][0]), method)(request, timeout=TIMEOUT_S)
+
+    def _why_no_leader(self, leader_id: str) -> str:
+        if not leader_id or leader_id in self.nodes:
+            voters = ", ".join(member.node_id for member in self.newest.members if member.voter)
+            return f"no leader can do it: a majority of the voters ({voters}) has to run and reach each other"
+        return (
+            f"{leader_id} leads at {self.leader_address}, which does not answer from here: "
+            "name the address at which it does with --nodes"
+        )
+
+    async def _describe(self, addresses: Sequence[str]) -> None:
+        answers = await asyncio.gather(*(self._describe_one(address) for address in addresses))
+        for address, description in zip(addresses, answers, strict=True):
+            if description is not None:
+                self.nodes.setdefault(description.status.node_id, (address, description))
+
+    async def _describe_one(self, address: str) -> Description | None:
+        try:
+            description: Description = await self._stub(address).DescribeCluster(
+                raft_pb2.DescribeClusterRequest(), timeout=_LOOK_TIMEOUT_S
+            )
+        except Unimplemented:
+            raise _NoRaftCluster(
+                f"{address} is no node of a Raft cluster: it elects by Bully, or its log is in etcd (docs/engines.md)"
+            ) from None
+        except ServiceError:
+            return None
+        return description
+
+    def _stub(self, address: str) -> Any:
+        if address not in self._stubs:
+            channel = Channel(address)
+            self._stack.push_async_callback(channel.close)
+            self._stubs[address] = raft_pb2_grpc.RaftAdminServiceStub(channel)  # type: ignore[arg-type]
+        return self._stubs[address]
+
+
+async def _show_leader(addresses: Sequence[str], stack: contextlib.AsyncExitStack) -> None:
+    """Shows which leader the nodes know, if they elect by Bully or etcd."""
+
+    async def ask(address: str) -> NodeStatus | None:
+        channel = Channel(address)
+        stack.push_async_callback(channel.close)
+        try:
+            return await ask_status(channel, timeout_s=_LOOK_TIMEOUT_S)
+        except ServiceError:
+            return None
+
+    answers = await asyncio.gather(*(ask(address) for address in addresses))
+    table = table_of("node", "address", "role", numbers=())
+    for address, answer in zip(addresses, answers, strict=True):
+        if answer is None:
+            table.add_row("-", address, "[red]does not answer[/]")
+        else:
+            role = "[bold]leader[/]" if answer.node_id == answer.leader_id else "follower"
+            table.add_row(answer.node_id, address, role)
+    print_table(table)
+    epoch, leader_id = max(((answer.term, answer.leader_id) for answer in answers if answer), default=(0, ""))
+    print(f"{leader_id} leads in epoch {epoch}." if leader_id else "No leader is known.")
+
+
+async def _until_voter(cluster: _Cluster, arguments: argparse.Namespace) -> None:
+    """Waits until `arguments.node` is a voter. Exits if that takes too long."""
+    deadline = asyncio.get_running_loop().time() + arguments.wait
+    # The last answers are older than the change.
+    await cluster.look()
+    while not any(member.node_id == arguments.node and member.voter for member in cluster.newest.members):
+        if asyncio.get_running_loop().time() > deadline:
+            sys.exit(
+                f"{arguments.node} is no voter after {arguments.wait:.0f} s: look at its log; it runs with "
+                f"RAFT_JOIN={cluster.leader_address} and an empty data directory, or with the one that it had. "
+                "It becomes a voter by itself once it has caught up"
+            )
+        await asyncio.sleep(_LOOK_AGAIN_S)
+        await cluster.look()
+    print(f"{arguments.node} is a voter.")
+
+
+def _show(cluster: _Cluster) -> None:
+    newest = cluster.newest
+    numbers = ("term", "commit", "applied", "holds", "lag", "snapshot")
+    table = table_of("node", "address", "role", *numbers, numbers=numbers)
+    for member in newest.members:
+        role, term, commit, applied, snapshot = "[red]does not answer[/]", "-", "-", "-", "-"
+        if known := cluster.nodes.get(member.node_id):
+            _, description = known
+            status = description.status
+            role = _role(status, is_voter=member.voter)
+            term, commit, applied = str(status.term), str(status.commit_index), str(status.last_applied)
+            snapshot = str(description.snapshot_index)
+        holds, lag = "-", "-"
+        if member.HasField("match_index"):
+            holds, lag = str(member.match_index), str(newest.status.last_log_index - member.match_index)
+        table.add_row(member.node_id, member.address, role, term, commit, applied, holds, lag, snapshot)
+    for node_id in cluster.nodes.keys() - {member.node_id for member in newest.members}:
+        table.add_row(node_id, cluster.nodes[node_id][0], "[yellow]no member[/]", *("-" for _ in numbers))
+    print_table(table)
+    leader = newest.status.leader_id
+    Console().print(f"{leader} leads in term {newest.status.term}." if leader else "[red]No leader is known.[/]")
+
+
+def _role(status: raft_pb2.GetRaftStatusResponse, *, is_voter: bool) -> str:
+    if not is_voter:
+        return "learner"
+    return "[bold]leader[/]" if status.role == "leader" else f"voter ({status.role})"

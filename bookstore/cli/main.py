@@ -1,0 +1,123 @@
+"""Starts a bookstore on this machine, and keeps the shop."""
+
+import argparse
+import importlib.metadata
+import io
+import os
+import shutil
+import signal
+import sys
+import tomllib
+from pathlib import Path
+
+import psutil
+from rich.console import Console
+
+from bookstore.cli import books, cluster, database, hints, orders, up
+from bookstore.cli.table import process_table
+from bookstore.launcher import environment, state
+from bookstore.launcher.memory import memory_by_process
+from bookstore.launcher.system import disk_is_full
+
+STOP_TIMEOUT_S = 40
+
+
+def main() -> None:
+    environment.prepare()
+    for stream in (sys.stdout, sys.stderr):
+        if isinstance(stream, io.TextIOWrapper):
+            # A terminal without accents should show a title with question marks, and not end the command.
+            stream.reconfigure(errors="replace")
+    parser = argparse.ArgumentParser(prog=hints.PROGRAM, description=__doc__)
+    parser.add_argument("--version", action="version", version=f"bookstore {_version()}")
+    parser.add_argument(
+        "--data-dir",
+        type=Path,
+        default=hints.DATA_DIRECTORY,
+        help="where data and logs are (default: %(default)s)",
+    )
+    commands = parser.add_subparsers(required=True, metavar="command")
+    up.add_parser(commands)
+    commands.add_parser("down", help="stop the bookstore that runs").set_defaults(run=_down)
+    status = commands.add_parser("status", help="show every process, its health and its memory (PSS)")
+    status.set_defaults(run=_status)
+    commands.add_parser("reset", help="stop the bookstore and delete its data").set_defaults(run=_reset)
+    for module in (database, cluster, books, orders):
+        module.add_parser(commands)
+    arguments = parser.parse_args()
+    data_directory = arguments.data_dir.resolve()
+    # Whoever names a folder or nodes knows which bookstore it is.
+    if arguments.data_dir == hints.DATA_DIRECTORY and not getattr(arguments, "nodes", None):
+        print(f"The bookstore in {data_directory}:", file=sys.stderr)
+    try:
+        arguments.run(data_directory, arguments)
+        sys.stdout.flush()
+    except KeyboardInterrupt:
+        sys.exit("Stopped.")
+    except BrokenPipeError:
+        # `head` has read enough. Python would complain when it writes the rest at its end.
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        sys.exit(1)
+    except OSError as error:
+        if error.filename is None:
+            raise
+        is_ours = str(error.filename).startswith(str(data_directory))
+        hint = ": use the account that owns it, or name another folder with --data-dir" if is_ours else ""
+        sys.exit(f"{error.filename}: {error.strerror}{hint}")
+
+
+def _version() -> str:
+    try:
+        return importlib.metadata.version("bookstore")
+    except importlib.metadata.PackageNotFoundError:
+        # A checkout and the images run the code without installing it.
+        project = (Path(__file__).parents[2] / "pyproject.toml").read_text(encoding="utf-8")
+        return str(tomllib.loads(project)["project"]["version"])
+
+
+def _down(data_directory: Path, _: argparse.Namespace) -> None:
+    system = state.read_state(data_directory)
+    if system is None:
+        print("No bookstore runs.")
+        return
+    supervisor = psutil.Process(system.pid)
+    os.kill(system.pid, signal.SIGTERM)
+    # After Ctrl-Z it does not handle signals.
+    os.kill(system.pid, signal.SIGCONT)
+    try:
+        supervisor.wait(STOP_TIMEOUT_S)
+    except psutil.TimeoutExpired:
+        sys.exit(f"the bookstore (pid {system.pid}) has not stopped within {STOP_TIMEOUT_S} s")
+    print("Stopped.")
+
+
+def _reset(data_directory: Path, arguments: argparse.Namespace) -> None:
+    _down(data_directory, arguments)
+    lock = data_directory / state.LOCK_FILE
+    if not lock.exists():
+        print(f"There is no bookstore in {data_directory}, so nothing is deleted.")
+        return
+    # The lock file goes last. If this is interrupted, it can be repeated.
+    for path in data_directory.iterdir():
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path)
+        elif path != lock:
+            path.unlink()
+    shutil.rmtree(data_directory)
+    print(f"Deleted {data_directory}.")
+
+
+def _status(data_directory: Path, _: argparse.Namespace) -> None:
+    system = state.read_state(data_directory)
+    if system is None:
+        sys.exit(f"No bookstore runs: `{hints.command(data_directory, 'up')}` starts one.")
+    if not system.processes:
+        sys.exit("The bookstore is starting.")
+    Console().print(process_table(system, memory_by_process(system)))
+    for process in system.processes:
+        if process.problem:
+            print(f"\n{process.problem}")
+    if disk_is_full(data_directory):
+        print(
+            f"\nThe disk with {data_directory} is full: orders wait until you make room, and then go on by themselves."
+        )

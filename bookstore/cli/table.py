@@ -1,0 +1,46 @@
+"""Tables for the terminal."""
+
+from collections.abc import Collection
+from typing import Final
+
+from rich.console import Console
+from rich.table import Table
+
+from bookstore.launcher.state import SystemState
+from bookstore.launcher.system import HOST
+
+# Wider than any table.
+_WIDTH: Final = 10_000
+
+
+def table_of(*columns: str, numbers: Collection[str]) -> Table:
+    """Returns an empty table. The columns in `numbers` are aligned to the right."""
+    table = Table(box=None, pad_edge=False)
+    for column in columns:
+        table.add_column(column, justify="right" if column in numbers else "left")
+    return table
+
+
+def print_table(table: Table, *, markup: bool = True) -> None:
+    """In a narrow terminal whole lines wrap, and in a pipe no line does. No cell is cut."""
+    Console(width=_WIDTH, markup=markup, emoji=False).print(table)
+
+
+def process_table(system: SystemState, memory: dict[str, int] | None = None) -> Table:
+    """Has a row for each process. With `memory` (PSS in bytes by process name) it also shows that, and the sum."""
+    columns = ("process", "address", "pid", "health", "restarts", *(("PSS MB",) if memory is not None else ()))
+    table = table_of(*columns, numbers=("pid", "restarts", "PSS MB"))
+    for process in system.processes:
+        row = [
+            process.name,
+            f"{HOST}:{process.port}",
+            str(process.pid or "-"),
+            "[green]healthy[/]" if process.healthy else "[red]not healthy[/]",
+            str(process.restarts),
+        ]
+        if memory is not None:
+            row.append(f"{memory.get(process.name, 0) / 2**20:.0f}")
+        table.add_row(*row)
+    if memory is not None:
+        table.add_row("all", "", "", "", "", f"{sum(memory.values()) / 2**20:.0f}", style="bold")
+    return table

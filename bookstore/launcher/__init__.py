@@ -1,0 +1,1 @@
+"""Runs the services and PostgreSQL as supervised processes on one machine."""

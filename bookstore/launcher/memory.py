@@ -1,0 +1,29 @@
+"""The memory of the processes as proportional set size (PSS), which counts shared pages only once."""
+
+import contextlib
+
+import psutil
+
+from bookstore.launcher.state import SystemState
+
+
+def memory_by_process(state: SystemState) -> dict[str, int]:
+    """Returns PSS in bytes by process name. Children count with their parent."""
+    return {process.name: _family_pss(process.pid) for process in state.processes if process.pid is not None}
+
+
+def _family_pss(pid: int) -> int:
+    try:
+        process = psutil.Process(pid)
+        return sum(map(_pss, (process, *process.children(recursive=True))))
+    except psutil.NoSuchProcess:
+        return 0
+
+
+def _pss(process: psutil.Process) -> int:
+    """Returns the resident set size where the system does not know the PSS, or does not tell it."""
+    for ask in (process.memory_full_info, process.memory_info):
+        with contextlib.suppress(psutil.Error):
+            memory = ask()
+            return int(getattr(memory, "pss", memory.rss))
+    return 0

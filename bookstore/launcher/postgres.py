@@ -1,0 +1,109 @@
+"""The PostgreSQL of a run without containers: its files, and how to run it."""
+
+import contextlib
+import os
+import signal
+import subprocess
+from pathlib import Path
+
+import psutil
+
+from bookstore.launcher.postgres_programs import PostgresError, programs
+from bookstore.launcher.system import HOST, POSTGRES, ProcessSpec, secret
+from utils import portability
+from utils.raft.io.files import OsFiles
+
+USER = "bookstore"
+DATABASE = "postgres"
+_LEFTOVER_TIMEOUT_S = 10
+
+
+def database_url(data_directory: Path, port: int) -> str:
+    """Returns the URL for services, with the password."""
+    return f"postgresql://{USER}:{secret(data_directory, POSTGRES)}@{HOST}:{port}/{DATABASE}"
+
+
+def prepare(data_directory: Path, port: int) -> ProcessSpec:
+    """Creates the files of a new PostgreSQL, and returns how to run the server. Raises PostgresError."""
+    files = data_directory / POSTGRES
+    _stop_leftover(files)
+    if not (files / "PG_VERSION").exists():
+        _initialise(files, data_directory)
+    command = (
+        *_not_as_root(),
+        str(programs() / "postgres"),
+        "-D", str(files),
+        "-p", str(port),
+        "-c", f"listen_addresses={HOST}",
+        # A socket file would prevent another user from starting a bookstore.
+        "-c", "unix_socket_directories=",
+        "-c", "shared_buffers=32MB",
+        "-c", "max_connections=50",
+        *portability.postgres_sync_options(),
+    )  # fmt: skip
+    return ProcessSpec(POSTGRES, command, _environment(), port, "postgres")
+
+
+def _initialise(files: Path, data_directory: Path) -> None:
+    password_file = data_directory / "secrets" / POSTGRES
+    secret(data_directory, POSTGRES)
+    partial = files.with_suffix(".partial")
+    subprocess.run(["rm", "-rf", str(partial)], check=True)
+    command = [
+        *_not_as_root(),
+        str(programs() / "initdb"),
+        "-D", str(partial),
+        "-U", USER,
+        "-E", "UTF8",
+        "--no-locale",
+        "--auth=scram-sha-256",
+        f"--pwfile={password_file}",
+    ]  # fmt: skip
+    outcome = subprocess.run(command, env=_environment(), capture_output=True, text=True, check=False)
+    if outcome.returncode:
+        raise PostgresError(
+            f"PostgreSQL's files could not be made in {files}: {outcome.stderr.strip() or outcome.stdout.strip()}"
+        )
+    partial.rename(files)
+    OsFiles().sync_directory(data_directory)
+
+
+def _stop_leftover(files: Path) -> None:
+    """Ends a server that is left from a killed supervisor, and removes its lock file.
+
+    The lock file has the pid of the server. After a power cut another process may have this pid, and PostgreSQL would
+    refuse to start. So its processes are found by their working directory `files`.
+    """
+    leftovers = [process for process in psutil.process_iter() if _works_in(process, files)]
+    for process in leftovers:
+        with contextlib.suppress(psutil.NoSuchProcess):
+            # This is the server. The other processes end when it does.
+            if str(files) in process.cmdline():
+                process.send_signal(signal.SIGINT)
+    _, alive = psutil.wait_procs(leftovers, timeout=_LEFTOVER_TIMEOUT_S)
+    if alive:
+        numbers = ", ".join(str(process.pid) for process in alive)
+        raise PostgresError(f"a PostgreSQL of an earlier run (pid {numbers}) does not stop: stop it, then try again")
+    (files / "postmaster.pid").unlink(missing_ok=True)
+
+
+def _works_in(process: psutil.Process, directory: Path) -> bool:
+    try:
+        return process.name().startswith("postgres") and Path(process.cwd()) == directory.resolve()
+    except psutil.Error:
+        # It has ended, or belongs to another user.
+        return False
+
+
+def _environment() -> dict[str, str]:
+    """Leaves out the user's settings, such as LD_LIBRARY_PATH for another PostgreSQL, or a locale that is missing."""
+    # Without a locale, macOS looks one up in a second thread, and the server refuses to start with threads.
+    return {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C"}
+
+
+def _not_as_root() -> tuple[str, ...]:
+    """Returns a prefix for PostgreSQL's commands. Raises PostgresError."""
+    try:
+        return portability.not_as_root()
+    except PermissionError:
+        raise PostgresError("PostgreSQL does not run as root: start the bookstore without sudo") from None

@@ -1,0 +1,82 @@
+"""`python -m bookstore.launcher.postgres_programs` downloads PostgreSQL with pgvector and prints its directory.
+
+The programs come from conda-forge. They are kept in this virtual environment, or in the user's cache if there is none.
+Set POSTGRES_BIN to the folder of other programs to use those.
+"""
+
+import asyncio
+import fcntl
+import os
+import shutil
+import sys
+from pathlib import Path
+from typing import Final
+
+import rattler
+from platformdirs import user_cache_path
+
+CHANNEL: Final = "conda-forge"
+# Another major version could not read the existing data.
+PACKAGES: Final = ("postgresql 18.*", "pgvector")
+VARIABLE: Final = "POSTGRES_BIN"
+# Enough for 40 MB over a slow line. The library itself has no timeout.
+FETCH_TIMEOUT_S: Final = 600.0
+_IS_VIRTUAL: Final = sys.prefix != sys.base_prefix
+_HOME: Final = (Path(sys.prefix) if _IS_VIRTUAL else user_cache_path("bookstore", appauthor=False)) / "postgresql"
+
+
+class PostgresError(Exception):
+    """PostgreSQL could not be prepared. The message says what to do."""
+
+
+def programs() -> Path:
+    """Returns the folder with `postgres` and `initdb`. The first call fetches them. Raises PostgresError."""
+    if chosen := os.environ.get(VARIABLE):
+        return _checked(Path(chosen))
+    complete = _HOME / "complete"
+    if not complete.exists():
+        try:
+            _install(complete)
+        except Exception as error:  # the library's errors have no common base
+            raise PostgresError(
+                f"PostgreSQL cannot be had from {CHANNEL}: {error}. "
+                f"Try again, or name the folder of your own PostgreSQL 18 (with pgvector) in {VARIABLE}"
+            ) from error
+    return _HOME / "bin"
+
+
+def _checked(folder: Path) -> Path:
+    for name in ("postgres", "initdb"):
+        if not os.access(folder / name, os.X_OK):
+            raise PostgresError(f"{VARIABLE} is {folder}, and there is no program {name}")
+    return folder
+
+
+def _install(complete: Path) -> None:
+    _HOME.parent.mkdir(parents=True, exist_ok=True)
+    with _HOME.with_suffix(".lock").open("ab") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if complete.exists():
+            # Another process has installed them while this one waited.
+            return
+        print(f"Fetching PostgreSQL from {CHANNEL} (40 MB)...", file=sys.stderr)
+        shutil.rmtree(_HOME, ignore_errors=True)
+        asyncio.run(_fetch())
+        complete.touch()
+
+
+async def _fetch() -> None:
+    """Raises TimeoutError and the errors of the library."""
+    try:
+        async with asyncio.timeout(FETCH_TIMEOUT_S):
+            packages = await rattler.solve([CHANNEL], PACKAGES, virtual_packages=rattler.VirtualPackage.detect())
+            await rattler.install(packages, target_prefix=_HOME, show_progress=False)
+    except TimeoutError:
+        raise TimeoutError(f"it did not come within {FETCH_TIMEOUT_S:g} s") from None
+
+
+if __name__ == "__main__":
+    try:
+        print(programs())
+    except PostgresError as cause:
+        raise SystemExit(str(cause)) from None

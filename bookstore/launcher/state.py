@@ -1,0 +1,101 @@
+"""Lets other commands find a running bookstore, by a lock and a small file in its data directory."""
+
+import fcntl
+import os
+import time
+from pathlib import Path
+from typing import IO
+
+import msgspec
+
+from bookstore.launcher.system import CLUSTER_NODES_MAX, nodes_of
+
+STATE_FILE = "system.json"
+LOCK_FILE = "system.lock"
+_LOCK_TRIES = 10
+_LOCK_PAUSE_S = 0.05
+
+
+class ProcessState(msgspec.Struct, frozen=True):
+    name: str
+    port: int
+    pid: int | None
+    healthy: bool
+    restarts: int
+    # Why it has ended and what to do, until it is healthy again.
+    problem: str = ""
+
+
+class SystemState(msgspec.Struct, frozen=True):
+    """`pid` is the supervisor's. `ready` means that all processes have been healthy at the same time, or
+    that a long wait for the last ones was given up.
+
+    While the bookstore prepares its start, it has no processes. `tls_dir` is the directory of the operator's
+    certificate. It is empty if the processes speak clear text.
+    """
+
+    pid: int
+    ready: bool
+    page: str
+    processes: tuple[ProcessState, ...]
+    tls_dir: str = ""
+    # The link to the lab, with its token.
+    lab: str = ""
+
+    def process(self, name: str) -> ProcessState:
+        return next(process for process in self.processes if process.name == name)
+
+    def nodes(self, cluster: str) -> tuple[str, ...]:
+        """Returns the names of the nodes of a cluster, or of a service that is one process."""
+        if any(process.name == cluster for process in self.processes):
+            return (cluster,)
+        known = nodes_of(cluster, CLUSTER_NODES_MAX)
+        return tuple(process.name for process in self.processes if process.name in known)
+
+
+def write_state(data_directory: Path, state: SystemState) -> None:
+    """Replaces the file at once, so that nobody reads half of it. Only its owner may read it."""
+    partial = data_directory / f"{STATE_FILE}.partial"
+    with os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
+        file.write(msgspec.json.encode(state))
+    partial.rename(data_directory / STATE_FILE)
+
+
+def read_state(data_directory: Path) -> SystemState | None:
+    """Returns None if no bookstore runs in this data directory."""
+    if not is_locked(data_directory):
+        return None
+    path = data_directory / STATE_FILE
+    return msgspec.json.decode(path.read_bytes(), type=SystemState) if path.exists() else None
+
+
+def lock(data_directory: Path) -> IO[bytes] | None:
+    """Holds the data directory until the returned file is closed. Returns None if another bookstore holds it."""
+    data_directory.mkdir(parents=True, exist_ok=True)
+    for _ in range(_LOCK_TRIES):
+        if file := _try_lock(data_directory):
+            return file
+        # `is_locked` may hold it for a moment.
+        time.sleep(_LOCK_PAUSE_S)
+    return None
+
+
+def _try_lock(data_directory: Path) -> IO[bytes] | None:
+    file = (data_directory / LOCK_FILE).open("ab")
+    try:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        file.close()
+        return None
+    return file
+
+
+def is_locked(data_directory: Path) -> bool:
+    """Returns whether a bookstore runs in this data directory."""
+    if not (data_directory / LOCK_FILE).exists():
+        return False
+    held = _try_lock(data_directory)
+    if held is None:
+        return True
+    held.close()
+    return False

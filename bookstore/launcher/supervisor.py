@@ -1,0 +1,178 @@
+"""Starts the processes, watches them, restarts those that end, and stops all of them."""
+
+import asyncio
+import contextlib
+import os
+import shutil
+import signal
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from bookstore.launcher.exit_reason import problem_of
+from bookstore.launcher.health import Prober
+from bookstore.launcher.system import ProcessSpec, environment_now
+from utils.portability import cut_beginning, die_with_parent, killed_if_orphaned
+
+RESTART_DELAY_S_FIRST = 0.2
+RESTART_DELAY_S_MAX = 10.0
+# After a process has lived so long, the delay of its next restart begins anew.
+STEADY_AFTER_S = 20.0
+STOP_TIMEOUT_S = 10.0
+PROBE_INTERVAL_S_STARTING = 0.25
+PROBE_INTERVAL_S_STEADY = 2.0
+# A multiple of the block size, as cut_beginning needs it.
+LOG_BYTES_MAX = 10 * 1024 * 1024
+LOG_INTERVAL_S = 5.0
+
+# Enough for a traceback.
+_LAST_WORDS_BYTES = 64 * 1024
+
+
+@dataclass
+class Supervised:
+    """The present state of a process."""
+
+    spec: ProcessSpec
+    pid: int | None = None
+    healthy: bool = False
+    restarts: int = 0
+    exit_status: int | None = None
+    # Why it has ended by itself and what to do, until it is healthy again.
+    problem: str = ""
+    process: asyncio.subprocess.Process | None = field(default=None, repr=False)
+    # Cleared, it keeps a process that has ended from being started again.
+    may_run: asyncio.Event = field(default_factory=asyncio.Event, repr=False)
+
+
+class Supervisor:
+    """Starts `specs` in this order. Calls `on_change` when a process starts, ends, or changes its health."""
+
+    def __init__(
+        self, specs: list[ProcessSpec], log_directory: Path, prober: Prober, on_change: Callable[[], None]
+    ) -> None:
+        self.processes = {spec.name: Supervised(spec) for spec in specs}
+        self._log_directory = log_directory
+        self._prober = prober
+        self._on_change = on_change
+        self._tasks: list[asyncio.Task[None]] = []
+
+    @property
+    def all_healthy(self) -> bool:
+        return all(process.healthy for process in self.processes.values())
+
+    def start(self) -> None:
+        """Starts every process. Does not wait until they are healthy."""
+        self._log_directory.mkdir(parents=True, exist_ok=True)
+        for process in self.processes.values():
+            self._tasks.append(asyncio.create_task(self._keep_running(process)))
+            self._tasks.append(asyncio.create_task(self._keep_probing(process)))
+        self._tasks.append(asyncio.create_task(self._keep_logs_short()))
+
+    async def stop(self) -> None:
+        """Stops every process in the reverse order. Kills those that do not end in time."""
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+        # The first one is PostgreSQL. The others may still write to it while they stop.
+        first, *others = self.processes.values()
+        await asyncio.gather(*(_terminate(process) for process in reversed(others)))
+        await _terminate(first)
+
+    async def _keep_running(self, supervised: Supervised) -> None:
+        loop = asyncio.get_running_loop()
+        quick_deaths = 0
+        supervised.may_run.set()
+        while True:
+            await supervised.may_run.wait()
+            started_at = loop.time()
+            with self._log(supervised).open("ab") as log:
+                began_at = log.tell()
+                process = await asyncio.create_subprocess_exec(
+                    *supervised.spec.command,
+                    env=environment_now(supervised.spec),
+                    stdin=asyncio.subprocess.DEVNULL,
+                    stdout=log,
+                    stderr=log,
+                    start_new_session=True,
+                    preexec_fn=die_with_parent,
+                )
+            supervised.process, supervised.pid = process, process.pid
+            with killed_if_orphaned(process.pid):
+                self._on_change()
+                supervised.exit_status = await process.wait()
+            supervised.pid, supervised.healthy = None, False
+            if supervised.exit_status > 0:
+                supervised.problem = problem_of(supervised.spec, _written_after(began_at, self._log(supervised)))
+            supervised.restarts += 1
+            self._on_change()
+            is_steady = loop.time() - started_at > STEADY_AFTER_S or not supervised.may_run.is_set()
+            quick_deaths = 0 if is_steady else quick_deaths + 1
+            await asyncio.sleep(min(RESTART_DELAY_S_MAX, RESTART_DELAY_S_FIRST * 2 ** max(0, quick_deaths - 1)))
+
+    async def _keep_probing(self, supervised: Supervised) -> None:
+        while True:
+            healthy = supervised.pid is not None and await self._prober.healthy(supervised.spec)
+            if healthy != supervised.healthy:
+                supervised.healthy = healthy
+                supervised.problem = "" if healthy else supervised.problem
+                self._on_change()
+            await asyncio.sleep(PROBE_INTERVAL_S_STEADY if self.all_healthy else PROBE_INTERVAL_S_STARTING)
+
+    async def _keep_logs_short(self) -> None:
+        while True:
+            for process in self.processes.values():
+                # The disk may be full, but not for ever.
+                with contextlib.suppress(OSError):
+                    await asyncio.to_thread(_shorten, self._log(process))
+            await asyncio.sleep(LOG_INTERVAL_S)
+
+    def _log(self, supervised: Supervised) -> Path:
+        return self._log_directory / f"{supervised.spec.name}.log"
+
+
+def _shorten(path: Path) -> None:
+    """Moves the beginning of a long log to <name>.log.1, while its process continues to write.
+
+    No line is lost between the two files, so they also have the last words of a process that crashes.
+    """
+    while path.exists() and path.stat().st_size > LOG_BYTES_MAX:
+        with path.open("r+b") as log, path.with_suffix(".log.1").open("wb") as older:
+            older.write(log.read(LOG_BYTES_MAX))
+            if not cut_beginning(log.fileno(), LOG_BYTES_MAX):
+                # On such a file system, a line that is written just now is lost.
+                shutil.copyfileobj(log, older)
+                log.truncate(0)
+
+
+async def _terminate(supervised: Supervised) -> None:
+    process = supervised.process
+    if process is None or process.returncode is not None:
+        return
+    # PostgreSQL stops at once on SIGINT. On SIGTERM it waits for its clients.
+    process.send_signal(signal.SIGINT if supervised.spec.probe == "postgres" else signal.SIGTERM)
+    # A paused process does not handle signals.
+    process.send_signal(signal.SIGCONT)
+    try:
+        async with asyncio.timeout(STOP_TIMEOUT_S):
+            await process.wait()
+    except TimeoutError:
+        process.kill()
+        await process.wait()
+
+
+def _written_after(position: int, path: Path) -> str:
+    """Returns the end of what a log has after `position`, or nothing if the log cannot be read."""
+    try:
+        with path.open("rb") as log:
+            size = log.seek(0, os.SEEK_END)
+            # If the log was shortened meanwhile, `position` is in the part that was moved away.
+            log.seek(max(position if position <= size else 0, size - _LAST_WORDS_BYTES))
+            return log.read().decode(errors="replace")
+    except OSError:
+        return ""
+
+
+def tail(path: Path, lines: int) -> str:
+    """Returns the last lines of a log."""
+    return "\n".join(path.read_text(errors="replace").splitlines()[-lines:]) if path.exists() else ""

@@ -1,0 +1,246 @@
+"""The processes of a bookstore on one machine, with their settings and ports."""
+
+import os
+import secrets
+import shutil
+import sys
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Final, Literal
+
+from bookstore.launcher.environment import with_own
+from bookstore.launcher.ports import is_in_use, reserve_ports
+from utils.config import from_environment, variable
+from utils.identity import permissions
+from utils.identity.files import write_file
+from utils.raft.io.files import OsFiles
+
+HOST: Final = "127.0.0.1"
+PAGE: Final = "frontend"
+ORCHESTRATOR: Final = "orchestrator"
+POSTGRES: Final = "postgres"
+VERIFICATION_SERVICES: Final = ("transaction_verification", "fraud_detection", "suggestions")
+PAYMENT: Final = "payment-service"
+# The participants of two-phase commit that are single processes: the name of each process, and its module.
+PARTICIPANTS: Final = {
+    PAYMENT if module == permissions.PAYMENT else module: module for module in permissions.PARTICIPANTS
+}
+# By cluster: how the names of its nodes begin, and the port of its first node. A cluster has the name of its module.
+_NAMES: Final = {"db_node": "db-node", "order_queue": "order_queue_", "order_executor": "order_executor_"}
+_FIRST_PORTS: Final = {"db_node": 15066, "order_queue": 15071, "order_executor": 15061}
+# A process that serves metrics for Prometheus does so at its own port plus this.
+METRICS_PORTS_FROM: Final = 10_000
+# A log grows by 1 MB at a time, so writes fail before the last byte is used.
+DISK_BYTES_FULL: Final = 20 * 1024 * 1024
+CLUSTER_NODES: Final = 3
+CLUSTER_NODES_MAX: Final = 5
+# With Bully, the highest executor leads, and takes over again when it is back.
+BULLY_EXECUTORS: Final = 4
+
+
+def nodes_of(cluster: str, count: int = CLUSTER_NODES) -> tuple[str, ...]:
+    """Returns the names of the first `count` nodes."""
+    return tuple(f"{_NAMES[cluster]}{number}" for number in range(1, count + 1))
+
+
+QUEUE_NODES: Final = nodes_of("order_queue")
+EXECUTOR_NODES: Final = nodes_of("order_executor")
+DB_NODES: Final = nodes_of("db_node")
+
+
+@dataclass(frozen=True)
+class _Election:
+    kind: str = variable("EXECUTOR_ELECTION", default="", alias="ELECTION")
+
+
+def usual_ports(cluster_nodes: int = CLUSTER_NODES) -> dict[str, int]:
+    """Returns the port of each process. Each cluster has `cluster_nodes` nodes, but Bully has four executors."""
+    is_bully = from_environment(_Election).kind.lower() == "bully"
+    executors = BULLY_EXECUTORS if is_bully else cluster_nodes
+    counts = {"order_executor": executors, "db_node": cluster_nodes, "order_queue": cluster_nodes}
+    # These are below 32768, where the kernel's ephemeral ports begin.
+    return {
+        PAGE: 8080,
+        ORCHESTRATOR: 8081,
+        "fraud_detection": 15051,
+        "transaction_verification": 15052,
+        "suggestions": 15053,
+        **{
+            node: _FIRST_PORTS[cluster] + number
+            for cluster, count in counts.items()
+            for number, node in enumerate(nodes_of(cluster, count))
+        },
+        **{name: 15080 + number for number, name in enumerate(PARTICIPANTS)},
+        POSTGRES: 15432,
+    }
+
+
+PORTS: Final = usual_ports()
+
+
+@dataclass(frozen=True)
+class ProcessSpec:
+    """How to run a process, and how to ask whether it is healthy."""
+
+    name: str
+    command: tuple[str, ...]
+    environment: Mapping[str, str]
+    port: int
+    probe: Literal["grpc", "http", "postgres"]
+    # Of a node of a cluster: the addresses of the others.
+    peers: str = ""
+
+
+def moved_away(folder: Path) -> Path:
+    """Returns the name for the damaged data of a node, in `folder`, when a person moves them away."""
+    return folder.with_name(f"{folder.name}.damaged")
+
+
+def environment_now(spec: ProcessSpec) -> dict[str, str]:
+    """Returns the environment to start the process with.
+
+    A node whose damaged data were moved away has forgotten its votes, so it has to join its cluster as a new one. A
+    node that has data ignores RAFT_JOIN.
+    """
+    if spec.peers and moved_away(Path(spec.environment["DATA_DIR"])).exists():
+        return {"RAFT_JOIN": spec.peers, **spec.environment}
+    return dict(spec.environment)
+
+
+# Environment variables that only one process gets, by its name.
+SettingsByProcess = Mapping[str, Mapping[str, str]]
+
+
+def free_ports(names: Collection[str] = PORTS) -> dict[str, int]:
+    """Reserves a port for each process, so that a second bookstore can run beside the first."""
+    return dict(zip(names, reserve_ports(len(names)), strict=True))
+
+
+def ports_in_use(ports: Mapping[str, int]) -> dict[str, int]:
+    """Returns those of `ports` on which somebody listens."""
+    return {name: port for name, port in ports.items() if is_in_use(port)}
+
+
+def disk_is_full(data_directory: Path) -> bool:
+    return shutil.disk_usage(data_directory).free < DISK_BYTES_FULL
+
+
+def write_durably(path: Path, text: str) -> None:
+    """Writes all of `text` or nothing, even at a power cut. It is on the disk when this returns."""
+    write_file(path, text.encode(), mode=0o600)
+    OsFiles().sync_directory(path.parent)
+
+
+def secret(data_directory: Path, name: str) -> str:
+    """Returns a random secret. The first call creates it in the data directory, where only the owner can read it.
+
+    It is on the disk before anybody uses it. Otherwise a power cut could leave data that no secret fits.
+    """
+    path = data_directory / "secrets" / name
+    if not path.exists() or not path.stat().st_size:
+        path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
+        write_durably(path, secrets.token_hex(32))
+        OsFiles().sync_directory(data_directory)
+    return path.read_text()
+
+
+def processes(
+    data_directory: Path, ports: Mapping[str, int], database_url: str, own_settings: SettingsByProcess
+) -> list[ProcessSpec]:
+    """Returns every process except PostgreSQL, in the order in which to start them. Leaves out nodes without a port."""
+    clusters = {
+        cluster: tuple(node for node in nodes_of(cluster, CLUSTER_NODES_MAX) if node in ports) for cluster in _NAMES
+    }
+    specs = [
+        *(
+            _cluster_node(cluster, node, nodes, data_directory, ports)
+            for cluster, nodes in clusters.items()
+            for node in nodes
+        ),
+        *(
+            _service(module, name, ports, {"DATA_DIR": str(data_directory / name)})
+            for name, module in PARTICIPANTS.items()
+        ),
+        *(_service(name, name, ports, {}) for name in VERIFICATION_SERVICES),
+    ]
+    # These two come last, because they call the others.
+    origins = {"CORS_ORIGINS": ",".join(page_origins(ports))}
+    specs.append(_service(ORCHESTRATOR, ORCHESTRATOR, ports, origins, "http"))
+    specs.append(_service(PAGE, PAGE, ports, {"ORCHESTRATOR_PORT": str(ports[ORCHESTRATOR])}, "http"))
+    shared = {
+        "ORDER_QUEUE": _addresses(clusters["order_queue"], ports),
+        "ORDER_EXECUTOR": _addresses(clusters["order_executor"], ports),
+        "DB_NODES": _addresses(clusters["db_node"], ports),
+        "PAYMENT_SERVICE": f"{HOST}:{ports[PAYMENT]}",
+        "PARTICIPANTS": ",".join(f"{name}={HOST}:{ports[name]}" for name in PARTICIPANTS if name != PAYMENT),
+        "TRANSACTION_VERIFICATION": f"{HOST}:{ports['transaction_verification']}",
+        "FRAUD_DETECTION": f"{HOST}:{ports['fraud_detection']}",
+        "SUGGESTIONS": f"{HOST}:{ports['suggestions']}",
+        "DATABASE_URL": database_url,
+        "ORDER_ID_KEY": secret(data_directory, "order_id_key"),
+        "FRAUD_KEY": secret(data_directory, "fraud_key"),
+        # Numerical libraries would start a thread for each core, and slow the other processes down.
+        "OPENBLAS_NUM_THREADS": "1",
+        # The remarks of gRPC's library are not in the format of our logs.
+        "GRPC_VERBOSITY": "ERROR",
+        # gRPC's older way to wait for sockets takes a sixth less CPU time for a call, and wakes fewer threads.
+        "GRPC_EXPERIMENTS": "-event_engine_client,-event_engine_listener",
+        "PYTHONUNBUFFERED": "1",
+        # Python then reads files as UTF-8 in every locale.
+        "PYTHONUTF8": "1",
+    }
+    # A process also gets the user's environment, for settings such as GOOGLE_API_KEY and PAYMENT_SEED.
+    return [
+        replace(
+            spec,
+            environment=with_own(os.environ, {**shared, **spec.environment, **own_settings.get(spec.name, {})}),
+        )
+        for spec in specs
+    ]
+
+
+def page_origins(ports: Mapping[str, int]) -> tuple[str, str]:
+    """Returns the origins of the page on this machine."""
+    return f"http://localhost:{ports[PAGE]}", f"http://127.0.0.1:{ports[PAGE]}"
+
+
+def _addresses(nodes: tuple[str, ...], ports: Mapping[str, int]) -> str:
+    return ",".join(f"{HOST}:{ports[node]}" for node in nodes)
+
+
+def _service(
+    module: str,
+    node_id: str,
+    ports: Mapping[str, int],
+    extra: Mapping[str, str],
+    probe: Literal["grpc", "http"] = "grpc",
+) -> ProcessSpec:
+    environment = {
+        "NODE_ID": node_id,
+        "PORT": str(ports[node_id]),
+        "BIND_HOST": HOST,
+        "OTEL_EXPORTER_PROMETHEUS_PORT": str(ports[node_id] + METRICS_PORTS_FROM),
+        **extra,
+    }
+    return ProcessSpec(node_id, (sys.executable, "-m", module), environment, ports[node_id], probe)
+
+
+def _cluster_node(
+    module: str, node: str, nodes: tuple[str, ...], data_directory: Path, ports: Mapping[str, int]
+) -> ProcessSpec:
+    peers = ",".join(f"{peer}={HOST}:{ports[peer]}" for peer in nodes)
+    extra = {"DATA_DIR": str(data_directory / node)}
+    if module == "db_node":
+        role = "primary" if node == nodes[0] else "replica"
+        extra |= {
+            "DB_NODE_ID": node,
+            "DB_PORT": str(ports[node]),
+            "DB_PEERS": peers,
+            "DB_ROLE": role,
+            "DB_NODE_COUNT": str(len(nodes)),
+        }
+    else:
+        extra["RAFT_PEERS"] = peers
+    others = _addresses(tuple(peer for peer in nodes if peer != node), ports)
+    return replace(_service(module, node, ports, extra), peers=others)

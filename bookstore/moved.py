@@ -1,0 +1,36 @@
+"""Keeps the released import paths and `python -m` entry points of modules that have moved."""
+
+import importlib.abc
+import sys
+from importlib.machinery import ModuleSpec
+from typing import Final
+
+_LAUNCHER: Final = "certificates environment health memory ports postgres postgres_programs state supervisor system"
+MOVED: Final = {
+    **{f"bookstore.{name}": f"bookstore.launcher.{name}" for name in _LAUNCHER.split()},
+    "bookstore.inner_faults": "lab.faults.in_process",
+    "bookstore.protobuf": "utils.pb.generate",
+    "bookstore.running": "bookstore.testing.running",
+    "bookstore.shop_client": "bookstore.testing.shop_client",
+}
+
+# An import gives the new module itself, so both paths share classes and state.
+_ALIAS: Final = """
+import importlib, runpy, sys
+if __name__ == "__main__":
+    runpy.run_module({0!r}, run_name="__main__", alter_sys=True)
+else:
+    sys.modules[__name__] = importlib.import_module({0!r})
+"""
+
+
+class _Aliases(importlib.abc.InspectLoader):
+    def find_spec(self, fullname: str, path: object = None, target: object = None) -> ModuleSpec | None:
+        return ModuleSpec(fullname, self) if fullname in MOVED else None
+
+    def get_source(self, fullname: str) -> str:
+        return _ALIAS.format(MOVED[fullname])
+
+
+def install() -> None:
+    sys.meta_path.append(_Aliases())

@@ -1,0 +1,104 @@
+"""Finds the row that names the columns, and what each column is."""
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from bookstore.shop.book_lists.numbers import foreign_currency
+from bookstore.shop.book_lists.problems import ListError
+from bookstore.shop.book_lists.tables import FileTable, Row
+from utils.domain import spelling
+
+# Titles and remarks may be above it.
+ROWS_SEARCHED: Final = 30
+
+_NAMES: Final[Mapping[str, str]] = {
+    "title": "title, book title, book name, name, book, title of book, product name, titel, titre, titulo, pealkiri",
+    "author": "author, authors, author name, author names, writer, writers, by, written by, author 1, author 2, "
+    "author 3, autor, autoren, auteur",
+    "isbn": "isbn, isbn 13, isbn 10, isbn no, isbn number, isbn code, ean, ean 13, barcode, isbn ean",
+    "price": "price, retail price, selling price, sale price, unit price, list price, price each, price eur, "
+    "price euro, price euros, price in eur, price in euro, price in euros, price incl vat, rrp, preis, prix, hind, "
+    "regular price",
+    "price_cents": "price cents, price in cents",
+    "copies": "copies, qty, quantity, stock, in stock, on hand, qty on hand, quantity on hand, qty in stock, "
+    "quantity in stock, number of copies, no of copies, copies in stock, count, units, inventory, available, "
+    "stock quantity, stock level, bestand, anzahl, quantite, kogus",
+    "year": "year, published, publication year, year published, pub year, year of publication, publication date, "
+    "date published, pub date, publish date, release date, release year, jahr, annee, aasta",
+    "subjects": "subjects, subject, genre, genres, category, categories, topic, topics, tags",
+    "description": "description, summary, blurb, synopsis, about, about the book",
+}
+_FIELDS: Final = {spelling.key(name): field for field, names in _NAMES.items() for name in names.split(",")}
+# "Price (€)" and "Author(s)".
+_ASIDE: Final = re.compile(r"[(\[].*?[)\]]")
+_SEVERAL: Final = ("author", "isbn")
+
+
+class Column(msgspec.Struct, frozen=True):
+    place: int
+    name: str
+
+
+class Header(msgspec.Struct, frozen=True):
+    """`row` is the number of the header's row, from 1. `columns` are by field; `unused` are names."""
+
+    row: int
+    columns: dict[str, list[Column]]
+    unused: list[str]
+
+
+def find_table(tables: Sequence[FileTable], sheet: str | None) -> tuple[FileTable, Header]:
+    """Returns the table with books. Raises ListError."""
+    if sheet is not None:
+        tables = [table for table in tables if table.name.casefold() == sheet.casefold()]
+        if not tables:
+            raise ListError(f"there is no sheet {sheet!r}")
+    found: list[tuple[FileTable, Header]] = []
+    trouble: ListError | None = None
+    for table in tables:
+        try:
+            if header := _find_header(table.rows):
+                found.append((table, header))
+        except ListError as error:
+            trouble = error
+    if not found:
+        raise trouble or ListError(
+            "no row names the columns: write title, author, price and copies (or title and copies) above the books"
+        )
+    if found[0][0].name and len(found) > 1:
+        names = ", ".join(table.name for table, _ in found)
+        raise ListError(f"several sheets have books ({names}): choose one with --sheet")
+    table, header = max(found, key=lambda each: len(each[1].columns))
+    _check(header)
+    return table, header
+
+
+def _find_header(rows: Sequence[Row]) -> Header | None:
+    best: Header | None = None
+    for number, row in enumerate(rows[:ROWS_SEARCHED], 1):
+        columns: dict[str, list[Column]] = {}
+        unused = []
+        for place, cell in enumerate(row):
+            name = " ".join(str(cell).split())
+            if field := _FIELDS.get(spelling.key(_ASIDE.sub("", name))):
+                columns.setdefault(field, []).append(Column(place, name))
+            elif name:
+                unused.append(name)
+        has_books = len(columns) > 1 and columns.keys() & {"title", "isbn"}
+        if has_books and (best is None or len(columns) > len(best.columns)):
+            best = Header(number, columns, unused)
+    return best
+
+
+def _check(header: Header) -> None:
+    """Raises ListError."""
+    for field, columns in header.columns.items():
+        if len(columns) > 1 and field not in _SEVERAL:
+            names = " and ".join(f"{column.name!r}" for column in columns)
+            raise ListError(f"row {header.row}: the columns {names} both look like the {field}: rename one of them")
+    for column in header.columns.get("price", ()):
+        if currency := foreign_currency(column.name):
+            raise ListError(f"row {header.row}, {column.name}: the shop's prices are in euros, not in {currency}")

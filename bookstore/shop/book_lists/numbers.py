@@ -1,0 +1,81 @@
+"""Reads numbers as people write them, and refuses those that can mean two things."""
+
+import re
+from collections.abc import Iterable
+from decimal import Decimal
+from typing import Final, Literal
+
+from bookstore.shop.book_lists.problems import CellError
+from bookstore.shop.book_lists.tables import Cell
+from utils.domain import spelling
+
+Mark = Literal[".", ","]
+
+_EURO: Final = re.compile(r"^\s*(€|euros?|eur)|(€|euros?|eur)\s*$", re.IGNORECASE)
+# As in 12,- and 12.--
+_NO_CENTS: Final = re.compile(r"(?<=\d[.,])-+$")
+_FOREIGN: Final = re.compile(r"[$£¥₽₹₺₩₴]|\b(usd|gbp|chf|sek|nok|dkk|kr|pln|zł|czk|huf|jpy|inr)\b", re.IGNORECASE)
+_PLAIN: Final = re.compile(r"[+-]?\d+")
+_EXPONENT: Final = re.compile(r"[+-]?\d+([.,]\d+)?e[+-]?\d{1,2}", re.IGNORECASE)
+_GROUPED: Final = re.compile(r"[+-]?\d{1,3}(?:([.,])\d{3})(?:\1\d{3})*")
+_DECIMAL: Final = re.compile(r"[+-]?(\d+|\d{1,3}(?:([.,])\d{3})(?:\2\d{3})*)?([.,])(\d+)")
+# Between thousands, as in 1 234 or 1'234.
+_GAPS: Final = re.compile(r"(?<=\d)[ '](?=\d{3}(?!\d))")
+
+
+def foreign_currency(text: str) -> str:
+    """Returns the sign or the code of a currency that is not the euro, or an empty text."""
+    found = _FOREIGN.search(text)
+    return found[0] if found else ""
+
+
+def decimal_mark(cells: Iterable[Cell]) -> Mark | None:
+    """Returns what separates decimals in these cells, or None if they do not show it, or do not agree."""
+    marks: set[Mark] = set()
+    for cell in cells:
+        if isinstance(cell, str) and (mark := _mark_of(_digits(cell))):
+            marks.add(mark)
+    return marks.pop() if len(marks) == 1 else None
+
+
+def read_number(cell: Cell, mark: Mark | None) -> Decimal:
+    """`mark` is the file's `decimal_mark`. Raises CellError."""
+    if isinstance(cell, Decimal) and cell.is_finite():
+        return cell
+    if currency := foreign_currency(str(cell)):
+        raise CellError(f"is in {currency}, and the shop's prices are in euros")
+    text = _digits(str(cell))
+    if _PLAIN.fullmatch(text):
+        return Decimal(text)
+    if _EXPONENT.fullmatch(text):
+        return Decimal(text.replace(",", "."))
+    if (grouped := _GROUPED.fullmatch(text)) and not text.lstrip("+-").startswith("0"):
+        separator = grouped[1]
+        if text.count(separator) > 1 or (mark is not None and mark != separator):
+            return Decimal(text.replace(separator, ""))
+        if mark is None:
+            whole = text.replace(separator, "")
+            raise CellError(
+                f"can mean {whole}, or {text[: text.index(separator)]} and a bit: write {whole} without a separator, "
+                "or two decimals"
+            )
+    found = _DECIMAL.fullmatch(text)
+    if found is None or found[2] == found[3]:
+        raise CellError("is not a number")
+    whole, decimals = text[: found.start(3)], found[4]
+    return Decimal(f"{re.sub('[.,]', '', whole) or 0}.{decimals}")
+
+
+def _digits(text: str) -> str:
+    return _NO_CENTS.sub("00", _GAPS.sub("", _EURO.sub("", spelling.code(text))).strip())
+
+
+def _mark_of(text: str) -> Mark | None:
+    if (grouped := _GROUPED.fullmatch(text)) and not text.lstrip("+-").startswith("0"):
+        # 1.234.567 shows that the point does not separate decimals. 1.234 shows nothing.
+        if text.count(grouped[1]) == 1:
+            return None
+        return "," if grouped[1] == "." else "."
+    if (found := _DECIMAL.fullmatch(text)) and found[2] != found[3]:
+        return "." if found[3] == "." else ","
+    return None

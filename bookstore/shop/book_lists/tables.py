@@ -1,0 +1,177 @@
+"""Reads a file into tables of cells, whatever program has saved it."""
+
+import csv
+import datetime as dt
+import io
+import json
+import zipfile
+from collections.abc import Callable, Iterable, Sequence
+from decimal import Decimal
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+import python_calamine
+
+from bookstore.shop.book_lists.encodings import decode
+from bookstore.shop.book_lists.problems import ListError
+
+BYTES_MAX: Final = 64 * 1024 * 1024
+# A small workbook can unpack to a very large one.
+UNPACKED_BYTES_MAX: Final = 1024 * 1024 * 1024
+ROWS_MAX: Final = 100_000
+# Titles and the names of the columns are above the books. One row more shows that there are too many.
+_ROWS_READ: Final = ROWS_MAX + 32
+_WORKBOOKS: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
+_SEPARATORS: Final = ",;\t|"
+
+# Numbers and dates are those that the file marks as such.
+Cell = str | Decimal | dt.date
+Row = Sequence[Cell]
+
+
+class FileTable(msgspec.Struct, frozen=True):
+    """`rows` have their numbers in the file, from 1. `name` is that of a sheet, or empty."""
+
+    rows: Sequence[Row]
+    name: str = ""
+
+
+class FileTables(msgspec.Struct, frozen=True):
+    """Each table is one way to read the file, or one of its sheets. `doubt`: see `encodings.Decoded`."""
+
+    tables: Sequence[FileTable]
+    doubt: str = ""
+
+
+def read_tables(path: Path, encoding: str | None = None) -> FileTables:
+    """Raises ListError."""
+    try:
+        size = path.stat().st_size
+        if size > BYTES_MAX:
+            raise ListError(f"{path} has {size >> 20} MB, and {BYTES_MAX >> 20} MB are the limit: import it in parts")
+        data = path.read_bytes()
+    except OSError as error:
+        raise ListError(f"{path} cannot be read: {error.strerror}") from error
+    if data.startswith(_WORKBOOKS):
+        return FileTables(_sheets(data))
+    decoded = decode(data, encoding)
+    text = decoded.text.replace("\r\n", "\n").replace("\r", "\n")
+    if text.lstrip()[:1] in ("[", "{"):
+        return FileTables([FileTable(_json_rows(text))], decoded.doubt)
+    return FileTables([FileTable(_Separated(text, separator)) for separator in _SEPARATORS], decoded.doubt)
+
+
+class _Separated(Sequence[Row]):
+    """Is read when it is asked for, because three of four separators are the wrong ones. Raises ListError."""
+
+    def __init__(self, text: str, separator: str) -> None:
+        self._text = text
+        self._separator = separator
+        self._rows: list[Row] | None = None
+
+    def __len__(self) -> int:
+        return len(self._all())
+
+    def __getitem__(self, index: Any) -> Any:
+        if isinstance(index, slice) and self._rows is None and index.stop is not None:
+            return self._read(index.stop)[index]
+        return self._all()[index]
+
+    def _all(self) -> list[Row]:
+        if self._rows is None:
+            self._rows = self._read(_ROWS_READ)
+        return self._rows
+
+    def _read(self, rows_max: int) -> list[Row]:
+        # Strict, because a stray quotation mark would swallow the rows after it.
+        reader = csv.reader(io.StringIO(self._text), delimiter=self._separator, skipinitialspace=True, strict=True)
+        has_quoted = '="' in self._text
+        rows: list[Row] = []
+        try:
+            for row in reader:
+                rows.append([_unquoted(cell) for cell in row] if has_quoted else row)
+                if len(rows) >= rows_max:
+                    break
+        except csv.Error as error:
+            raise ListError(
+                f"row {len(rows) + 1} cannot be read ({error}): is there a single quotation mark in it? "
+                'Write "" for a quotation mark within quotation marks'
+            ) from error
+        return rows
+
+
+def _unquoted(cell: str) -> str:
+    """Programs write ="0141439793", so that a spreadsheet keeps all digits."""
+    return cell[2:-1] if cell.startswith('="') and cell.endswith('"') and len(cell) > 2 else cell
+
+
+def _sheets(data: bytes) -> list[FileTable]:
+    try:
+        if zipfile.is_zipfile(io.BytesIO(data)):
+            with zipfile.ZipFile(io.BytesIO(data)) as archive:
+                if sum(part.file_size for part in archive.infolist()) > UNPACKED_BYTES_MAX:
+                    raise ListError(f"the workbook unpacks to more than {UNPACKED_BYTES_MAX >> 20} MB")
+        workbook = python_calamine.load_workbook(io.BytesIO(data))
+        sheets = [sheet for sheet in workbook.sheets_metadata if sheet.typ == python_calamine.SheetTypeEnum.WorkSheet]
+        return [
+            FileTable(
+                [
+                    [_cell(cell) for cell in row]
+                    for row in workbook.get_sheet_by_name(sheet.name).to_python(skip_empty_area=False, nrows=_ROWS_READ)
+                ],
+                sheet.name,
+            )
+            for sheet in sheets
+        ]
+    except python_calamine.PasswordError:
+        raise ListError("the workbook has a password: save it without one") from None
+    except (python_calamine.CalamineError, zipfile.BadZipFile) as error:
+        raise ListError(f"this is no workbook that can be read ({error}): save it again as .xlsx or .csv") from error
+
+
+def _json_rows(text: str) -> list[Row]:
+    """The first row has the names."""
+    # Python's own parser keeps the digits of numbers.
+    parse: Callable[[str], Any] = json.JSONDecoder(parse_float=Decimal, parse_constant=str).decode
+    try:
+        found = parse(text)
+    except ValueError as error:
+        try:
+            found = [parse(line) for line in text.splitlines() if line.strip()]
+        except ValueError:
+            raise ListError(f"this is no JSON: {error}") from error
+    if isinstance(found, dict):
+        lists = [value for value in found.values() if isinstance(value, list)]
+        found = lists[0] if len(lists) == 1 else [found]
+    if not isinstance(found, list) or not all(isinstance(each, dict) for each in found):
+        raise ListError("the JSON should be a list of books, each an object with a title")
+    names = list(dict.fromkeys(name for each in found[:_ROWS_READ] for name in each))
+    return [names, *([_cell(each.get(name)) for name in names] for each in found[:_ROWS_READ])]
+
+
+def _cell(value: Any) -> Cell:
+    match value:
+        case None:
+            return ""
+        case bool():
+            return str(value).lower()
+        case int() | float():
+            return Decimal(repr(value))
+        case Decimal() | str():
+            return value
+        case dt.datetime():
+            return value.date()
+        case dt.date():
+            return value
+        case list():
+            return "; ".join(map(_as_text, value))
+    return str(value)
+
+
+def _as_text(value: Any) -> str:
+    return str(value.get("name", value)) if isinstance(value, dict) else str(value)
+
+
+def is_empty(row: Iterable[Cell]) -> bool:
+    return not any(cell if not isinstance(cell, str) else cell.strip() for cell in row)

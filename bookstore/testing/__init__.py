@@ -1,0 +1,1 @@
+"""Helpers that start a bookstore and place orders, for tests and benchmarks."""

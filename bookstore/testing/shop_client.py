@@ -1,0 +1,71 @@
+"""Orders of invented customers, for the lab, tests and benchmarks."""
+
+import contextlib
+from collections.abc import Awaitable, Callable
+from datetime import UTC, datetime
+from functools import cache
+from typing import Any, TypeVar
+
+from bookstore.launcher.system import DB_NODES, EXECUTOR_NODES, QUEUE_NODES
+from bookstore.testing.running import RunningSystem
+from utils.db_client.client import DatabaseClient
+from utils.db_client.keys import stock_key
+from utils.rpc.blocking import BlockingRuntime
+from utils.rpc.channel import Channel
+
+CLUSTERS = {"db_node": DB_NODES, "order_queue": QUEUE_NODES, "order_executor": EXECUTOR_NODES}
+RPC_TIMEOUT_S = 10.0
+
+_T = TypeVar("_T")
+
+
+def order_body(*items: tuple[str, int], **changes: Any) -> dict[str, Any]:
+    """Returns the body of a valid order. `changes` replace top-level fields."""
+    body: dict[str, Any] = {
+        "user": {"name": "Ada Lovelace", "contact": "ada.lovelace@example.com"},
+        "creditCard": {"number": "4111111111111111", "expirationDate": expiration(years=2), "cvv": "123"},
+        "items": [{"name": title, "quantity": quantity} for title, quantity in items],
+        "billingAddress": {
+            "street": "12 St James's Square",
+            "city": "London",
+            "state": "London",
+            "zip": "SW1Y 4JH",
+            "country": "United Kingdom",
+        },
+        "shippingMethod": "Standard",
+        "giftWrapping": False,
+        "termsAndConditionsAccepted": True,
+    }
+    return {**body, **changes}
+
+
+def expiration(years: int) -> str:
+    """Returns a date in `years` years, as MM/YY."""
+    now = datetime.now(UTC)
+    return f"{now.month:02d}/{(now.year + years) % 100:02d}"
+
+
+@cache
+def runtime() -> BlockingRuntime:
+    """Returns the only event loop of this process, because gRPC always uses the first one."""
+    return BlockingRuntime()
+
+
+async def with_channel(make: Callable[[], Channel | DatabaseClient], use: Callable[[Any], Awaitable[_T]]) -> _T:
+    """Makes the channel in the running event loop, where it must be used, too."""
+    async with contextlib.aclosing(make()) as channel:
+        return await use(channel)
+
+
+def set_stock(system: RunningSystem, copies: dict[str, int]) -> None:
+    """Writes copies by title."""
+
+    async def write(database: DatabaseClient) -> None:
+        for title, count in copies.items():
+            await database.write(stock_key(title), count, timeout_s=RPC_TIMEOUT_S)
+
+    runtime().run(with_channel(lambda: database_of(system), write))
+
+
+def database_of(system: RunningSystem) -> DatabaseClient:
+    return DatabaseClient([system.address(node) for node in system.state.nodes("db_node")])

@@ -1,0 +1,1 @@
+"""Fault injection, for the lab and the chaos tests."""

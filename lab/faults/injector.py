@@ -1,0 +1,294 @@
+"""Faults that a person causes in the lab. Each one ends by itself, and `heal` ends all of them."""
+
+import asyncio
+import contextlib
+import dataclasses
+import signal
+import sys
+import tempfile
+import time
+from collections import defaultdict
+from collections.abc import AsyncIterator, Callable, Coroutine, Mapping
+from enum import StrEnum
+from pathlib import Path
+from typing import Annotated, Any, Final
+
+import msgspec
+import psutil
+
+from bookstore.launcher.environment import with_own
+from bookstore.launcher.supervisor import Supervised
+from bookstore.launcher.system import HOST
+from lab.faults import in_process
+from lab.faults.packet_loss import PacketLoss
+from utils import portability
+from utils.node_status import ask_status
+from utils.pb import raft_pb2, raft_pb2_grpc
+from utils.rpc.channel import Channel
+from utils.rpc.cluster import ClusterChannel
+from utils.rpc.errors import ServiceError, Unimplemented
+
+DURATION_S_MAX: Final = 60
+# The effect of DIE_AT and PAUSE_AT, until an order is there.
+WAITS: Final = "it waits for an order that comes to this point"
+LOST_PACKETS_WHEN_SLOW: Final = 0.25
+# A connection that the process opens meanwhile is found after this time at the latest.
+_SPREAD_INTERVAL_S: Final = 0.005
+
+
+class FaultKind(StrEnum):
+    KILL = "kill"
+    DOWN = "down"
+    PAUSE = "pause"
+    CUT = "cut"
+    DEAFEN = "deafen"
+    SLOW = "slow"
+    DISK = "disk"
+    DIE_AT = "die-at"
+    PAUSE_AT = "pause-at"
+
+
+class Fault(msgspec.Struct, frozen=True):
+    """`effect` says how the fault shows, as the supervisor has found it. It is empty until then."""
+
+    kind: FaultKind
+    process: str
+    duration_s: Annotated[float, msgspec.Meta(gt=0, le=DURATION_S_MAX)]
+    effect: str = ""
+    # Unix time, for people.
+    ends_at_ms: int = 0
+    # For DIE_AT and PAUSE_AT: the label of a point in lab/faults/in_process.py.
+    point: str = ""
+
+
+def unavailable_faults() -> dict[FaultKind, str]:
+    """Returns the faults that this operating system cannot cause, each with the reason."""
+    reason = portability.why_no_packet_loss()
+    return dict.fromkeys((FaultKind.CUT, FaultKind.DEAFEN, FaultKind.SLOW), reason) if reason else {}
+
+
+def check(fault: Fault) -> None:
+    """Raises ValueError if this process cannot have this fault."""
+    if reason := unavailable_faults().get(fault.kind):
+        raise ValueError(f"this fault is unavailable: {reason}")
+    points = [str(point) for point in in_process.points_of(in_process.cluster_of(fault.process))]
+    if fault.kind is FaultKind.DISK and not points:
+        raise ValueError(f"{fault.process} writes nothing that an order waits for")
+    if (fault.point in points) is not (fault.kind in _AT_POINTS):
+        raise ValueError(f"{fault.process} does not come to the point {fault.point!r}")
+
+
+class Faults:
+    """One at a time for each process: the next one replaces it. Calls `on_change` when one begins, shows or ends."""
+
+    def __init__(self, processes: Mapping[str, Supervised], on_change: Callable[[], None], *, limits: str = "") -> None:
+        """`limits` says why nobody can break a process here. If it is empty, everybody can."""
+        self.processes = processes
+        self.limits = limits
+        self._on_change = on_change
+        # With the names of the processes.
+        self._tasks: dict[asyncio.Task[None], str] = {}
+        self._turns: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self.active: dict[str, Fault] = {}
+
+    def begin(self, fault: Fault) -> None:
+        self.heal(fault.process)
+        task = asyncio.create_task(self._take_turn(fault))
+        self._tasks[task] = fault.process
+        task.add_done_callback(self._tasks.pop)
+
+    def heal(self, *names: str) -> None:
+        """Ends the faults of these processes, or all."""
+        for task, name in self._tasks.items():
+            if not names or name in names:
+                task.cancel()
+
+    async def end(self) -> None:
+        """Returns when all faults are over."""
+        self.heal()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+
+    async def _take_turn(self, fault: Fault) -> None:
+        async with self._turns[fault.process]:
+            await self._last(fault)
+
+    async def _last(self, fault: Fault) -> None:
+        process = self.processes[fault.process]
+        fault = msgspec.structs.replace(fault, ends_at_ms=round((time.time() + fault.duration_s) * 1_000))
+        try:
+            self._show(fault, "")
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(fault.duration_s):
+                    end = _AT_POINTS.get(fault.kind)
+                    harm = _HARMS[fault.kind] if end is None else _end_at(fault.point, end)
+                    await harm(process, self._others(process), lambda effect: self._show(fault, effect))
+        except (OSError, psutil.Error) as error:
+            self._show(fault, f"no effect: {error}")
+            await asyncio.sleep(fault.duration_s)
+        finally:
+            process.may_run.set()
+            del self.active[fault.process]
+            self._on_change()
+
+    def _show(self, fault: Fault, effect: str) -> None:
+        self.active[fault.process] = msgspec.structs.replace(fault, effect=effect)
+        self._on_change()
+
+    def _others(self, process: Supervised) -> list[Supervised]:
+        return [other for other in self.processes.values() if other is not process]
+
+
+_Show = Callable[[str], None]
+_Harm = Callable[[Supervised, list[Supervised], _Show], Coroutine[Any, Any, None]]
+
+
+async def _kill(process: Supervised, others: list[Supervised], show: _Show) -> None:
+    """Returns when the next process serves."""
+    await _end(process, show)
+    process.may_run.set()
+    while not process.healthy:  # noqa: ASYNC110 the supervisor has one event for all processes
+        await asyncio.sleep(0.05)
+
+
+async def _keep_down(process: Supervised, others: list[Supervised], show: _Show) -> None:
+    await _end(process, show)
+    await asyncio.Event().wait()
+
+
+async def _end(process: Supervised, show: _Show) -> None:
+    """It is not started again before `may_run` is set, which happens at the end of the fault at the latest."""
+    process.may_run.clear()
+    killed = process.pid
+    _signal(process, signal.SIGKILL)
+    while process.pid is not None:  # noqa: ASYNC110
+        await asyncio.sleep(0.01)
+    show(f"process {killed} has ended")
+
+
+async def _pause(process: Supervised, others: list[Supervised], show: _Show) -> None:
+    try:
+        _signal(process, signal.SIGSTOP)
+        while process.pid is not None and psutil.Process(process.pid).status() != psutil.STATUS_STOPPED:  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+        show(f"the kernel says that process {process.pid} is stopped")
+        await asyncio.Event().wait()
+    finally:
+        _signal(process, signal.SIGCONT)
+
+
+def _lose(share: float, *, both_ways: bool) -> _Harm:
+    async def lose(process: Supervised, others: list[Supervised], show: _Show) -> None:
+        if process.pid is None:
+            raise ProcessLookupError(f"{process.spec.name} does not run")
+        pids = [other.pid for other in others if other.pid is not None]
+        with PacketLoss(process.pid, pids if both_ways else (), share=share) as loss:
+            what = "packets" if share == 1 else f"{share:.0%} of the packets"
+            show(f"the kernel drops {what} at {loss.connections} ends of connections")
+            while True:
+                await asyncio.sleep(_SPREAD_INTERVAL_S)
+                loss.spread()
+
+    return lose
+
+
+async def _slow_disk(process: Supervised, others: list[Supervised], show: _Show) -> None:
+    has_led = await _is_leader(process)
+    async with _started_for_faults(process) as folder:
+        if has_led:
+            await _hand_leadership(process, others)
+        in_process.arm(folder, in_process.SLOW_DISK)
+        show("it has not written since")
+        await _until_sprung(folder)
+        show(f"process {process.pid} has waited {in_process.SLOW_SYNC_S} s longer for its disk, and will each time")
+        await asyncio.Event().wait()
+
+
+def _end_at(point: str, end: signal.Signals) -> _Harm:
+    async def end_at(process: Supervised, others: list[Supervised], show: _Show) -> None:
+        async with _started_for_faults(process) as folder:
+            # Only a leader comes to the points.
+            await _hand_leadership(process, others)
+            pid = process.pid
+            process.may_run.clear()
+            in_process.arm(folder, point, end)
+            show(WAITS)
+            await _until_sprung(folder)
+            show(f"process {pid} {'has ended' if end is signal.SIGKILL else 'stands still'} at this point")
+            await asyncio.Event().wait()
+
+    return end_at
+
+
+@contextlib.asynccontextmanager
+async def _started_for_faults(process: Supervised) -> AsyncIterator[Path]:
+    """Starts the process again, as one that can break itself (lab/faults/in_process.py).
+
+    Yields the folder in which its faults begin. Without the folder it has none. Its next start is an ordinary one.
+    """
+    ordinary = process.spec
+    with tempfile.TemporaryDirectory(prefix="bookstore-fault-") as folder:
+        process.spec = dataclasses.replace(
+            ordinary,
+            command=(sys.executable, "-m", in_process.__name__, ordinary.command[-1]),
+            environment=with_own(ordinary.environment, {"INNER_FAULTS": folder}),
+        )
+        try:
+            await _kill(process, [], lambda _: None)
+            process.spec = ordinary
+            yield Path(folder)
+        finally:
+            process.spec = ordinary
+            _signal(process, signal.SIGCONT)
+
+
+async def _until_sprung(folder: Path) -> None:
+    while not in_process.has_sprung(folder):  # noqa: ASYNC110 another process creates the file
+        await asyncio.sleep(0.01)
+
+
+async def _is_leader(process: Supervised) -> bool:
+    async with contextlib.aclosing(Channel(f"{HOST}:{process.spec.port}")) as channel:
+        with contextlib.suppress(ServiceError):
+            return (await ask_status(channel, timeout_s=1)).role == "leader"
+    return False
+
+
+async def _hand_leadership(process: Supervised, others: list[Supervised]) -> None:
+    """Returns when the process leads its cluster. Without our Raft, the cluster chooses."""
+    cluster = in_process.cluster_of(process.spec.name)
+    peers = [f"{HOST}:{other.spec.port}" for other in others if in_process.cluster_of(other.spec.name) == cluster]
+    if not peers:
+        return
+    async with contextlib.aclosing(ClusterChannel(peers)) as channel:
+        stub = raft_pb2_grpc.RaftAdminServiceStub(channel)  # type: ignore[arg-type]
+        request = raft_pb2.TransferLeadershipRequest(node_id=process.spec.name)
+        while not await _is_leader(process):
+            try:
+                await stub.TransferLeadership(request, timeout=1)
+            except Unimplemented:
+                return
+            except ServiceError:
+                # There is no leader yet, or the process has not caught up.
+                await asyncio.sleep(0.05)
+
+
+def _signal(process: Supervised, number: signal.Signals) -> None:
+    with contextlib.suppress(ProcessLookupError):
+        if process.process is not None:
+            process.process.send_signal(number)
+
+
+# How a process ends at a point.
+_AT_POINTS: Final[Mapping[FaultKind, signal.Signals]] = {
+    FaultKind.DIE_AT: signal.SIGKILL,
+    FaultKind.PAUSE_AT: signal.SIGSTOP,
+}
+_HARMS: Final[Mapping[FaultKind, _Harm]] = {
+    FaultKind.KILL: _kill,
+    FaultKind.DOWN: _keep_down,
+    FaultKind.PAUSE: _pause,
+    FaultKind.CUT: _lose(1, both_ways=True),
+    FaultKind.DEAFEN: _lose(1, both_ways=False),
+    FaultKind.SLOW: _lose(LOST_PACKETS_WHEN_SLOW, both_ways=True),
+    FaultKind.DISK: _slow_disk,
+}

@@ -1,0 +1,92 @@
+"""Starts the lab when somebody opens its link, and gives it the processes to watch and to break."""
+
+import asyncio
+import contextlib
+import secrets
+import socket
+from collections.abc import Mapping
+from typing import Final
+
+from bookstore.launcher.state import ProcessState
+from bookstore.launcher.supervisor import Supervised
+from bookstore.launcher.system import HOST, ORCHESTRATOR, PAYMENT
+from lab.board import Board
+from lab.faults.in_process import cluster_of
+from lab.faults.injector import Faults
+from utils.observe.logging import get_logger
+
+log = get_logger()
+
+PORT: Final = 8082
+_PAUSE_AFTER_ERROR_S: Final = 1.0
+
+
+class Lab:
+    """Listens from its creation on, at `link`."""
+
+    def __init__(self, processes: Mapping[str, Supervised], *, on_free_port: bool) -> None:
+        self._processes = processes
+        self._board = Board()
+        self._faults = Faults(processes, self.changed)
+        self._listening = _listen(on_free_port=on_free_port)
+        self._token = secrets.token_urlsafe(16)
+        self.link = f"http://localhost:{self._listening.getsockname()[1]}/{self._token}/"
+
+    def changed(self) -> None:
+        """A process has started or ended, or its health or its fault has changed."""
+        self._board.put("processes", tuple(map(state_of, self._processes.values())))
+        self._board.put("faults", tuple(self._faults.active.values()))
+
+    async def run(self) -> None:
+        """Runs until it is cancelled. Then all faults are over.
+
+        After an error, the lab starts again at the same link.
+        """
+        while True:
+            await _readable(self._listening)
+            try:
+                await self._serve()
+            except Exception:
+                log.exception("the lab has ended, and starts again when somebody opens it")
+            await asyncio.sleep(_PAUSE_AFTER_ERROR_S)
+
+    async def _serve(self) -> None:
+        # Who does not open the lab does not pay for its libraries.
+        from lab import session  # noqa: PLC0415
+
+        addresses = {name: f"{HOST}:{process.spec.port}" for name, process in self._processes.items()}
+        nodes = {
+            cluster: {name: address for name, address in addresses.items() if cluster_of(name) == cluster}
+            for cluster in session.CLUSTERS
+        }
+        places = session.Places(nodes, addresses[ORCHESTRATOR], addresses[PAYMENT])
+        try:
+            # The server closes its socket when it ends. The other one keeps the port.
+            with self._listening.dup() as listening:
+                await session.run(self._board, places, self._faults, listening, self._token)
+        finally:
+            await self._faults.end()
+
+
+def state_of(process: Supervised) -> ProcessState:
+    return ProcessState(
+        process.spec.name, process.spec.port, process.pid, process.healthy, process.restarts, process.problem
+    )
+
+
+def _listen(*, on_free_port: bool) -> socket.socket:
+    """The usual port, if it is free."""
+    with contextlib.suppress(OSError):
+        if not on_free_port:
+            return socket.create_server((HOST, PORT))
+    return socket.create_server((HOST, 0))
+
+
+async def _readable(listening: socket.socket) -> None:
+    loop = asyncio.get_running_loop()
+    connected = asyncio.Event()
+    loop.add_reader(listening, connected.set)
+    try:
+        await connected.wait()
+    finally:
+        loop.remove_reader(listening)

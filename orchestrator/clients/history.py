@@ -1,0 +1,83 @@
+"""Collects an order's story from the services that have a part of it."""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+import msgspec
+
+from orchestrator.history import Claim, OrderHistory
+from orchestrator.problems import ComponentUnavailable, OrderNotFound
+from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE
+from utils.domain.order_record import OrderState
+from utils.pb import story_pb2, story_pb2_grpc
+from utils.pb.convert import history_from_proto, order_record_from_proto
+from utils.rpc.blocking import BlockingRuntime
+from utils.rpc.channel import Channel
+from utils.rpc.cluster import ClusterChannel
+from utils.rpc.errors import NotFound, ServiceError
+
+_TIMEOUT_S: Final = 3.0
+
+
+class HistoryClient:
+    def __init__(
+        self, runtime: BlockingRuntime, clusters: Mapping[str, Sequence[str]], participants: Mapping[str, str]
+    ) -> None:
+        """Takes addresses by the host's name in stories. The database is a cluster, so it is not in `participants`."""
+        self._runtime = runtime
+        runtime.run(self._open(clusters, participants))
+
+    async def _open(self, clusters: Mapping[str, Sequence[str]], participants: Mapping[str, str]) -> None:
+        self._others: dict[str, Channel | ClusterChannel] = {
+            **{name: ClusterChannel(addresses) for name, addresses in clusters.items()},
+            **{name: Channel(address) for name, address in participants.items()},
+        }
+        self._queue = self._others.pop(ORDER_QUEUE)
+
+    def story(self, order_id: str) -> OrderHistory:
+        """Raises OrderNotFound and ComponentUnavailable."""
+        return self._runtime.run(self._story(order_id))
+
+    def close(self) -> None:
+        self._runtime.run(self._close())
+
+    async def _close(self) -> None:
+        await asyncio.gather(*(channel.close() for channel in (self._queue, *self._others.values())))
+
+    async def _story(self, order_id: str) -> OrderHistory:
+        # The queue comes first. The other services then know at least everything that led to its answer.
+        answer = await self._ask(self._queue, order_id)
+        if isinstance(answer, NotFound):
+            raise OrderNotFound("There is no order with this id.")
+        if isinstance(answer, ServiceError):
+            raise ComponentUnavailable("The order cannot be asked for just now. Please try again.") from answer
+        claim = Claim(answer.claimed_by, answer.claimed_in_epoch) if answer.claimed_by else None
+        story = OrderHistory(order_record_from_proto(answer.record), history_from_proto(answer.events), claim)
+        if story.record.state is not OrderState.PENDING:
+            return story
+        answers = await asyncio.gather(*(self._ask(channel, order_id) for channel in self._others.values()))
+        return _joined(story, dict(zip(self._others, answers, strict=True)))
+
+    async def _ask(self, channel: Channel | ClusterChannel, order_id: str) -> Any:
+        """Returns the answer, or the ServiceError."""
+        stub = story_pb2_grpc.StoryServiceStub(channel)  # type: ignore[arg-type]
+        try:
+            return await stub.GetStory(story_pb2.GetStoryRequest(order_id=order_id), timeout=_TIMEOUT_S)
+        except ServiceError as error:
+            return error
+
+
+def _joined(story: OrderHistory, answers: dict[str, Any]) -> OrderHistory:
+    missing = {part: answer.message for part, answer in answers.items() if isinstance(answer, ServiceError)}
+    answers = {part: answer for part, answer in answers.items() if part not in missing}
+    events = (*story.events, *(event for answer in answers.values() for event in history_from_proto(answer.events)))
+    executor = answers.get(ORDER_EXECUTOR)
+    under_way = executor.under_way if executor is not None and executor.HasField("under_way") else None
+    return msgspec.structs.replace(
+        story,
+        # The executors also return the events that the participants have acknowledged, so some events come twice.
+        events=tuple({(event.host, event.clock[event.host]): event for event in events}.values()),
+        under_way=None if under_way is None else (under_way.epoch, under_way.number),
+        missing=missing,
+    )

@@ -1,0 +1,263 @@
+"""The three services that verify an order."""
+
+import asyncio
+import contextlib
+import enum
+from collections import deque
+from collections.abc import Collection, Mapping
+from concurrent.futures import Future
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import asdict
+
+from orchestrator.schemas import PricedCheckout
+from utils.clocks.history import HistoryEvent
+from utils.clocks.vector_clock import VectorClock
+from utils.domain.order import Book, PaymentInstrument, PaymentMethod, Reason
+from utils.observe.logging import get_logger
+from utils.pb import (
+    convert,
+    fraud_detection_pb2,
+    fraud_detection_pb2_grpc,
+    suggestions_pb2,
+    suggestions_pb2_grpc,
+    transaction_verification_pb2,
+    transaction_verification_pb2_grpc,
+    verification_pb2,
+    verification_pb2_grpc,
+)
+from utils.rpc.blocking import BlockingRuntime
+from utils.rpc.channel import Channel
+from utils.rpc.errors import ServiceError
+from utils.verification import wire
+
+log = get_logger()
+
+SUGGESTIONS_MAX: Final = 5
+# For Stop and Forget. If a service misses them, its run expires by itself.
+_NOTICE_TIMEOUT_S: Final = 2.0
+# Runs that are over wait so long for the next order, which takes the news along. Then they get calls of their own.
+FORGET_AFTER_S: Final = 0.2
+
+
+class Service(enum.StrEnum):
+    """The three services that verify an order, by their names in clocks and logs."""
+
+    TRANSACTION_VERIFICATION = "transaction_verification"
+    FRAUD_DETECTION = "fraud_detection"
+    SUGGESTIONS = "suggestions"
+
+
+class VerificationRun(msgspec.Struct, frozen=True):
+    """One attempt to verify an order."""
+
+    order_id: str
+    # 16 random hexadecimal digits. They tell this attempt from a retry through another orchestrator.
+    run: str
+    clock: VectorClock
+    timeout_s: float
+
+
+class ServiceResult(msgspec.Struct, frozen=True):
+    """How a service ended its part of a run. `reasons` are those of all its events."""
+
+    clock: VectorClock
+    reasons: tuple[Reason, ...] = ()
+    # Whether the service ended before all its events had happened. Without reasons, another service stopped the run.
+    stopped: bool = False
+    # The events that happened at the service, in order.
+    events: tuple[HistoryEvent, ...] = ()
+
+
+class Finding(msgspec.Struct, frozen=True):
+    """The answer of one service about an order."""
+
+    outcome: ServiceResult
+    # Only transaction verification sets it, once event C has happened.
+    instrument: PaymentInstrument | None = None
+    # Only fraud detection sets it.
+    risk_score: int = 0
+    # Only suggestions sets it.
+    books: tuple[Book, ...] = ()
+
+
+class VerificationClient:
+    """Calls the three services.
+
+    The services also call each other. Each request names their `addresses`, so that one order stays with the same
+    replicas.
+    """
+
+    def __init__(self, runtime: BlockingRuntime, addresses: Mapping[Service, str]) -> None:
+        self._runtime = runtime
+        self._addresses = dict(addresses)
+        # What each service is to forget. Every thread may add and take.
+        self._over: dict[Service, deque[verification_pb2.ForgetRequest]] = {service: deque() for service in Service}
+        self._is_forgetting = False
+        self._forgetting: Future[None] | None = None
+        runtime.run(self._open())
+
+    async def _open(self) -> None:
+        self._channels = {service: Channel(address) for service, address in self._addresses.items()}
+        channels: dict[Service, Any] = dict(self._channels)
+        self._peers = {
+            service: verification_pb2_grpc.VerificationPeerStub(channel) for service, channel in channels.items()
+        }
+        self._transaction_verification = transaction_verification_pb2_grpc.TransactionVerificationServiceStub(
+            channels[Service.TRANSACTION_VERIFICATION]
+        )
+        self._fraud_detection = fraud_detection_pb2_grpc.FraudDetectionServiceStub(channels[Service.FRAUD_DETECTION])
+        self._suggestions = suggestions_pb2_grpc.SuggestionsServiceStub(channels[Service.SUGGESTIONS])
+
+    def begin(self, service: Service, order: PricedCheckout, run: VerificationRun) -> "Future[Finding]":
+        """Starts one service's part. Cancelling the future cancels the call at the service.
+
+        The future ends with the finding or with a `utils.rpc.errors.ServiceError`, within the run's timeout.
+        """
+        calls = {
+            Service.TRANSACTION_VERIFICATION: self._verify_transaction,
+            Service.FRAUD_DETECTION: self._detect_fraud,
+            Service.SUGGESTIONS: self._suggest_books,
+        }
+        return self._runtime.submit(calls[service](order, run))
+
+    def stop(self, run: VerificationRun, cause: str) -> None:
+        """Tells all three services that an event has failed. Returns at once and never raises."""
+        self._runtime.submit(self._stop(run, cause))
+
+    def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[Service]) -> None:
+        """Tells all three services to forget the run. Returns at once and never raises.
+
+        `services` are those whose results are part of the final clock. They compare their own clocks with it.
+        """
+        clock = convert.clock_to_proto(final_clock.entries)
+        for service, over in self._over.items():
+            # Without its outcome, the final clock may lack events of a service that the service itself has counted.
+            over.append(
+                verification_pb2.ForgetRequest(run_id=_run_id(run), final_clock=clock if service in services else None)
+            )
+        if not self._is_forgetting:
+            self._is_forgetting = True
+            self._forgetting = self._runtime.submit(self._forget_later())
+
+    def close(self) -> None:
+        if self._forgetting is not None:
+            self._forgetting.cancel()
+        self._runtime.run(self._close())
+
+    async def _close(self) -> None:
+        await self._forget_rest()
+        await asyncio.gather(*(channel.close() for channel in self._channels.values()))
+
+    async def _stop(self, run: VerificationRun, cause: str) -> None:
+        request = verification_pb2.StopRequest(run_id=_run_id(run), cause=cause)
+        await asyncio.gather(
+            *(self._notify(service, run.order_id, peer.Stop, request) for service, peer in self._peers.items())
+        )
+
+    async def _forget_later(self) -> None:
+        await asyncio.sleep(FORGET_AFTER_S)
+        self._is_forgetting = False
+        await self._forget_rest()
+
+    async def _forget_rest(self) -> None:
+        """Tells the services what no order has taken along."""
+        while rest := [(service, request) for service in Service for request in self._take_over(service)]:
+            await asyncio.gather(
+                *(
+                    self._notify(service, request.run_id.order_id, self._peers[service].Forget, request)
+                    for service, request in rest
+                )
+            )
+
+    def _take_over(self, service: Service) -> list[verification_pb2.ForgetRequest]:
+        taken: list[verification_pb2.ForgetRequest] = []
+        with contextlib.suppress(IndexError):
+            while len(taken) < wire.OVER_MAX:
+                taken.append(self._over[service].popleft())
+        return taken
+
+    async def _notify(self, service: Service, order_id: str, method: Any, request: Any) -> None:
+        try:
+            await method(request, timeout=_NOTICE_TIMEOUT_S)
+        except ServiceError as error:
+            log.warning("a service missed the end of a run", order_id=order_id, peer=service, error=error.message)
+
+    async def _verify_transaction(self, order: PricedCheckout, run: VerificationRun) -> Finding:
+        response = await self._transaction_verification.VerifyTransaction(
+            transaction_verification_pb2.VerifyTransactionRequest(
+                **self._order_fields(order, run, Service.TRANSACTION_VERIFICATION),
+                unknown_titles=order.unknown_titles,
+                terms_accepted=order.request.terms_accepted,
+            ),
+            timeout=run.timeout_s,
+        )
+        instrument = convert.instrument_from_proto(response.instrument) if response.HasField("instrument") else None
+        return Finding(_outcome(Service.TRANSACTION_VERIFICATION, response.outcome), instrument=instrument)
+
+    async def _detect_fraud(self, order: PricedCheckout, run: VerificationRun) -> Finding:
+        response = await self._fraud_detection.DetectFraud(
+            fraud_detection_pb2.DetectFraudRequest(
+                **self._order_fields(order, run, Service.FRAUD_DETECTION),
+                amount_cents=order.amount_cents,
+                device_language=order.request.device_language,
+            ),
+            timeout=run.timeout_s,
+        )
+        return Finding(_outcome(Service.FRAUD_DETECTION, response.outcome), risk_score=response.risk_score)
+
+    async def _suggest_books(self, order: PricedCheckout, run: VerificationRun) -> Finding:
+        response = await self._suggestions.SuggestBooks(
+            suggestions_pb2.SuggestBooksRequest(
+                start=self._start(run, Service.SUGGESTIONS),
+                titles=[item.title for item in order.items],
+                customer_hash=order.customer_hash,
+                limit=SUGGESTIONS_MAX,
+            ),
+            timeout=run.timeout_s,
+        )
+        books = tuple(convert.book_from_proto(book) for book in response.books)
+        return Finding(_outcome(Service.SUGGESTIONS, response.outcome), books=books)
+
+    def _order_fields(self, order: PricedCheckout, run: VerificationRun, service: Service) -> dict[str, Any]:
+        """The fields that transaction verification and fraud detection both take."""
+        request = order.request
+        by_card = request.payment_method is PaymentMethod.CARD
+        with_cvv = service is Service.TRANSACTION_VERIFICATION
+        return {
+            "start": self._start(run, service),
+            "customer": asdict(request.customer),
+            "billing_address": asdict(request.billing_address),
+            "items": [asdict(item) for item in request.items],
+            "payment_method": convert.payment_method_to_proto(request.payment_method),
+            "card": convert.card_to_proto(request.card, with_cvv=with_cvv) if by_card else None,
+            "bank_account": None if by_card else asdict(request.bank_account),
+        }
+
+    def _start(self, run: VerificationRun, service: Service) -> verification_pb2.RunStart:
+        return verification_pb2.RunStart(
+            run_id=_run_id(run),
+            clock=convert.clock_to_proto(run.clock.entries),
+            # Shorter than our own timeout, so that a late service can still answer.
+            deadline_ms=max(1, int(run.timeout_s * 900)),
+            peers={str(name): address for name, address in self._addresses.items()},
+            over=self._take_over(service),
+        )
+
+
+def _run_id(run: VerificationRun) -> verification_pb2.RunId:
+    return verification_pb2.RunId(order_id=run.order_id, run=run.run)
+
+
+def _outcome(service: Service, message: verification_pb2.RunOutcome) -> ServiceResult:
+    events = tuple(
+        HistoryEvent(service, event.value, VectorClock(convert.clock_from_proto(clock)))
+        for event, clock in zip(wire.events(message.events), message.event_clocks, strict=False)
+    )
+    return ServiceResult(
+        clock=VectorClock(convert.clock_from_proto(message.clock)),
+        reasons=tuple(convert.reason_from_proto(reason) for reason in message.reasons),
+        stopped=message.stopped,
+        events=events,
+    )

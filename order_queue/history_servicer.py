@@ -1,0 +1,24 @@
+"""StoryService of the queue: what has happened to an order, and which executor holds it."""
+
+from typing import Any
+
+from order_queue.node_servicer import NodeServicer
+from utils.pb import story_pb2 as pb, story_pb2_grpc
+from utils.pb.convert import history_to_proto, order_id_from_proto, order_record_to_proto
+from utils.rpc.errors import NotFound
+
+
+class HistoryServicer(NodeServicer, story_pb2_grpc.StoryServiceServicer):
+    async def GetStory(self, request: pb.GetStoryRequest, context: Any) -> pb.GetStoryResponse:
+        """Linearizable, except for the claim, which is not replicated."""
+        order_id = order_id_from_proto(request.order_id)
+        await self._confirm_leadership(context)
+        record = self._machine.record(order_id)
+        if self._machine.is_forgotten(order_id):
+            record = await self._read_archived(order_id)
+        if record is None:
+            raise NotFound(f"order {order_id} is not known")
+        response = pb.GetStoryResponse(events=history_to_proto(record.story), record=order_record_to_proto(record))
+        if not record.ended_index and order_id in self._claims.held:
+            response.claimed_by, response.claimed_in_epoch = self._claims.executor_id, self._claims.epoch
+        return response

@@ -1,0 +1,127 @@
+"""Each fault takes effect on a real process, and ends by itself."""
+
+import asyncio
+import os
+import socket
+import sys
+import time
+from collections.abc import AsyncIterator, Callable
+from pathlib import Path
+
+import pytest
+
+from bookstore.launcher.supervisor import Supervised, Supervisor
+from bookstore.launcher.system import HOST, ProcessSpec, free_ports
+from lab.faults.injector import Fault, FaultKind, Faults
+from tests.integration.bookstore.test_supervisor import WAIT_S, AlwaysHealthy
+from tests.support.platforms import needs_linux
+from tests.support.waiting import eventually_async
+
+needs_packet_loss = needs_linux("socket filters")
+
+NAME = "echo"
+ECHO = """
+import socket, sys
+listening = socket.create_server(("127.0.0.1", int(sys.argv[1])))
+while True:
+    connection = listening.accept()[0]
+    while data := connection.recv(100):
+        connection.sendall(data)
+"""
+
+
+class Echo:
+    """A supervised process that repeats what it hears. A test asks it to see whether it is there."""
+
+    def __init__(self, directory: Path) -> None:
+        self.port = free_ports([NAME])[NAME]
+        spec = ProcessSpec(NAME, (sys.executable, "-c", ECHO, str(self.port)), dict(os.environ), self.port, "grpc")
+        self._changed = asyncio.Event()
+        self.supervisor = Supervisor([spec], directory, AlwaysHealthy(), self._changed.set)
+        self.faults = Faults(self.supervisor.processes, self._changed.set)
+
+    @property
+    def process(self) -> Supervised:
+        return self.supervisor.processes[NAME]
+
+    async def until(self, condition: Callable[[], bool]) -> None:
+        async with asyncio.timeout(WAIT_S):
+            while not condition():
+                await self._changed.wait()
+                self._changed.clear()
+
+    async def begin(self, kind: FaultKind, duration_s: float) -> Fault:
+        """Returns the fault when it shows."""
+        self.faults.begin(Fault(kind, NAME, duration_s))
+        await self.until(lambda: any(fault.kind is kind and fault.effect for fault in self.faults.active.values()))
+        return self.faults.active[NAME]
+
+    async def connect(self) -> socket.socket:
+        def connected() -> socket.socket | None:
+            try:
+                return socket.create_connection((HOST, self.port))
+            except ConnectionRefusedError:
+                return None
+
+        return await eventually_async(connected, "the process listens", WAIT_S)
+
+
+def hears(connection: socket.socket, timeout_s: float) -> bool:
+    connection.settimeout(timeout_s)
+    connection.sendall(b"x")
+    try:
+        return connection.recv(100) != b""
+    except TimeoutError:
+        return False
+
+
+@pytest.fixture
+async def echo(tmp_path: Path) -> AsyncIterator[Echo]:
+    echo = Echo(tmp_path)
+    echo.supervisor.start()
+    await echo.until(lambda: echo.supervisor.all_healthy)
+    yield echo
+    await echo.faults.end()
+    await echo.supervisor.stop()
+
+
+async def test_a_killed_process_comes_back_at_once(echo: Echo) -> None:
+    killed = echo.process.pid
+    fault = await echo.begin(FaultKind.KILL, 30)
+    assert fault.effect == f"process {killed} has ended"
+    await echo.until(lambda: not echo.faults.active)
+    assert echo.process.pid not in (None, killed)
+
+
+async def test_a_process_is_kept_down_for_its_time(echo: Echo) -> None:
+    began = time.monotonic()
+    await echo.begin(FaultKind.DOWN, 1)
+    await echo.until(lambda: echo.process.pid is not None)
+    # Without the fault, it would be restarted after 0.2 s.
+    assert time.monotonic() - began > 0.9
+    assert not echo.faults.active
+
+
+@pytest.mark.parametrize(
+    "kind",
+    [FaultKind.PAUSE, *(pytest.param(kind, marks=needs_packet_loss) for kind in (FaultKind.CUT, FaultKind.DEAFEN))],
+)
+async def test_a_silent_process_answers_after_its_time(echo: Echo, kind: FaultKind) -> None:
+    with await echo.connect() as connection:
+        assert hears(connection, WAIT_S)
+        fault = await echo.begin(kind, 1.5)
+        assert "stopped" in fault.effect if kind is FaultKind.PAUSE else "drops packets" in fault.effect
+        assert not hears(connection, 0.3)
+        await echo.until(lambda: not echo.faults.active)
+        assert hears(connection, WAIT_S)
+
+
+@needs_packet_loss
+async def test_the_next_fault_replaces_the_last_one_and_heal_ends_all(echo: Echo) -> None:
+    await echo.begin(FaultKind.PAUSE, 60)
+    await echo.begin(FaultKind.CUT, 60)
+    assert echo.faults.active[NAME].kind is FaultKind.CUT
+    echo.faults.heal()
+    await echo.until(lambda: not echo.faults.active)
+    with await echo.connect() as connection:
+        assert hears(connection, WAIT_S)

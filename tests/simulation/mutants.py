@@ -1,0 +1,12 @@
+"""All bugs that are planted in Raft."""
+
+from tests.simulation import (
+    mutants_elections,
+    mutants_membership,
+    mutants_replication,
+    mutants_runtime,
+    mutants_storage,
+)
+from tests.simulation.mutation import bugs_in
+
+MUTANTS = bugs_in(mutants_elections, mutants_replication, mutants_membership, mutants_storage, mutants_runtime)
