@@ -7,7 +7,6 @@ No code logs card data. As a second safeguard, fields with the names of secrets 
 
 import logging
 import sys
-from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, TextIO, cast
@@ -15,12 +14,10 @@ from typing import Any, TextIO, cast
 import structlog
 
 from utils.config import ConfigError, from_environment, variable
-from utils.observe import metrics, tracing
+from utils.observe import log_export, metrics, tracing
 from utils.observe.telemetry import start_telemetry
 
 _MASKED = frozenset({"card", "card_number", "number", "cvv", "iban", "bank_account", "password", "api_key", "secret"})
-
-_also_to: list[Callable[[Mapping[str, Any]], None]] = []
 
 
 def _mask(_logger: Any, _method: str, event: Any) -> Any:
@@ -34,17 +31,6 @@ def _measure(_logger: Any, _method: str, event: Any) -> Any:
         metrics.record("bookstore.log.lines", 1, {"level": event["level"]})
     if str(event["event"]).startswith("alarm"):
         metrics.record("bookstore.alarms")
-    return event
-
-
-def also_to(write: Callable[[Mapping[str, Any]], None]) -> None:
-    """Calls `write` with the fields of each line. Libraries' lines are left out: its own library may write some."""
-    _also_to.append(write)
-
-
-def _copy(_logger: Any, _method: str, event: Any) -> Any:
-    for write in _also_to:
-        write(event)
     return event
 
 
@@ -91,7 +77,7 @@ def configure_logging(service: str, node_id: str) -> None:
         structlog.processors.format_exc_info,
     ]
     structlog.configure(
-        processors=[*shared, _copy, structlog.processors.JSONRenderer()],
+        processors=[*shared, log_export.processor, structlog.processors.JSONRenderer()],
         wrapper_class=structlog.make_filtering_bound_logger(logging.getLevelName(level)),
         logger_factory=structlog.WriteLoggerFactory(cast("TextIO", _StandardError())),
         cache_logger_on_first_use=True,

@@ -40,9 +40,9 @@ from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapProp
 from prometheus_client import start_http_server
 
 from utils.config import ConfigError
-from utils.observe import logging, metrics, tracing
+from utils.observe import log_export, metrics, tracing
+from utils.observe.config import TelemetryConfig
 from utils.observe.metrics import METRICS, Figure, Labels
-from utils.observe.telemetry import TelemetryConfig
 
 _SCOPE: Final = "bookstore"
 _SEVERITIES: Final = {
@@ -96,7 +96,7 @@ def start(config: TelemetryConfig, service: str, node_id: str) -> Callable[[], N
         ending.callback(lines.shutdown)
         exporter = _otlp("log_exporter.OTLPLogExporter", config)
         lines.add_log_record_processor(BatchLogRecordProcessor(exporter, schedule_delay_millis=config.logs_delay_ms))
-        logging.also_to(_LogLines(lines).write)
+        log_export.use(_LogLines(lines).write)
     return ending.close
 
 
