@@ -1,16 +1,16 @@
-# Each target installs what it needs. It takes only Python 3.11+, make and a package registry.
-.PHONY: bench-growth bench-telemetry sbom audit help setup up down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-compose last-copy sim planted model linearizability golden
+# Each target installs what it needs. It requires only Python 3.11+, make and a package registry.
+.PHONY: bench-growth bench-telemetry sbom audit help setup up down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-compose last-copy sim mutants planted model linearizability golden
 .DEFAULT_GOAL := help
 
 export UV_PYTHON_DOWNLOADS := never
-# Otherwise each of dozens of processes would compile the packages that it imports.
+# Without precompiled bytecode, each of dozens of processes would compile the packages that it imports.
 export UV_COMPILE_BYTECODE := 1
 # The user may have set these variables for other programs.
 export UV_PROJECT_ENVIRONMENT := .venv
 unexport $(filter-out PYTHON,$(filter PYTHON%,$(.VARIABLES)))
 VENV := .venv
 PYTHON := $(VENV)/bin/python
-# If uv is not installed, it comes from the registry into an environment of its own.
+# If uv is not installed, it is installed into a separate virtual environment.
 UV := $(shell command -v uv 2>/dev/null || echo $(VENV)-uv/bin/uv)
 
 help: ## Shows what each target does
@@ -30,7 +30,7 @@ $(VENV)/.complete: pyproject.toml uv.lock
 up: setup ## Starts the bookstore on http://localhost:8080 and stops it on Ctrl-C
 	@$(PYTHON) -m bookstore up
 
-down: setup ## Stops the bookstore that runs
+down: setup ## Stops the running bookstore
 	@$(PYTHON) -m bookstore down
 
 reset: setup ## Stops the bookstore and deletes its data
@@ -43,19 +43,19 @@ status: setup ## Shows every process, its health and its memory
 PYTEST := $(PYTHON) -m pytest -p no:schemathesis --dist loadgroup --no-loadscope-reorder
 FIRST_TESTS := tests/promises tests/scenarios tests/unit
 
-test: setup ## Tests every promise of the README on a running bookstore, and each part alone: a few minutes
-	@echo "Testing every promise of the README on a bookstore of its own, and each part alone..."
+test: setup ## Tests every promise of the README on a running bookstore, and runs the unit tests
+	@echo "Testing every promise of the README on a separate bookstore, and running the unit tests..."
 	@$(PYTEST) -n 2 $(FIRST_TESTS)
-	@echo "All of these passed, less what is listed as skipped. 'make test-integration' is the next step of CI."
+	@echo "All tests passed, except for any that are listed as skipped. 'make test-integration' is the next step of CI."
 
 # CI runs these after `make test`. They cover every service, and need neither Docker nor a random seed.
 INTEGRATION_TESTS := \
 	tests/integration tests/formats tests/page/test_ordering.py tests/page/test_course_template.py tests/page/test_absence.py \
-	$(addprefix tests/e2e/test_,checkout.py fulfilment.py macos.py refunds.py story.py) \
+	$(addprefix tests/e2e/test_,checkout.py fulfilment.py macos.py refunds.py event_history.py) \
 	$(addprefix tests/deploy/test_,kubernetes_callers.py kubernetes_meaning.py laptops.py stack.py) \
 	tests/model tests/orders tests/secrets tests/simulation
 
-test-integration: setup ## Tests services together, the page in a browser, and faults: a fixed choice that CI runs
+test-integration: setup ## Tests services together, the page in a browser, and faults; CI runs this fixed selection
 	@$(PYTEST) -n 3 -m "not slow" $(INTEGRATION_TESTS)
 
 test-all: setup ## Runs every test that 'make test' leaves out, with containers: about an hour
@@ -82,9 +82,9 @@ sbom: setup ## Lists the locked Python packages and the images' Debian packages 
 	@"$(UV)" export --quiet --locked --format cyclonedx1.5 --no-default-groups --group torch --no-emit-package py-rattler --output-file build/sbom.json >/dev/null
 	@$(PYTHON) -m deploy.sbom build/sbom.json
 
-audit: setup ## Asks osv.dev for known vulnerabilities of the locked packages
+audit: setup ## Queries osv.dev for known vulnerabilities of the locked packages
 	@"$(UV)" audit --locked $(if $(OSV_URL),--service-url $(OSV_URL)); status=$$?; if [ $$status = 2 ]; then \
-		echo "Nothing is known about vulnerabilities: osv.dev cannot be asked from here."; else exit $$status; fi
+		echo "Vulnerabilities were not checked: osv.dev is unreachable."; else exit $$status; fi
 
 proto: setup ## Generates the code of utils/pb/*.proto
 	@$(PYTHON) -m utils.pb.generate
@@ -95,7 +95,7 @@ golden: setup ## Writes the golden files of new formats (docs/formats.md)
 bench: setup ## Measures how fast a bookstore takes orders, and what they cost
 	@$(PYTHON) -m benchmarks.checkout
 
-bench-growth: setup ## Shows the load of each process when a bookstore is full, also with more orchestrators
+bench-growth: setup ## Shows the load of each process when a bookstore is saturated, also with more orchestrators
 	@$(PYTHON) -m benchmarks.growth $(if $(SECONDS),--seconds $(SECONDS)) $(if $(CELLS),--cells $(CELLS)) $(if $(CLIENTS),--clients $(CLIENTS))
 
 bench-telemetry: setup ## Shows what it costs to trace 1 % of the orders, or all, and to log them (SECONDS=n, ROUNDS=n)
@@ -110,7 +110,7 @@ bench-raft: setup ## Compares commits/s of utils/raft, pysyncobj and etcd; FAILO
 bench-suggest: setup ## Measures how well and how fast books are found and recommended
 	@$(PYTHON) -m benchmarks.suggestions
 
-chaos: setup ## Breaks a bookstore of its own while clients order, and checks every promise (CYCLES=n, SEED=n)
+chaos: setup ## Injects faults into a separate bookstore under load, and checks every promise (CYCLES=n, SEED=n)
 	@$(PYTHON) -m tests.chaos $(if $(CYCLES),--cycles $(CYCLES)) $(if $(SEED),--seed $(SEED))
 
 chaos-compose: setup ## Does the same in containers, and also breaks their networks and disks (CYCLES=n, SEED=n)
@@ -119,14 +119,17 @@ chaos-compose: setup ## Does the same in containers, and also breaks their netwo
 last-copy: setup ## Lets 50 buyers order the last copy of a book, 100 times (ROUNDS=n)
 	@LAST_COPY_ROUNDS=$(or $(ROUNDS),100) $(PYTHON) -m pytest tests/promises -k last_copy
 
-sim: setup ## Simulates Raft clusters under faults from seeds, and plants bugs (SEEDS=n, SEED=first, or NEW_BASE=1)
+sim: setup ## Simulates Raft clusters under faults from seeds, and runs its mutation tests (SEEDS=n, SEED=first, or NEW_BASE=1)
 	@$(PYTHON) -m tests.simulation --seeds $(or $(SEEDS),20000) $(if $(SEED),--seed $(SEED)) $(if $(NEW_BASE),--new-base)
 
-linearizability: setup ## Kills, pauses and cuts off nodes, and checks the answers that clients got (ROUNDS=n, SEED=n)
+linearizability: setup ## Kills, pauses and partitions nodes, and checks that the responses are linearizable (ROUNDS=n, SEED=n)
 	@$(PYTHON) -m tests.linearizability $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SEED),--seed $(SEED))
 
-planted: setup ## Plants one bug at a time in the code that orders pass, and shows which test finds it
+mutants: setup ## Runs mutation testing on the order flow, and shows which test kills each mutant
 	@$(PYTHON) -m tests.orders
 
-model: setup ## Explores every order of events of two-phase commit, in a model and in the real code
+# The released name of `mutants`.
+planted: mutants
+
+model: setup ## Explores every interleaving of two-phase commit, in a model and in the real code
 	@$(PYTHON) -m tests.model

@@ -24,7 +24,7 @@ _T = TypeVar("_T")
 
 
 class ConfigError(Exception):
-    """A variable is missing or wrong. The message names it and says what it should be."""
+    """A variable is missing or invalid. The message names the variable and its valid values."""
 
 
 def variable(
@@ -48,7 +48,7 @@ def variable(
 
 
 def from_environment(config_type: type[_T], environment: Mapping[str, str] | None = None) -> _T:
-    """Raises ConfigError. `environment` is for tests."""
+    """Reads `environment`, or `os.environ` by default. Raises ConfigError if a variable is missing or invalid."""
     environment = os.environ if environment is None else environment
     hints = get_type_hints(config_type)
     values: dict[str, Any] = {}
@@ -114,7 +114,7 @@ def _node(name: str, text: str) -> tuple[str, str]:
     node, separator, address = text.partition("=")
     if not separator:
         node, address = text.rpartition(":")[0], text
-        # The node would have another name than its host.
+        # A dotted name or an IPv6 address cannot double as a node name.
         if "." in node or ":" in node:
             raise ConfigError(f"{name} must say the name of the node at {text}: <name>={text}")
     if not node or not address:
@@ -123,10 +123,10 @@ def _node(name: str, text: str) -> tuple[str, str]:
 
 
 def _bind_host(text: str) -> str:
-    """Returns the IP address to listen on. Servers differ in what other forms they accept."""
+    """Resolves BIND_HOST to an IP address, which is the only form that all our servers accept."""
     host = text.strip().removeprefix("[").removesuffix("]") or "0.0.0.0"
     try:
-        # If a name has both kinds of addresses, take IPv4.
+        # Prefer IPv4 if the name has both an IPv4 and an IPv6 address.
         found = sorted(socket.getaddrinfo(host, None, type=socket.SOCK_STREAM), key=lambda entry: entry[0])
     except (OSError, UnicodeError) as error:
         raise ConfigError(f"BIND_HOST must be an address or a name of this machine, not {text!r}: {error}") from None

@@ -1,8 +1,8 @@
-"""Stored data begins with one byte for the version of its format. The content in msgpack follows.
+"""Versioned encoding of stored data: one version byte, followed by msgpack.
 
-Data without this byte begins with a map or an array, which is 0x80 or higher, and counts as version 1. A program writes
-its own version and reads that and all earlier ones. It refuses later ones, because it cannot know what it would miss.
-docs/formats.md has the rules for changing a format.
+Data without a version byte starts with a msgpack map or array (0x80 or higher), and counts as version 1. A program
+writes its own version, reads all earlier ones, and refuses later ones. docs/formats.md has the rules for changing a
+format.
 """
 
 from typing import Any, Final, Generic, TypeVar
@@ -49,7 +49,7 @@ class Format(Generic[T]):
     """Encodes and decodes one kind of stored value."""
 
     def __init__(self, what: str, kind: Any, *, version: int) -> None:
-        """Errors call the value `what`. `kind` is its type. `version` is the latest one, which `encode` writes."""
+        """`what` names the value in errors, `kind` is its type, and `version` is the version that `encode` writes."""
         assert VERSION_WITHOUT_BYTE < version < _WITHOUT_VERSION_MIN
         self.what = what
         self.version = version
@@ -58,11 +58,11 @@ class Format(Generic[T]):
         self._decoder: msgspec.msgpack.Decoder[T] = msgspec.msgpack.Decoder(kind)
 
     def encode(self, value: T) -> bytes:
-        """Equal values give equal bytes."""
+        """The encoding is deterministic: equal values give equal bytes."""
         return self._prefix + self._encoder.encode(value)
 
     def decode(self, data: bytes) -> T:
-        """Raises FormatTooNewError, and msgspec.DecodeError for data of another kind."""
+        """Raises FormatTooNewError for a later version, and msgspec.DecodeError for malformed data."""
         version = data[0] if data else VERSION_WITHOUT_BYTE
         if version >= _WITHOUT_VERSION_MIN:
             return self._decoder.decode(data)

@@ -1,9 +1,8 @@
 """Checks the health of a service (grpc.health.v1): `python -m utils.health_check [--alive] host:port`.
 
-The exit status is 0 if the service is ready, or with `--alive` if it answers at all. A node that waits for a leader is
-alive but not ready, and a restart would not help it.
-
-The check uses the certificate of the service beside it, because every service may check its own health.
+The exit status is 0 if the service is ready. With `--alive`, any response is enough: a node without a leader is not
+ready, but a restart would not help it. The check uses the service's own certificate, since every service may check its
+own health.
 """
 
 import sys
@@ -24,7 +23,7 @@ def main() -> None:
         credentials = credentials_from(from_environment(TlsConfig)).channel()
     except ConfigError as error:
         raise SystemExit(str(error)) from None
-    # A proxy that the environment names cannot reach this container.
+    # A proxy from the environment could not reach this container.
     options = [("grpc.enable_http_proxy", 0)]
     with (
         grpc.secure_channel(address, credentials, options)

@@ -1,4 +1,4 @@
-"""Asks a node of any cluster whether it leads."""
+"""Queries a cluster node's role and leader, whichever engine it uses."""
 
 from typing import Any
 
@@ -12,15 +12,15 @@ from utils.rpc.errors import Unimplemented
 class NodeStatus(msgspec.Struct, frozen=True):
     node_id: str
     role: str
-    # The epoch, if executors elect by Bully.
+    # With the Bully election, this is the epoch.
     term: int
     leader_id: str
-    # Whether the node leads, and has committed an entry of its own term.
+    # True if the node is the leader and has committed an entry of its own term.
     ready: bool
 
 
 async def ask_status(channel: Channel, *, timeout_s: float) -> NodeStatus:
-    """Raises ServiceError."""
+    """Raises ServiceError if the call fails."""
     nodes: Any = raft_pb2_grpc.RaftServiceStub(channel)  # type: ignore[arg-type]
     try:
         status = await nodes.GetRaftStatus(raft_pb2.GetRaftStatusRequest(), timeout=timeout_s)

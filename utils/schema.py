@@ -1,7 +1,7 @@
-"""Brings the tables of a component in PostgreSQL to the version that the program knows.
+"""Migrates a component's PostgreSQL tables to the current version.
 
-Never change a released step. Add another one. If the database has a later version, the program logs that and goes on as
-if the database were not available. Checkout works without it.
+Never edit a released migration step; add a new one. If the schema is newer than the program, callers log the error and
+treat PostgreSQL as unavailable, which does not stop checkout.
 """
 
 from collections.abc import Sequence
@@ -12,7 +12,7 @@ from psycopg.rows import tuple_row
 
 from utils.formats import FormatTooNewError
 
-# An arbitrary number for the lock that all processes take here, because CREATE ... IF NOT EXISTS alone is a race.
+# An arbitrary advisory lock id. The lock is needed because concurrent CREATE ... IF NOT EXISTS statements race.
 _LOCK: Final = 7_402_115
 _VERSIONS: Final = """
 CREATE TABLE IF NOT EXISTS schema_versions (
@@ -25,10 +25,10 @@ CREATE TABLE IF NOT EXISTS schema_versions (
 
 
 async def migrate(connection: psycopg.AsyncConnection[Any], component: str, steps: Sequence[bytes]) -> None:
-    """Runs the steps that this database has not had, in one transaction. Step n leads to version n.
+    """Applies the missing steps in one transaction. Step n migrates to version n.
 
-    The first step must be repeatable, because an old database may have its tables but no recorded version. Raises
-    psycopg.Error, and psycopg.NotSupportedError if the database has a later version than the last step.
+    The first step must be idempotent, because an old database may have the tables but no recorded version. Raises
+    psycopg.Error, or psycopg.NotSupportedError if the schema is newer than the last step.
     """
     async with connection.transaction(), connection.cursor(row_factory=tuple_row) as cursor:
         await cursor.execute("SELECT pg_advisory_xact_lock(%s)", (_LOCK,))

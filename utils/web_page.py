@@ -1,4 +1,4 @@
-"""What all answers to a browser have in common."""
+"""HTTP headers that every response to a browser gets."""
 
 import mimetypes
 from collections.abc import Callable, Mapping
@@ -6,12 +6,12 @@ from collections.abc import Callable, Mapping
 from starlette.datastructures import Headers, MutableHeaders
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-# Some machines have an older name for it.
+# Some systems map .js to an obsolete MIME type.
 mimetypes.add_type("text/javascript", ".js")
 
 
 class PageHeaders:
-    """Adds its headers to every answer. `connect_to` returns whom the page may call, for the request's Host."""
+    """ASGI middleware for the headers. `connect_to` maps the request's Host to the origins that the page may call."""
 
     def __init__(self, app: ASGIApp, connect_to: Callable[[str], str]) -> None:
         self._app = app
@@ -21,8 +21,7 @@ class PageHeaders:
         async def send_with_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
                 headers = MutableHeaders(scope=message)
-                # Files keep their names when they change. So a browser asks each time, and mostly hears that it has the
-                # file.
+                # File names contain no content hash, so browsers must revalidate each file (usually a 304).
                 headers.setdefault("Cache-Control", "no-cache")
                 headers.update(security_headers(self._connect_to(Headers(scope=scope).get("Host", ""))))
             await send(message)
@@ -31,7 +30,7 @@ class PageHeaders:
 
 
 def security_headers(connect_to: str) -> Mapping[str, str]:
-    """The page runs only its own files. It calls only `connect_to`, which is written as in a policy."""
+    """Lets the page load only its own files, and connect only to `connect_to`, which is a CSP source list."""
     policy = (
         "default-src 'none'",
         "script-src 'self'",

@@ -1,1 +1,1 @@
-"""Structured logs and counters."""
+"""Structured logs, metrics and traces."""

@@ -10,10 +10,10 @@ _PROTOCOLS: Final = ("http/protobuf", "grpc")
 
 @dataclass(frozen=True)
 class TelemetryConfig:
-    """https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables says what they mean."""
+    """See https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables."""
 
     is_disabled: bool = variable("OTEL_SDK_DISABLED", default=False)
-    # The names of exporters.
+    # Each of these three lists exporter names.
     traces: tuple[str, ...] = variable("OTEL_TRACES_EXPORTER", default=())
     metrics: tuple[str, ...] = variable("OTEL_METRICS_EXPORTER", default=())
     logs: tuple[str, ...] = variable("OTEL_LOGS_EXPORTER", default=())
@@ -22,9 +22,9 @@ class TelemetryConfig:
     metrics_endpoint: str = variable("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT", default="")
     logs_endpoint: str = variable("OTEL_EXPORTER_OTLP_LOGS_ENDPOINT", default="")
     protocol: str = variable("OTEL_EXPORTER_OTLP_PROTOCOL", default="http/protobuf", choices=_PROTOCOLS)
-    # As long as spans wait. After a second, which is the SDK's default, most requests would be for a single order.
+    # This matches the delay for spans. With the SDK's default of 1 s, most exports would contain only one order.
     logs_delay_ms: int = variable("OTEL_BLRP_SCHEDULE_DELAY", default=5_000, minimum=0)
     prometheus_host: str = variable("OTEL_EXPORTER_PROMETHEUS_HOST", default="localhost")
     prometheus_port: int = variable("OTEL_EXPORTER_PROMETHEUS_PORT", default=9464, minimum=1, maximum=65535)
-    # The disk to watch.
+    # The usage of this directory's file system is reported as a metric.
     data_dir: str = variable("DATA_DIR", default="")

@@ -3,7 +3,7 @@
 from collections import Counter
 from typing import Final
 
-# Of suggestions: how many books wait for their vectors now.
+# The number of books whose embeddings the suggestions service has yet to compute.
 BOOKS_WITHOUT_VECTOR: Final = "suggestions.books_without_vector"
 
 _counters: Counter[str] = Counter()
@@ -15,5 +15,5 @@ def count(name: str, amount: int = 1) -> None:
 
 
 def counters() -> dict[str, int]:
-    """All counters as they are now."""
+    """Returns a copy of all counters."""
     return dict(_counters)

@@ -35,7 +35,7 @@ def _measure(_logger: Any, _method: str, event: Any) -> Any:
 
 
 class _StandardError:
-    """Drops a line that cannot be written, so that a node with a full disk can go on and hand over its leadership."""
+    """Drops a line that cannot be written, so that a node with a full disk can still transfer its leadership."""
 
     def write(self, text: str) -> None:
         with suppress(OSError):
@@ -55,7 +55,7 @@ class LogConfig:
 
 
 def configure_logging(service: str, node_id: str) -> None:
-    """Call this first in every `__main__`. Also starts telemetry.py. Raises ConfigError.
+    """Sets up logging and telemetry; call it first in every `__main__`. Raises ConfigError for an invalid LOG_LEVEL.
 
     Tracebacks do not show local variables.
     """
@@ -82,7 +82,7 @@ def configure_logging(service: str, node_id: str) -> None:
         logger_factory=structlog.WriteLoggerFactory(cast("TextIO", _StandardError())),
         cache_logger_on_first_use=True,
     )
-    # Libraries log through the standard library. They get the same format.
+    # Libraries use the standard `logging` module. Give their lines the same format.
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(
         structlog.stdlib.ProcessorFormatter(

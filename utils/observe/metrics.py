@@ -1,6 +1,6 @@
-"""What is measured. Nothing is kept, and nothing of OpenTelemetry is imported, until telemetry.py calls `use`.
+"""Defines all metrics. Recording does nothing, and OpenTelemetry is not imported, until sdk.py calls `use`.
 
-Labels have few values: never an order, a customer or a title that a customer typed.
+Labels must have low cardinality: never an order id, a customer, or a title that a customer typed.
 """
 
 import time
@@ -17,67 +17,53 @@ _NONE: Final[Labels] = {}
 @dataclass(frozen=True)
 class Metric:
     kind: Literal["counter", "up-down counter", "histogram", "gauge"]
-    # In UCUM, as OpenTelemetry wants it.
+    # A UCUM unit, as OpenTelemetry requires.
     unit: str
     meaning: str
 
 
 METRICS: Final = {
-    "http.server.request.duration": Metric("histogram", "s", "how long clients waited for an answer"),
-    "http.server.active_requests": Metric("up-down counter", "{request}", "requests that have no answer yet"),
-    "rpc.server.call.duration": Metric("histogram", "s", "how long a service took to answer a call"),
+    "http.server.request.duration": Metric("histogram", "s", "latency of HTTP requests"),
+    "http.server.active_requests": Metric("up-down counter", "{request}", "HTTP requests in progress"),
+    "rpc.server.call.duration": Metric("histogram", "s", "latency of gRPC calls, measured by the server"),
     "db.client.operation.duration": Metric("histogram", "s", "how long PostgreSQL took to read or write"),
-    "bookstore.connections.open": Metric(
-        "up-down counter",
-        "{connection}",
-        "connections to other processes that answer; calls to the others fail at once",
-    ),
-    "bookstore.retries": Metric("counter", "{retry}", "how often this process repeated something that had failed"),
-    "bookstore.orders.accepted": Metric("counter", "{order}", "orders that the queue has taken"),
-    "bookstore.orders.ended": Metric(
-        "counter", "{order}", "orders that were approved or rejected, and the first reason"
-    ),
-    "bookstore.orders.pending": Metric("up-down counter", "{order}", "accepted orders that have not ended"),
-    "bookstore.orders.unrecorded": Metric(
-        "up-down counter", "{order}", "ended orders that PostgreSQL does not have yet"
-    ),
-    "bookstore.orders.in_flight": Metric("up-down counter", "{order}", "orders that an executor has in hand"),
-    "bookstore.order.wait.duration": Metric("histogram", "s", "from an order's acceptance until an executor takes it"),
-    "bookstore.order.duration": Metric("histogram", "s", "from an order's acceptance until its end"),
+    "bookstore.connections.open": Metric("up-down counter", "{connection}", "healthy connections to other processes"),
+    "bookstore.retries": Metric("counter", "{retry}", "retries of failed operations"),
+    "bookstore.orders.accepted": Metric("counter", "{order}", "orders that the queue has accepted"),
+    "bookstore.orders.ended": Metric("counter", "{order}", "completed orders, by result and first reason"),
+    "bookstore.orders.pending": Metric("up-down counter", "{order}", "accepted orders that are not completed"),
+    "bookstore.orders.unrecorded": Metric("up-down counter", "{order}", "completed orders not yet in PostgreSQL"),
+    "bookstore.orders.in_flight": Metric("up-down counter", "{order}", "orders that an executor is processing"),
+    "bookstore.order.wait.duration": Metric("histogram", "s", "time from an order's acceptance until it is dequeued"),
+    "bookstore.order.duration": Metric("histogram", "s", "time from an order's acceptance until it completes"),
     "bookstore.verification.duration": Metric("histogram", "s", "how long the three services took to verify an order"),
-    "bookstore.stock.free": Metric("gauge", "{copy}", "copies that can be sold, of the books that sell out next"),
-    "bookstore.stock.reserved": Metric("up-down counter", "{copy}", "copies that undecided orders hold"),
-    "bookstore.orders.held": Metric(
-        "up-down counter", "{order}", "undecided orders that stock (db_node) or money (payment) is held for"
-    ),
+    "bookstore.stock.free": Metric("gauge", "{copy}", "available copies of the books with the lowest stock"),
+    "bookstore.stock.reserved": Metric("up-down counter", "{copy}", "copies reserved for undecided orders"),
+    "bookstore.orders.held": Metric("up-down counter", "{order}", "prepared orders that wait for a decision"),
     "bookstore.circuit_breaker.open": Metric(
-        "gauge", "{breaker}", "1 while the generative model is not asked, because it has failed too often, else 0"
+        "gauge", "{breaker}", "1 while the generative model's breaker is open, else 0"
     ),
     "bookstore.cluster.leading": Metric("gauge", "{leader}", "1 if this node leads its cluster and is ready, else 0"),
-    "bookstore.cluster.term": Metric(
-        "gauge", "{term}", "the latest term that this node knows; each election begins one"
-    ),
+    "bookstore.cluster.term": Metric("gauge", "{term}", "this node's current term"),
     "bookstore.cluster.applied": Metric("gauge", "{entry}", "entries of the log that this node has applied"),
-    "bookstore.log.write.duration": Metric(
-        "histogram", "s", "how long a write to the cluster's log took, with its sync"
-    ),
-    "bookstore.alarms": Metric("counter", "{alarm}", "what no expected fault explains: a person has to read the log"),
+    "bookstore.log.write.duration": Metric("histogram", "s", "latency of log writes, including the fsync"),
+    "bookstore.alarms": Metric("counter", "{alarm}", "unexpected conditions that an operator must investigate"),
     "bookstore.log.lines": Metric("counter", "{line}", "warnings and errors in the log"),
-    "bookstore.certificate.end": Metric("gauge", "s", "when this process's certificate ends, as a Unix time"),
+    "bookstore.certificate.end": Metric("gauge", "s", "Unix time at which this process's certificate expires"),
     "process.cpu.time": Metric("counter", "s", "CPU time of the process"),
     "process.memory.usage": Metric("up-down counter", "By", "memory of the process"),
-    "system.filesystem.usage": Metric("up-down counter", "By", "how much of the data's disk is used and free"),
+    "system.filesystem.usage": Metric("up-down counter", "By", "used and free space on the data disk"),
 }
 
 
 class Meter(Protocol):
-    """What OpenTelemetry does here."""
+    """The interface that sdk.py implements with OpenTelemetry."""
 
     def record(self, name: str, value: float, labels: Labels) -> None:
-        """Like `metrics.record`."""
+        """Implements `metrics.record`."""
 
     def watch(self, name: str, read: Callable[[], Iterable[Figure]]) -> None:
-        """Calls `read` whenever the metric is asked for, in any thread."""
+        """Calls `read` on each collection of the metric, from any thread."""
 
 
 _meter: Meter | None = None
@@ -85,21 +71,21 @@ _watched: dict[str, Callable[[], Iterable[Figure]]] = {}
 
 
 def use(meter: Meter) -> None:
-    global _meter  # noqa: PLW0603 a process has one place for its metrics
+    global _meter  # noqa: PLW0603 a process has one meter
     _meter = meter
     for name, read in _watched.items():
         meter.watch(name, read)
 
 
 def record(name: str, value: float = 1, labels: Labels = _NONE) -> None:
-    """Adds to a counter or an up-down counter, or a value to a histogram."""
+    """Adds `value` to a counter, or records it in a histogram."""
     if _meter is not None:
         _meter.record(name, value, labels)
 
 
 @contextmanager
 def timed(name: str, labels: Labels = _NONE) -> Iterator[None]:
-    """Adds to a histogram how long the block takes, also if it fails."""
+    """Records the block's duration in a histogram, even if the block raises."""
     began_at = time.monotonic()
     try:
         yield
@@ -108,12 +94,15 @@ def timed(name: str, labels: Labels = _NONE) -> Iterator[None]:
 
 
 def watch(name: str, read: Callable[[], float]) -> None:
-    """Lets the metric show what `read` returns. It is called in another thread, so it must only look."""
+    """Reports the result of `read` as the metric's value.
+
+    `read` runs in another thread, so it must not mutate state.
+    """
     watch_all(name, lambda: [(read(), {})])
 
 
 def watch_all(name: str, read: Callable[[], Iterable[Figure]]) -> None:
-    """The same with labels."""
+    """Like `watch`, for a metric that has one value per set of labels."""
     assert name in METRICS
     _watched[name] = read
     if _meter is not None:

@@ -1,4 +1,4 @@
-"""OpenTelemetry's SDK behind `tracing` and `metrics`. Only telemetry.py imports this, and only if it is asked for."""
+"""Implements tracing, metrics and log export with OpenTelemetry's SDK. It is imported only if telemetry is enabled."""
 
 import resource
 import shutil
@@ -51,24 +51,24 @@ _SEVERITIES: Final = {
     "critical": SeverityNumber.FATAL,
 }
 _CLIENTS_CONTEXT: Final = TraceContextTextMapPropagator()
-# A record has these fields of a line in its own way.
-_OF_RECORDS: Final = frozenset({"event", "level", "timestamp", "trace_id", "span_id", "service", "node_id"})
-# From a call that takes 1 ms to an order that waits for a restart.
+# An OpenTelemetry log record has its own fields for these, so they are not repeated as attributes.
+_RECORD_FIELDS: Final = frozenset({"event", "level", "timestamp", "trace_id", "span_id", "service", "node_id"})
+# The buckets range from a 1 ms call to an order that waits for a restart.
 _BUCKETS_S: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
-# Of a metric with the same labels. Longer lists would hold up the event loop when it passes them on.
+# The buffer size per metric and set of labels. Flushing a larger buffer would stall the event loop.
 _WAITING_VALUES_MAX: Final = 100
 
 
 def start(config: TelemetryConfig, service: str, node_id: str) -> Callable[[], None]:
-    """Returns what exports the rest and ends the SDK.
+    """Starts the SDK, and returns a function that flushes it and shuts it down.
 
-    The SDK reads the other variables itself: endpoints, headers, the sampler, the size of batches.
+    The SDK itself reads the variables for endpoints, headers, sampling and batch sizes.
     """
     own = {"service.name": service, "service.instance.id": node_id}
-    # OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES come first.
+    # OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES take precedence.
     process = Resource.create(own | dict(OTELResourceDetector().detect().attributes))
     ending = ExitStack()
-    # First, because it fails if the port of Prometheus is taken.
+    # The readers are created first, because this step fails if the Prometheus port is in use.
     readers = [_metric_reader(exporter, config) for exporter in config.metrics]
     if config.traces:
         spans = TracerProvider(resource=process, shutdown_on_exit=False)
@@ -84,7 +84,7 @@ def start(config: TelemetryConfig, service: str, node_id: str) -> Callable[[], N
         meters = MeterProvider(readers, resource=process, shutdown_on_exit=False)
         ending.callback(meters.shutdown)
         metrics.use(SdkMeter(meters))
-        # Prometheus sees an increase only from one value to the next.
+        # Prometheus needs an initial zero to detect a counter's first increase.
         for name in ("bookstore.alarms", "bookstore.retries"):
             metrics.record(name, 0)
         metrics.watch("process.cpu.time", _cpu_s)
@@ -133,7 +133,7 @@ class SdkTracer:
 
 @contextmanager
 def _recorded(spans: Sequence[Span], parents: Iterable[str]) -> Iterator[None]:
-    """Ends the spans with the block. No message of an error is recorded, because nobody knows what it holds."""
+    """Ends the spans when the block exits. Error messages are not recorded, because they might contain secrets."""
     with tracing.within(parents) as present:
         try:
             yield
@@ -143,7 +143,7 @@ def _recorded(spans: Sequence[Span], parents: Iterable[str]) -> Iterator[None]:
                 span.set_status(StatusCode.ERROR)
             raise
         finally:
-            # Tasks that the block has started and that go on do something else.
+            # Background tasks that outlive the block must not stay attached to its spans.
             present.clear()
             for span in spans:
                 span.end()
@@ -165,7 +165,7 @@ class _LogLines:
         self._logger = provider.get_logger(_SCOPE)
 
     def write(self, line: Mapping[str, Any]) -> None:
-        """Exports the lines of traced requests, warnings and errors. The rest would cost more than the orders."""
+        """Exports warnings, errors and the lines of traced requests. Exporting every line would cost too much CPU."""
         if "trace_id" not in line and line["level"] not in _SEVERITIES:
             return
         parents = tracing.here()
@@ -179,16 +179,16 @@ class _LogLines:
                 attributes={
                     name: value if isinstance(value, str | int | float) else str(value)
                     for name, value in line.items()
-                    if name not in _OF_RECORDS
+                    if name not in _RECORD_FIELDS
                 },
             )
         )
 
 
 class SdkMeter:
-    """Passes values on to the SDK in batches.
+    """Buffers recorded values and passes them to the SDK in batches.
 
-    The SDK does much for each value. Between two steps of an order, that takes several times as long as in a row.
+    The SDK's overhead per value is several times lower in a tight loop than between the steps of an order.
     """
 
     def __init__(self, provider: MeterProvider) -> None:
@@ -196,22 +196,22 @@ class SdkMeter:
         self._instruments = {
             name: self._instrument(name) for name, metric in METRICS.items() if metric.kind == "histogram"
         }
-        # By the name of the metric and its labels. Any thread may add values or pass them on.
+        # The key is a metric's name and labels. Any thread may append to a buffer or flush it.
         self._waiting: defaultdict[tuple[Any, ...], deque[float]] = defaultdict(deque)
 
     def record(self, name: str, value: float, labels: Labels) -> None:
         values = self._waiting[name, *labels.items()]
         values.append(value)
         if len(values) >= _WAITING_VALUES_MAX:
-            self._pass_on(name, dict(labels), values)
+            self._flush(name, dict(labels), values)
 
     def watch(self, name: str, read: Callable[[], Iterable[Figure]]) -> None:
         metric = METRICS[name]
 
         def observe(_options: CallbackOptions) -> Iterable[Observation]:
-            # The SDK reads what is watched before it collects the rest.
+            # The SDK runs these callbacks before it collects the other instruments, so flush the buffers here.
             for (recorded, *labels), values in tuple(self._waiting.items()):
-                self._pass_on(recorded, dict(labels), values)
+                self._flush(recorded, dict(labels), values)
             return [Observation(value, labels) for value, labels in read()]
 
         create: Any = {
@@ -221,7 +221,7 @@ class SdkMeter:
         }[metric.kind]
         create(name, [observe], metric.unit, metric.meaning)
 
-    def _pass_on(self, name: str, labels: Labels, values: deque[float]) -> None:
+    def _flush(self, name: str, labels: Labels, values: deque[float]) -> None:
         if (record := self._instruments.get(name)) is None:
             record = self._instruments[name] = self._instrument(name)
         with suppress(IndexError):

@@ -1,4 +1,4 @@
-"""Switches OpenTelemetry on if its standard variables ask for it. Otherwise nothing of it is imported."""
+"""Starts OpenTelemetry if its standard variables enable it. Otherwise the SDK is not imported."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -21,7 +21,7 @@ _stop: Callable[[], None] | None = None
 
 
 def start_telemetry(service: str, node_id: str) -> None:
-    """Raises ConfigError."""
+    """Raises ConfigError if an OTEL_* variable is invalid."""
     global _stop  # noqa: PLW0603 a process has one SDK
     config = from_environment(TelemetryConfig)
     traces = _exporters("OTEL_TRACES_EXPORTER", config.traces, config.traces_endpoint or config.endpoint)
@@ -29,13 +29,13 @@ def start_telemetry(service: str, node_id: str) -> None:
     logs = _exporters("OTEL_LOGS_EXPORTER", config.logs, config.logs_endpoint or config.endpoint)
     if config.is_disabled or not (traces or metrics or logs):
         return
-    from utils.observe import sdk  # noqa: PLC0415 it takes time and memory
+    from utils.observe import sdk  # noqa: PLC0415 importing the SDK costs time and memory
 
     _stop = sdk.start(replace(config, traces=traces, metrics=metrics, logs=logs), service, node_id)
 
 
 def stop_telemetry() -> None:
-    """Exports the rest, if the collector takes it within STOP_S_MAX."""
+    """Flushes pending telemetry, and waits at most STOP_S_MAX for the collector."""
     if _stop is not None:
         stopping = Thread(target=_stop, name="telemetry", daemon=True)
         stopping.start()
@@ -43,7 +43,7 @@ def stop_telemetry() -> None:
 
 
 def _exporters(name: str, named: tuple[str, ...], endpoint: str) -> tuple[str, ...]:
-    """OpenTelemetry would export to port 4318 of this machine by default. Here it has to be told so."""
+    """Returns the exporters to use. Unlike OpenTelemetry's default, there are none unless a variable asks for one."""
     if unknown := set(named) - set(_EXPORTERS[name]):
         raise ConfigError(f"{name} must be of {', '.join(_EXPORTERS[name])}, not {', '.join(sorted(unknown))}")
     if not named and endpoint:

@@ -1,9 +1,9 @@
-"""Traces of orders. Nothing is recorded, and nothing of OpenTelemetry is imported, until telemetry.py calls `use`.
+"""Traces orders. Nothing is recorded, and OpenTelemetry is not imported, until sdk.py calls `use`.
 
-A trace begins with a request to the orchestrator. Its spans are named by `traceparent`s (W3C Trace Context), and a call
-carries that of the caller's span. A request that is not sampled has none, so no process does anything for it.
+A trace starts with a request to the orchestrator. Each RPC carries the caller's span as a `traceparent` (W3C Trace
+Context). An unsampled request has no `traceparent`, so it causes no tracing work in any process.
 
-A call may carry the work of several orders. Then the callee's work is a span in each of their traces.
+A batched RPC can carry several orders. The callee then records one span in each order's trace.
 """
 
 import re
@@ -15,43 +15,43 @@ from typing import Any, Final, Protocol
 Traceparents = tuple[str, ...]
 
 _SAMPLED = re.compile(r"00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-01")
-# More than the orders that a call is for.
+# This limit exceeds the number of orders in any batched call.
 _PARENTS_MAX: Final = 256
 _CLOCK_ENTRY: Final = "trace-"
 _NOTHING: Final = nullcontext()
 
 
 class Tracer(Protocol):
-    """What OpenTelemetry does here."""
+    """The interface that sdk.py implements with OpenTelemetry."""
 
     def request(self, name: str, traceparent: str, attributes: dict[str, Any]) -> AbstractContextManager[None]:
-        """Like `tracing.request`."""
+        """Implements `tracing.request`."""
 
     def span(self, name: str, *, is_call: bool, is_parent: bool) -> AbstractContextManager[None]:
-        """Like `tracing.span`."""
+        """Implements `tracing.span`."""
 
     def past(self, name: str, began_at_ms: int) -> None:
-        """Like `tracing.past`."""
+        """Implements `tracing.past`."""
 
 
 _tracer: Tracer | None = None
-# A list, so that its end also reaches tasks that were started meanwhile and go on.
+# The list is mutable, so that ending a span also detaches the background tasks that inherited it.
 _parents: ContextVar[list[str] | None] = ContextVar("traceparents", default=None)
 
 
 def use(tracer: Tracer | None) -> None:
-    global _tracer  # noqa: PLW0603 a process records its traces in one way
+    global _tracer  # noqa: PLW0603 a process has one tracer
     _tracer = tracer
 
 
 def here() -> Traceparents:
-    """The spans that the present work belongs to."""
+    """Returns the current parent spans."""
     return tuple(_parents.get() or ())
 
 
 @contextmanager
 def within(parents: Iterable[str]) -> Iterator[list[str]]:
-    """The block belongs to these spans, and so do the tasks that it starts."""
+    """Makes `parents` the parent spans of the block, and of the tasks that it starts."""
     own = list(parents)
     token = _parents.set(own)
     try:
@@ -61,12 +61,12 @@ def within(parents: Iterable[str]) -> Iterator[list[str]]:
 
 
 def apart(parents: Traceparents = ()) -> AbstractContextManager[object]:
-    """The block belongs to these spans, and not to those around it. Costs nothing if neither of them are traced."""
+    """Replaces the enclosing parent spans with `parents`. This is a no-op if both are empty."""
     return within(parents) if parents or _parents.get() else _NOTHING
 
 
 def request(name: str, traceparent: str, attributes: dict[str, Any]) -> AbstractContextManager[None]:
-    """Records the answer to a client's request, in the client's trace if `traceparent` names one.
+    """Records a span for an HTTP request, and continues the client's trace if `traceparent` is given.
 
     The block may add to `attributes`.
     """
@@ -74,48 +74,49 @@ def request(name: str, traceparent: str, attributes: dict[str, Any]) -> Abstract
 
 
 def received(traceparents: Iterable[str], method: str) -> AbstractContextManager[None]:
-    """Records the answer to a call."""
+    """Records a server span for an RPC."""
     if _tracer is None or not traceparents:
         return _NOTHING
-    return _answering(_tracer, [one for one in traceparents if _SAMPLED.fullmatch(one)][:_PARENTS_MAX], method)
+    return _server_span(_tracer, [one for one in traceparents if _SAMPLED.fullmatch(one)][:_PARENTS_MAX], method)
 
 
 def span(name: str, *, is_parent: bool = True) -> AbstractContextManager[None]:
-    """Records the block. What it does belongs to this span, or to the one around it if `is_parent` is False.
+    """Records a span for the block. If `is_parent` is False, nested spans attach to the enclosing span instead.
 
-    The spans of a process that is killed are lost. So what others go on with after its death must not belong to them.
+    Use that for work that other processes continue: a killed process loses its spans, which would orphan their
+    children.
     """
     return _NOTHING if _tracer is None or not here() else _tracer.span(name, is_call=False, is_parent=is_parent)
 
 
 def past(name: str, began_at_ms: int) -> None:
-    """Records something that ends now and began at a Unix time."""
+    """Records a span that began at the Unix time `began_at_ms` and ends now."""
     if _tracer is not None and here():
         _tracer.past(name, began_at_ms)
 
 
 def clock_entry() -> dict[str, int]:
-    """What an order's first vector clock tells of its trace.
+    """Returns the vector clock entry that stores the current trace context, or nothing if the order is not traced.
 
-    An order's clock goes wherever the order goes, and is in every log that has the order. So whoever takes the order
-    over after a fault goes on with the same trace. Nothing is stored for an order that is not traced.
+    The clock is replicated with the order, so any node that takes the order over after a fault continues the same
+    trace.
     """
     return {_CLOCK_ENTRY + parent[3:52]: 1 for parent in here()[:1]}
 
 
 def without_entry(clock: Mapping[str, int]) -> dict[str, int]:
-    """Returns the clock as clients may see it."""
+    """Returns the clock without its trace entry, which clients must not see."""
     return {name: count for name, count in clock.items() if not name.startswith(_CLOCK_ENTRY)}
 
 
 def of_clock(entries: Iterable[str]) -> AbstractContextManager[object]:
-    """The block belongs to the trace that the clock of an order tells of."""
+    """Runs the block in the trace whose context is stored in an order's clock."""
     if _tracer is None:
         return _NOTHING
     return apart(tuple(f"00-{name[len(_CLOCK_ENTRY) :]}-01" for name in entries if name.startswith(_CLOCK_ENTRY)))
 
 
 @contextmanager
-def _answering(tracer: Tracer, parents: Iterable[str], method: str) -> Iterator[None]:
+def _server_span(tracer: Tracer, parents: Iterable[str], method: str) -> Iterator[None]:
     with within(parents), tracer.span(method, is_call=True, is_parent=True):
         yield
