@@ -1,10 +1,10 @@
-"""Measures precision and recall of fraud detection with two weeks of invented orders.
+"""Measures precision and recall of fraud detection on two weeks of synthetic orders.
 
 python -m benchmarks.fraud [--seed N]
 
-The behaviours in benchmarks/fraud_behaviours.py do not depend on the rules. The rules' weights were chosen with the
-usual seed, so other seeds are a fairer test. It prints the outcome for each behaviour, then precision and recall. The
-last line is one JSON object.
+The behaviours in benchmarks/fraud_behaviours.py do not depend on the rules. The rules' weights were tuned on the
+default seed, so other seeds are a fairer test. The output has the outcome for each behaviour, then precision and
+recall, and a JSON summary as its last line.
 """
 
 import argparse
@@ -30,7 +30,7 @@ Kind = tuple[str, bool]
 
 @dataclass
 class Measurement:
-    """Counts orders by their kind and outcome."""
+    """Counts orders by behaviour and outcome."""
 
     orders: Counter[Kind] = field(default_factory=Counter)
     rejected: Counter[Kind] = field(default_factory=Counter)
@@ -38,12 +38,12 @@ class Measurement:
 
     @property
     def precision(self) -> float:
-        """The part of rejected orders that were fraud."""
+        """The fraction of rejected orders that were fraudulent."""
         return _fraud(self.rejected) / max(1, self.rejected.total())
 
     @property
     def recall(self) -> float:
-        """The part of fraudulent orders that were rejected."""
+        """The fraction of fraudulent orders that were rejected."""
         return _fraud(self.rejected) / max(1, _fraud(self.orders))
 
     def table(self) -> str:
@@ -73,7 +73,7 @@ def measure(seed: int) -> Measurement:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.fraud", description=__doc__.splitlines()[0])
-    parser.add_argument("--seed", type=int, default=USUAL_SEED, help="of the behaviours")
+    parser.add_argument("--seed", type=int, default=USUAL_SEED, help="the random seed for generating the orders")
     seed = parser.parse_args().seed
     measurement = measure(seed)
     print(measurement.table())

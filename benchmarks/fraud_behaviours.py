@@ -1,4 +1,4 @@
-"""Invents two weeks of orders by honest customers and fraudsters. It must not depend on the rules that judge them."""
+"""Generates two weeks of synthetic orders, honest and fraudulent. It must stay independent of the fraud rules."""
 
 import random
 from collections.abc import Callable, Iterator, Sequence
@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
-from benchmarks.fraud_people import COUNTRIES, FREE_MAIL, THROW_AWAY_MAIL, People, Person
+from benchmarks.fraud_people import COUNTRIES, DISPOSABLE_MAIL, FREE_MAIL, People, Person
 from fraud_detection.rules import Instrument, OrderFacts
 from utils.catalogue import CatalogueBook
 from utils.domain.order import Customer, OrderItem
@@ -14,14 +14,14 @@ from utils.domain.order import Customer, OrderItem
 DAY_S: Final = 86_400.0
 DAYS: Final = 14
 READERS: Final = 2_400
-# With more orders, the load client would outnumber all other honest customers. Precision does not depend on it.
+# Kept small, so that load-test orders do not outnumber all other honest orders. It does not affect precision.
 LOAD_ORDERS: Final = 400
 TEST_CARDS: Final = ("4111111111111111", "5555555555554444", "378282246310005", "4242424242424242")
 
 
 @dataclass(frozen=True)
 class Labelled:
-    """An order, and whether it is fraud."""
+    """An order with its ground-truth label."""
 
     at_s: float
     behaviour: str
@@ -33,13 +33,13 @@ class Behaviours:
     """The same seed always gives the same orders."""
 
     def __init__(self, seed: int, catalogue: Sequence[CatalogueBook]) -> None:
-        self._chance = random.Random(seed)
-        self._people = People(self._chance)
+        self._rng = random.Random(seed)
+        self._people = People(self._rng)
         self._catalogue = catalogue
         self._dear = sorted(catalogue, key=lambda book: -book.price_cents)[: len(catalogue) // 5]
 
     def orders(self) -> list[Labelled]:
-        """Returns the orders by time."""
+        """Returns all orders, sorted by time."""
         honest = (
             self._readers, self._libraries, self._families, self._dormitories, self._impatient, self._declined,
             self._load_client,
@@ -47,7 +47,7 @@ class Behaviours:
         fraud = (
             self._throw_away, self._hoarders, self._card_testers, self._rings, self._single_hits, self._imitators
         )  # fmt: skip
-        # These come last, so that the others of a seed do not depend on them.
+        # These are generated last, so that they do not change the other behaviours' orders for a given seed.
         shared = (self._shared_addresses, self._movers)
         labelled = [
             Labelled(at_s, behaviour.__name__.removeprefix("_"), behaviour in fraud, facts)
@@ -57,12 +57,12 @@ class Behaviours:
         return sorted(labelled, key=lambda order: order.at_s)
 
     def _moment(self) -> float:
-        return self._chance.uniform(0, DAYS * DAY_S)
+        return self._rng.uniform(0, DAYS * DAY_S)
 
     def _times(self, counts: Sequence[int], pause_s: Callable[[], float]) -> Iterator[float]:
-        """Yields the times of several orders of one customer. Their number is one of `counts`."""
+        """Yields the times of one customer's orders. The number of orders is drawn from `counts`."""
         at_s = self._moment()
-        for _ in range(self._chance.choice(counts)):
+        for _ in range(self._rng.choice(counts)):
             yield at_s
             at_s += pause_s()
 
@@ -74,44 +74,43 @@ class Behaviours:
             billing_address=person.home,
             items=[OrderItem(book.title, quantity) for book, quantity in basket],
             amount_cents=sum(book.price_cents * quantity for book, quantity in basket)
-            + self._chance.choice((0, 0, 499, 999)),
+            + self._rng.choice((0, 0, 499, 999)),
             instrument=instrument or Instrument("card", person.card),
             device_language=person.language,
         )
 
     def _few_books(self, most: int = 5) -> list[tuple[CatalogueBook, int]]:
-        books = self._chance.sample(self._catalogue, self._chance.randint(1, most))
-        return [(book, 1 if self._chance.random() < 0.9 else self._chance.randint(2, 4)) for book in books]
+        books = self._rng.sample(self._catalogue, self._rng.randint(1, most))
+        return [(book, 1 if self._rng.random() < 0.9 else self._rng.randint(2, 4)) for book in books]
 
     # Honest customers.
 
     def _readers(self) -> Iterator[tuple[float, OrderFacts]]:
-        """Some give many presents, and some pay from an account in their former country."""
+        """Ordinary customers. Some buy many presents, and some pay from a bank account in another country."""
         for _ in range(READERS):
             person = self._people.person()
             instrument = None
-            if self._chance.random() < 0.15:
-                abroad = self._chance.random() < 0.08
-                country = self._chance.choice(COUNTRIES)[0] if abroad else person.home.country
+            if self._rng.random() < 0.15:
+                abroad = self._rng.random() < 0.08
+                country = self._rng.choice(COUNTRIES)[0] if abroad else person.home.country
                 instrument = Instrument("iban", self._people.account(country))
-            # Some buy presents.
-            most = 14 if self._chance.random() < 0.08 else 5
-            for at_s in self._times((1, 1, 1, 2, 3), partial(self._chance.expovariate, 1 / (2 * DAY_S))):
+            most = 14 if self._rng.random() < 0.08 else 5
+            for at_s in self._times((1, 1, 1, 2, 3), partial(self._rng.expovariate, 1 / (2 * DAY_S))):
                 yield at_s, self._order(person, self._few_books(most), instrument)
 
     def _libraries(self) -> Iterator[tuple[float, OrderFacts]]:
         """Libraries and schools order many copies of a book, or many books."""
         for _ in range(60):
             reader = self._people.person()
-            domain = self._chance.choice(("tartu-library.ee", "school42.ee", "buch-stadt.de", "readingclub.org"))
-            office = self._chance.choice(("orders", "purchasing", "info", "raamatukogu", "library"))
-            school = self._chance.choice(("City Library", "Gymnasium No 2", "Reading Club", "Tartu 7. kool"))
+            domain = self._rng.choice(("tartu-library.ee", "school42.ee", "buch-stadt.de", "readingclub.org"))
+            office = self._rng.choice(("orders", "purchasing", "info", "raamatukogu", "library"))
+            school = self._rng.choice(("City Library", "Gymnasium No 2", "Reading Club", "Tartu 7. kool"))
             person = replace(reader, customer=Customer(school, f"{office}@{domain}"))
-            for at_s in self._times(range(1, 5), partial(self._chance.uniform, 60, 1_200)):
-                if self._chance.random() < 0.5:
-                    basket = [(self._chance.choice(self._catalogue), self._chance.randint(15, 60))]
+            for at_s in self._times(range(1, 5), partial(self._rng.uniform, 60, 1_200)):
+                if self._rng.random() < 0.5:
+                    basket = [(self._rng.choice(self._catalogue), self._rng.randint(15, 60))]
                 else:
-                    basket = [(book, self._chance.randint(1, 6)) for book in self._chance.sample(self._catalogue, 15)]
+                    basket = [(book, self._rng.randint(1, 6)) for book in self._rng.sample(self._catalogue, 15)]
                 yield at_s, self._order(person, basket)
 
     def _families(self) -> Iterator[tuple[float, OrderFacts]]:
@@ -119,12 +118,12 @@ class Behaviours:
         for _ in range(40):
             head = self._people.person()
             second = self._people.card()
-            for at_s in self._times(range(2, 6), partial(self._chance.expovariate, 1 / DAY_S)):
+            for at_s in self._times(range(2, 6), partial(self._rng.expovariate, 1 / DAY_S)):
                 name = f"{self._people.name().split()[0]} {head.customer.name.split()[-1]}"
                 member = replace(
                     head,
                     customer=Customer(name, self._people.own_mail(name)),
-                    card=self._chance.choice((head.card, second)),
+                    card=self._rng.choice((head.card, second)),
                 )
                 yield at_s, self._order(member, self._few_books())
 
@@ -133,30 +132,30 @@ class Behaviours:
         for _ in range(2):
             house = self._people.address("EE", "#####")
             at_s = self._moment()
-            textbook = self._chance.choice(self._dear)
-            for _ in range(self._chance.randint(12, 30)):
+            textbook = self._rng.choice(self._dear)
+            for _ in range(self._rng.randint(12, 30)):
                 student = replace(self._people.person(), home=house)
                 yield at_s, self._order(student, [(textbook, 1), *self._few_books(2)])
-                at_s += self._chance.expovariate(1 / 1_800)
+                at_s += self._rng.expovariate(1 / 1_800)
 
     def _impatient(self) -> Iterator[tuple[float, OrderFacts]]:
-        """They press the button several times."""
+        """Customers who press the order button several times."""
         for _ in range(40):
             person = self._people.person()
             basket = self._few_books()
-            for at_s in self._times(range(2, 7), partial(self._chance.uniform, 0.3, 20)):
+            for at_s in self._times(range(2, 7), partial(self._rng.uniform, 0.3, 20)):
                 yield at_s, self._order(person, basket)
 
     def _declined(self) -> Iterator[tuple[float, OrderFacts]]:
-        """Their bank declines the payment, so they try one or two other cards."""
+        """Customers whose card is declined, and who then try one or two other cards."""
         for _ in range(60):
             person = self._people.person()
             basket = self._few_books()
-            for at_s in self._times((2, 2, 3), partial(self._chance.uniform, 20, 240)):
+            for at_s in self._times((2, 2, 3), partial(self._rng.uniform, 20, 240)):
                 yield at_s, self._order(replace(person, card=self._people.card()), basket)
 
     def _load_client(self) -> Iterator[tuple[float, OrderFacts]]:
-        """A test program orders hundreds of times a minute, with few customers and test cards."""
+        """A load test that places hundreds of orders a minute, with a few customers and test cards."""
         customers = [
             replace(self._people.person(), customer=Customer(name, contact), language="en-US")
             for name, contact in (
@@ -167,103 +166,103 @@ class Behaviours:
         ]
         at_s = self._moment()
         for _ in range(LOAD_ORDERS):
-            person = replace(self._chance.choice(customers), card=self._chance.choice(TEST_CARDS))
-            yield at_s, self._order(person, [(self._chance.choice(self._catalogue), self._chance.randint(1, 20))])
-            at_s += self._chance.expovariate(6)
+            person = replace(self._rng.choice(customers), card=self._rng.choice(TEST_CARDS))
+            yield at_s, self._order(person, [(self._rng.choice(self._catalogue), self._rng.randint(1, 20))])
+            at_s += self._rng.expovariate(6)
 
     def _shared_addresses(self) -> Iterator[tuple[float, OrderFacts]]:
-        """They place a large order from the email address of their family or firm."""
+        """Customers who place a large order from a family or company email address."""
         for _ in range(120):
             person = self._people.person()
             person = person.with_contact(self._people.shared_mail())
             yield self._moment(), self._order(person, self._large())
 
     def _movers(self) -> Iterator[tuple[float, OrderFacts]]:
-        """They have just moved, and still have the account and browser of their former country."""
+        """Customers who have just moved, and whose bank account and browser language are from their former country."""
         for _ in range(60):
             person = self._people.person()
-            country, language, _ = self._chance.choice([each for each in COUNTRIES if each[0] != person.home.country])
-            if self._chance.random() < 0.5:
+            country, language, _ = self._rng.choice([each for each in COUNTRIES if each[0] != person.home.country])
+            if self._rng.random() < 0.5:
                 person = person.with_contact(self._people.shared_mail())
             person = replace(person, language=language)
             yield self._moment(), self._order(person, self._large(), Instrument("iban", self._people.account(country)))
 
     def _large(self) -> list[tuple[CatalogueBook, int]]:
         """Returns ten expensive books, few copies of each."""
-        return [(book, self._chance.randint(1, 3)) for book in self._chance.sample(self._dear, 10)]
+        return [(book, self._rng.randint(1, 3)) for book in self._rng.sample(self._dear, 10)]
 
     # Fraudsters.
 
     def _throw_away(self) -> Iterator[tuple[float, OrderFacts]]:
-        """They use throw-away email addresses."""
+        """Fraudsters who use disposable email addresses."""
         for _ in range(90):
             person = self._people.person()
-            person = person.with_contact(f"{self._people.random_word(8)}@{self._chance.choice(THROW_AWAY_MAIL)}")
+            person = person.with_contact(f"{self._people.random_word(8)}@{self._rng.choice(DISPOSABLE_MAIL)}")
             yield self._moment(), self._order(person, self._few_books(10))
 
     def _hoarders(self) -> Iterator[tuple[float, OrderFacts]]:
-        """They order 100 copies or more of one book."""
+        """Fraudsters who order 100 or more copies of one book."""
         for _ in range(25):
-            copies = self._chance.choice((100, 120, 150, 200, 250, 500, 1_000))
-            yield self._moment(), self._order(self._people.person(), [(self._chance.choice(self._catalogue), copies)])
+            copies = self._rng.choice((100, 120, 150, 200, 250, 500, 1_000))
+            yield self._moment(), self._order(self._people.person(), [(self._rng.choice(self._catalogue), copies)])
 
     def _card_testers(self) -> Iterator[tuple[float, OrderFacts]]:
         """Programs that try stolen cards with the cheapest books."""
         cheap = sorted(self._catalogue, key=lambda book: book.price_cents)[:20]
         for _ in range(7):
             person = self._bot()
-            for at_s in self._times(range(25, 61), partial(self._chance.uniform, 1, 40)):
-                if self._chance.random() < 0.05:
+            for at_s in self._times(range(25, 61), partial(self._rng.uniform, 1, 40)):
+                if self._rng.random() < 0.05:
                     person = replace(person, customer=self._bot().customer)
-                yield at_s, self._order(replace(person, card=self._people.card()), [(self._chance.choice(cheap), 1)])
+                yield at_s, self._order(replace(person, card=self._people.card()), [(self._rng.choice(cheap), 1)])
 
     def _rings(self) -> Iterator[tuple[float, OrderFacts]]:
-        """They send books to one empty flat within two days, with many names and stolen cards or accounts."""
+        """Fraud rings that ship to one drop address over two days, using many names and stolen cards or accounts."""
         for _ in range(8):
-            country, _, form = self._chance.choice(COUNTRIES)
+            country, _, form = self._rng.choice(COUNTRIES)
             flat = self._people.address(country, form)
             language = self._abroad(country)
-            for at_s in self._times(range(8, 21), partial(self._chance.expovariate, 1 / 5_400)):
+            for at_s in self._times(range(8, 21), partial(self._rng.expovariate, 1 / 5_400)):
                 person = replace(self._bot(), home=flat, language=language)
                 yield at_s, self._order(person, self._resold(), self._stolen(country))
 
     def _single_hits(self) -> Iterator[tuple[float, OrderFacts]]:
-        """They place one large order with a stolen card or account."""
+        """Fraudsters who place one large order with a stolen card or account."""
         for _ in range(70):
-            country, _, form = self._chance.choice(COUNTRIES)
+            country, _, form = self._rng.choice(COUNTRIES)
             person = replace(self._bot(), home=self._people.address(country, form), language=self._abroad(country))
             yield self._moment(), self._order(person, self._resold(), self._stolen(country))
 
     def _imitators(self) -> Iterator[tuple[float, OrderFacts]]:
-        """They use a stolen card, and otherwise order like a reader. Nothing in the order shows it."""
+        """Fraudsters who use a stolen card but otherwise order normally, so that no rule can detect them."""
         for _ in range(15):
             yield self._moment(), self._order(self._people.person(), self._few_books(8))
 
     def _bot(self) -> Person:
-        """Returns an invented person with an email address that a program has created."""
+        """Returns a fake identity with a machine-generated email address."""
         person = self._people.person()
         name = self._people.name()
-        if self._chance.random() < 0.2:
+        if self._rng.random() < 0.2:
             name = f"{self._people.random_word(6)} {self._people.random_word(7)}"
-        local = self._people.random_word(self._chance.randint(8, 13))
-        if self._chance.random() < 0.12:
-            # Some addresses have the name of somebody else.
+        local = self._people.random_word(self._rng.randint(8, 13))
+        if self._rng.random() < 0.12:
+            # Some of these addresses are derived from an unrelated name instead.
             local = self._people.own_mail(self._people.name()).partition("@")[0]
-        return replace(person, customer=Customer(name, f"{local}@{self._chance.choice(FREE_MAIL)}"))
+        return replace(person, customer=Customer(name, f"{local}@{self._rng.choice(FREE_MAIL)}"))
 
     def _resold(self) -> list[tuple[CatalogueBook, int]]:
-        """Returns expensive books that are easy to sell again, many of each."""
-        books = self._chance.sample(self._dear, self._chance.randint(1, 4))
-        return [(book, self._chance.randint(8, 60) // len(books) + 1) for book in books]
+        """Returns a basket for resale: many copies of a few expensive books."""
+        books = self._rng.sample(self._dear, self._rng.randint(1, 4))
+        return [(book, self._rng.randint(8, 60) // len(books) + 1) for book in books]
 
     def _stolen(self, country: str) -> Instrument:
-        if self._chance.random() < 0.3:
+        if self._rng.random() < 0.3:
             others = [other for other, _, _ in COUNTRIES if other != country]
-            return Instrument("iban", self._people.account(self._chance.choice(others)))
+            return Instrument("iban", self._people.account(self._rng.choice(others)))
         return Instrument("card", self._people.card())
 
     def _abroad(self, country: str) -> str:
-        """Returns the fraudster's language, who is mostly in another country."""
-        if self._chance.random() < 0.25:
+        """Returns a fraudster's browser language, which usually does not match `country`."""
+        if self._rng.random() < 0.25:
             return next(language for code, language, _ in COUNTRIES if code == country)
-        return self._chance.choice(("en-US", "en-US", "pt-BR", "vi-VN", "ru-RU", "en-NG", "en"))
+        return self._rng.choice(("en-US", "en-US", "pt-BR", "vi-VN", "ru-RU", "en-NG", "en"))

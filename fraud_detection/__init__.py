@@ -1,1 +1,1 @@
-"""Rates how likely an order is fraud, first by its user (event D), then by its card or account (event E)."""
+"""Scores an order's fraud risk, first by its user (event D), then by its card or bank account (event E)."""

@@ -30,7 +30,7 @@ async def main(stopping: asyncio.Event) -> None:
     add_FraudDetectionServiceServicer_to_server(servicer, server)  # type: ignore[arg-type]
     await server.start()
     await server.set_serving(True)
-    # Orders do not wait for this.
+    # Load in the background, so that orders do not wait for the model's client.
     loading = asyncio.create_task(ai.load()) if ai is not None else None
     await stopping.wait()
     await server.stop()

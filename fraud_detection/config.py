@@ -12,21 +12,21 @@ class FraudDetectionConfig(GenerativeAiConfig):
     node_id: str = variable("NODE_ID", default="fraud_detection")
     bind_host: str = variable("BIND_HOST", default="0.0.0.0")
     port: int = variable("PORT", default=50051, minimum=1, maximum=65_535)
-    # The key of the hashes of customers and cards. If it is empty, the process makes its own.
+    # The key for hashing customers and cards. If it is empty, the process generates a random one.
     fraud_key: str = variable("FRAUD_KEY", default="", secret=True)
-    # An order with at least the first score is rejected. Somebody should review one with at least the second.
+    # The risk scores at or above which an order is rejected, or flagged for manual review.
     fraud_reject_score: int = variable("FRAUD_REJECT_SCORE", default=80, minimum=1, maximum=100)
     fraud_review_score: int = variable("FRAUD_REVIEW_SCORE", default=60, minimum=1, maximum=100)
-    # The generative model adds at most so much to the score, and always less than FRAUD_REJECT_SCORE.
+    # The most that the generative model can add to the score. It is also capped below FRAUD_REJECT_SCORE.
     fraud_ai_weight_max: int = variable("FRAUD_AI_WEIGHT_MAX", default=30, minimum=0, maximum=50)
     fraud_copies_max: int = variable("FRAUD_COPIES_MAX", default=100, minimum=2)
-    # The first digits of card numbers, at most 8, and the country of their issuer, such as "423456=EE,512345=DE". Such
-    # lists are sold, not published. Without one, only the country of bank accounts is known.
+    # Maps card number prefixes of up to 8 digits to the issuer's country, as in "423456=EE,512345=DE". Such BIN lists
+    # are commercial, so none is included. Without one, only bank accounts have a known country.
     fraud_card_countries: tuple[str, ...] = variable("FRAUD_CARD_COUNTRIES", default=())
     fraud_window_s: float = variable("FRAUD_WINDOW_S", default=60.0, minimum=1, maximum=86_400)
-    # So many customers, and so many cards and accounts, are counted. Those that were unseen for longest make room.
+    # The limit on tracked customers, and separately on cards and accounts. The least recently seen are evicted.
     fraud_window_keys_max: int = variable("FRAUD_WINDOW_KEYS_MAX", default=20_000, minimum=1)
-    # For how long the cards of a contact and of an address are remembered.
+    # How long a card stays linked to the contact and the address that used it.
     fraud_link_window_s: float = variable("FRAUD_LINK_WINDOW_S", default=86_400.0, minimum=1, maximum=604_800)
     fraud_link_keys_max: int = variable("FRAUD_LINK_KEYS_MAX", default=10_000, minimum=1)
 

@@ -1,4 +1,4 @@
-"""Compares an order with earlier ones, and applies the rules. Pure: the caller passes the time."""
+"""Compares an order with recent ones and applies the fraud rules. Does no I/O: the caller passes the time."""
 
 from collections.abc import Mapping
 
@@ -11,10 +11,7 @@ from utils.domain.spelling import compact
 
 
 class Detector:
-    """Remembers hashes of customers, cards and addresses in memory, for the time of its windows.
-
-    Each replica counts only the orders that it gets itself.
-    """
+    """Tracks hashes of recent customers, cards and addresses in memory. Replicas do not share their counts."""
 
     def __init__(self, config: FraudDetectionConfig, fingerprints: Fingerprints) -> None:
         self._fingerprints = fingerprints
@@ -26,13 +23,13 @@ class Detector:
         self._address_links = LinkWindow(config.fraud_link_window_s, config.fraud_link_keys_max, LINKS_MAX)
 
     def judge(self, facts: OrderFacts, now_s: float) -> Assessment:
-        """Counts the order, and assesses it by the rules. `now_s` must be monotonic."""
+        """Records the order and scores it by the rules. `now_s` must be monotonic."""
         number = compact(facts.instrument.number)
         customer = self._fingerprints.of("customer", facts.customer.contact)
         instrument = self._fingerprints.of(facts.instrument.kind, number)
         address = facts.billing_address
-        # Neither the name of the customer nor the punctuation makes another address. Without a postal code, the city
-        # tells one Main Street from another.
+        # The address key ignores the customer's name and punctuation. If there is no postal code, the city
+        # distinguishes streets of the same name.
         place = "".join(filter(str.isalnum, f"{address.street} {address.zip or address.city}"))
         pace = self._customers.observe(customer, now_s)
         address_hash = self._fingerprints.of("address", place)
@@ -51,7 +48,7 @@ class Detector:
 
 
 def _country(kind: str, number: str, card_countries: Mapping[str, str]) -> str:
-    """Returns the ISO 3166 alpha-2 code, or "" if it is not known. For a card the longest known prefix decides."""
+    """Returns the ISO 3166 alpha-2 code, or "" if it is unknown. Cards are matched by longest prefix."""
     if kind == "iban":
         return number[:2].upper()
     return next(

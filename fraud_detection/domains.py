@@ -1,8 +1,8 @@
-"""Email domains that no honest order has: those of throw-away mailboxes, and those that cannot receive mail. Pure."""
+"""The blocklist of email domains: disposable mailboxes, and domains that cannot receive mail."""
 
 from typing import Final
 
-# Reserved for tests (RFC 2606). They cannot receive mail.
+# Top-level domains that RFC 2606 reserves. They cannot receive mail.
 _RESERVED: Final = ("test", "invalid", "localhost")
 
 _SUSPICIOUS: Final = frozenset({"suspicious.ru"})
@@ -19,18 +19,18 @@ _DISPOSABLE: Final = frozenset({
 
 
 def domain_of(contact: str) -> str:
-    """Returns the domain of an email address in lower case, or "" for another contact."""
+    """Returns the domain of an email address in lower case, or "" for a phone number."""
     _, at, domain = contact.strip().rpartition("@")
     return domain.lower().rstrip(".") if at else ""
 
 
 def is_disposable(domain: str) -> bool:
-    """Subdomains of a listed domain count too."""
+    """Also matches subdomains of a listed domain."""
     return _listed(domain, _DISPOSABLE)
 
 
 def is_suspicious(domain: str) -> bool:
-    """Subdomains of a listed domain count too. The domain of a country, such as .ru, is never suspicious."""
+    """Also matches subdomains of a listed domain. A country domain, such as .ru, is never suspicious by itself."""
     return domain.rpartition(".")[2] in _RESERVED or _listed(domain, _SUSPICIOUS)
 
 

@@ -1,4 +1,4 @@
-"""Keyed hashes of customers, cards and accounts. They can be counted but not reversed without the key."""
+"""Keyed hashes of customers, cards and accounts, which let the detector count them without storing them."""
 
 import hashlib
 
@@ -8,6 +8,6 @@ class Fingerprints:
         self._key = hashlib.blake2b(secret.encode(errors="surrogateescape"), digest_size=32).digest()
 
     def of(self, kind: str, value: str) -> bytes:
-        """Returns 16 bytes. Spaces and upper case make no difference."""
+        """Returns a 16-byte hash that ignores whitespace and case."""
         canonical = "".join(value.split()).casefold()
         return hashlib.blake2b(f"{kind}:{canonical}".encode(), key=self._key, digest_size=16).digest()

@@ -1,29 +1,27 @@
-"""Counts the different cards that a contact or an address has had lately, in bounded memory. Pure.
-
-A card that is used a thousand times counts once. Counts stop at `links_max`.
-"""
+"""Counts the distinct cards that a contact or an address has used recently, in bounded memory, up to `links_max`."""
 
 from collections import OrderedDict
 
 
 class LinkWindow:
-    """Links a fingerprint to others. It keeps 64 bits of each, because a rare collision only adds to a count."""
+    """Links fingerprints to others. Stores only 64 bits of each, because a rare collision merely changes a count."""
 
     def __init__(self, window_s: float, keys_max: int, links_max: int) -> None:
         self._window_s = window_s
         self._keys_max = keys_max
         self._links_max = links_max
-        # For each key the times at which its links were last seen. The inner dict takes a third of an OrderedDict.
+        # Maps each key to its links and when each was last seen. A plain inner dict is a third of an OrderedDict's
+        # size.
         self._links: OrderedDict[int, dict[int, float]] = OrderedDict()
 
     def observe(self, key: bytes, other: bytes, now_s: float) -> int:
         """Links `other` to `key`. `now_s` must be monotonic.
 
-        Returns the number of links within the window, this one included, or 0 if this one is not new.
+        Returns the key's number of links in the window, including this one, or 0 if this link was already there.
         """
         number = _short(key)
         links = self._links.pop(number, {})
-        # A link that is seen again moves to the end, so the first is always the oldest.
+        # Pop and reinsert the link, so that the dict stays ordered from oldest to newest.
         seen_s = links.pop(_short(other), None)
         while links and (links[oldest := next(iter(links))] <= now_s - self._window_s or len(links) >= self._links_max):
             del links[oldest]

@@ -1,21 +1,21 @@
-"""The rules of events D (user) and E (card or account). They give a risk score from 0 to 100 with reasons. Pure.
+"""The fraud rules of events D (user) and E (card or account). They compute a risk score from 0 to 100, with reasons.
 
-A *decisive* signal rejects an order by itself. All other signals only say that something is odd. They are of six kinds,
-and the cap of each kind limits what it adds to the score. So it takes signals of several kinds to reject an order, and
-a *strong* one (marked *) must be among them. Signals that honest customers cause too, such as the address of a firm, a
-large order or a foreign browser, lead to a review at most.
+A *decisive* signal rejects an order by itself. The other signals fall into six kinds, and each kind's contribution to
+the score is capped. A rejection therefore normally takes several kinds, and always a *strong* signal (marked *).
+Signals that honest customers also trigger, such as a company address, a large order or a foreign browser, cause at most
+a manual review.
 
-LINKS counts only cards and accounts that are new to the contact. Somebody who tests stolen cards uses a new one each
-time, and somebody who orders often does not.
+LINKS counts only cards and accounts that are new to the contact: card testers use a new one each time, while frequent
+customers do not.
 
 | kind (cap) | signal | weight | event |
 |---|---|---|---|
 | decisive | contact at a disposable or suspicious domain | 100 | D |
 | | `copies_max` copies of one title or more | 100 | D |
 | CONTACT (75) | the email address looks random * | 40 | D |
-| | the email address has nothing of the name | 10 | D |
+| | the email address does not match the name | 10 | D |
 | | the name looks random * | 30 | D |
-| | the name does not look random but has digits, or nobody can say it | 10 | D |
+| | the name does not look random but has digits, or is unpronounceable | 10 | D |
 | BASKET (40) | amount from 400.00; with 8 copies or more of one title, as a reseller buys | 20; 30 | D |
 | | more than 20 copies of one title | 10 | D |
 | | 50 books or more in all | 5 | D |
@@ -25,9 +25,9 @@ time, and somebody who orders often does not.
 | | the customer's last order is less than 2 s ago | 5 | D |
 | | the card or account was used more than 10 times in the window; more than 100 | 5; 10 | E |
 | LINKS (80) | a contact's 5th, 6th new card or account within a day * | 40; 65 | E |
-| | its 2nd, 3rd, where the email address looks random * | 15; 30 | E |
+| | a contact's 2nd, 3rd, if the email address looks random * | 15; 30 | E |
 | | an address's 4th, 7th * new card or account within a day | 10; 30 | E |
-| MODEL | what a generative model adds *, at most FRAUD_AI_WEIGHT_MAX | 0 to 30 | E |
+| MODEL | the generative model's score *, at most FRAUD_AI_WEIGHT_MAX | 0 to 30 | E |
 """
 
 import enum
@@ -43,19 +43,19 @@ from utils.domain.order import Address, Customer, OrderItem, Reason
 DECISIVE: Final = 100
 
 _AMOUNT_CENTS_HIGH: Final = 40_000
-# Readers buy many books, resellers many copies.
+# Resellers buy many copies of one title, while ordinary customers buy many different titles.
 _COPIES_OF_RESELLERS: Final = 8
 _COPIES_USUAL: Final = 20
 _BOOKS_MANY: Final = 50
 _PACE_WEIGHTS: Final = ((100, 10), (10, 5))
 _INTERVAL_S_MIN: Final = 2.0
 _CUSTOMER_LINK_WEIGHTS: Final = ((6, 65), (5, 40))
-# Honest people try two or three cards when their bank declines one, but they do not have a random email address.
+# Legitimate customers also try two or three cards after a decline, so that counts only with a random email address.
 _RANDOM_CONTACT_LINK_WEIGHTS: Final = (*_CUSTOMER_LINK_WEIGHTS, (3, 30), (2, 15))
 _ADDRESS_LINK_WEIGHTS: Final = ((7, 30), (4, 10))
 # The codes that the European Union uses in place of those of ISO 3166.
 _ISO_CODES: Final = {"UK": "GB", "EL": "GR"}
-# No rule needs a higher count.
+# Link counts are capped at this value, because no rule needs a higher one.
 LINKS_MAX: Final = 16
 
 
@@ -69,8 +69,8 @@ class SignalKind(enum.Enum):
     MODEL = 6
 
 
-# Besides DECISIVE, only LINKS can reach the default threshold alone: if one contact used seven new cards at one
-# address. The servicer caps MODEL again.
+# Apart from DECISIVE, only LINKS can reach the default threshold alone, when one contact uses seven new cards at one
+# address. The servicer applies a further, configurable cap to MODEL.
 CAPS: Final = {
     SignalKind.DECISIVE: DECISIVE,
     SignalKind.CONTACT: 75,
@@ -83,13 +83,13 @@ CAPS: Final = {
 
 
 _STRONG_KINDS: Final = frozenset({SignalKind.DECISIVE, SignalKind.MODEL})
-# The weight from which a signal of this code is strong. A family does not use seven new cards in a day.
+# The minimum weight at which a signal is strong, by code. An address needs seven new cards: more than a family uses.
 _STRONG_WEIGHTS: Final = {"random_contact": 1, "random_name": 1, "many_cards": 1, "many_cards_at_address": 30}
 
 
 @dataclass(frozen=True)
 class Signal:
-    """Something that raises the score. The text of its reason does not accuse anybody."""
+    """A finding that raises the risk score. Its message must not accuse the customer."""
 
     kind: SignalKind
     reason: Reason
@@ -97,13 +97,13 @@ class Signal:
 
     @property
     def strong(self) -> bool:
-        """Whether it can be the reason to reject an order."""
+        """Whether this signal can justify a rejection. An order without a strong signal is never rejected."""
         return self.kind in _STRONG_KINDS or self.weight >= _STRONG_WEIGHTS.get(self.reason.code, DECISIVE)
 
 
 @dataclass(frozen=True)
 class Instrument:
-    """A card or an account. Only a hash of its number is kept, and the repr hides the number."""
+    """A card or bank account. The detector stores only a hash of the number, and the repr omits it."""
 
     kind: Literal["card", "iban"]
     number: str = field(repr=False)
@@ -121,17 +121,17 @@ class OrderFacts:
 
 @dataclass(frozen=True, kw_only=True)
 class Suspect(OrderFacts):
-    """An order with what `Detector` has counted for it."""
+    """An order together with the counts that `Detector` has collected for it."""
 
     # The country of the card or account, ISO 3166 alpha-2. Empty if it is not known.
     instrument_country: str
-    # Within the velocity window, this order included.
+    # Order counts in the velocity window, including this order.
     customer_orders: int
     instrument_orders: int
-    # Since the customer's last order. None for the first.
+    # The time since the customer's previous order, or None for the first.
     interval_s: float | None
-    # The number of cards and accounts of the contact and of the address within the link window. 0 if this card or
-    # account is not new to them.
+    # The number of distinct cards and accounts that the contact and the address used in the link window, or 0 if they
+    # have already used this one.
     customer_new_instruments: int
     address_new_instruments: int
 
@@ -159,17 +159,17 @@ class Assessment:
 
     @property
     def review(self) -> bool:
-        """Whether the order passes but somebody should review it."""
+        """Whether the order passes but needs a manual review."""
         return self.thresholds.review_score <= self.score < self.thresholds.reject_score
 
     @property
     def user_reasons(self) -> tuple[Reason, ...]:
-        """Why event D fails. Empty if it happens."""
+        """The reasons why event D fails, or none if it passes."""
         return _reasons(self.user_signals, self.thresholds.reject_score)
 
     @property
     def payment_reasons(self) -> tuple[Reason, ...]:
-        """Why event E fails, given the signals of both events. Empty if it happens."""
+        """The reasons why event E fails, based on the signals of both D and E, or none if it passes."""
         if not self.payment_signals or self.user_reasons:
             return ()
         return _reasons(self.signals, self.thresholds.reject_score)
@@ -191,17 +191,17 @@ def _contact_signals(suspect: Suspect) -> Iterator[Signal]:
     contact, name = suspect.customer.contact, suspect.customer.name
     domain = domain_of(contact)
     if is_disposable(domain):
-        message = f"{domain} gives out throw-away addresses; please use another one"
+        message = f"{domain} is a disposable email provider; please use another address"
         yield _signal(SignalKind.DECISIVE, "disposable_contact", message, DECISIVE, "/user/contact")
     elif is_suspicious(domain):
-        message = f"we take no orders from {domain}"
+        message = f"we do not accept orders from {domain}"
         yield _signal(SignalKind.DECISIVE, "suspicious_contact", message, DECISIVE, "/user/contact")
     if looks_random(contact, name):
         message = "the email address looks random; please use another one"
         yield _signal(SignalKind.CONTACT, "random_contact", message, 40, "/user/contact")
     if unlike_name(contact, name):
         yield _signal(
-            SignalKind.CONTACT, "unlike_name", "the email address has nothing of the name", 10, "/user/contact"
+            SignalKind.CONTACT, "unlike_name", "the email address does not match the name", 10, "/user/contact"
         )
     if random_name(name):
         yield _signal(SignalKind.CONTACT, "random_name", "the name looks random", 30, "/user/name")
@@ -215,21 +215,21 @@ def _basket_signals(suspect: Suspect, copies_max: int) -> Iterator[Signal]:
         copies[item.title] = copies.get(item.title, 0) + item.quantity
     most, books = max(copies.values(), default=0), sum(copies.values())
     if most >= copies_max:
-        message = f"{copies_max} or more copies of one book need a call first"
+        message = f"{copies_max} or more copies of one book cannot be ordered online; please call us"
         yield _signal(SignalKind.DECISIVE, "bulk_order", message, DECISIVE, "/items")
     elif most > _COPIES_USUAL:
-        yield _signal(SignalKind.BASKET, "many_copies", f"{most} copies of one book are many", 10, "/items")
+        yield _signal(SignalKind.BASKET, "many_copies", f"the order has {most} copies of one book", 10, "/items")
     if suspect.amount_cents >= _AMOUNT_CENTS_HIGH:
         weight = 30 if most >= _COPIES_OF_RESELLERS else 20
         message = f"the amount of {format_cents(suspect.amount_cents)} is high"
         yield _signal(SignalKind.BASKET, "high_amount", message, weight)
     if books >= _BOOKS_MANY:
-        yield _signal(SignalKind.BASKET, "many_books", f"{books} books are many", 5, "/items")
+        yield _signal(SignalKind.BASKET, "many_books", f"the order has {books} books", 5, "/items")
 
 
 def _user_pace_signals(suspect: Suspect) -> Iterator[Signal]:
     if _differ(_region(suspect.device_language), suspect.billing_address.country):
-        message = "the browser is set to another country than the billing address"
+        message = "the browser region differs from the billing country"
         yield _signal(SignalKind.PLACE, "region_mismatch", message, 10)
     if weight := _step(suspect.customer_orders - 1, _PACE_WEIGHTS):
         yield _signal(SignalKind.PACE, "customer_velocity", "this customer orders very often", weight, "/user/contact")
@@ -241,7 +241,7 @@ def _payment_signals(suspect: Suspect) -> Iterator[Signal]:
     if weight := _step(suspect.instrument_orders - 1, _PACE_WEIGHTS):
         yield _signal(SignalKind.PACE, "payment_velocity", "this card or account is used very often", weight)
     if _differ(suspect.instrument_country, suspect.billing_address.country):
-        message = "the card or account is of another country than the billing address"
+        message = "the card or account is not from the billing country"
         yield _signal(SignalKind.PLACE, "payment_country_mismatch", message, 35)
     random = looks_random(suspect.customer.contact, suspect.customer.name)
     link_weights = _RANDOM_CONTACT_LINK_WEIGHTS if random else _CUSTOMER_LINK_WEIGHTS
@@ -249,7 +249,7 @@ def _payment_signals(suspect: Suspect) -> Iterator[Signal]:
         message = "this contact paid with many different cards or accounts"
         yield _signal(SignalKind.LINKS, "many_cards", message, weight, "/user/contact")
     if weight := _step(suspect.address_new_instruments, _ADDRESS_LINK_WEIGHTS):
-        message = "many different cards or accounts paid for this address"
+        message = "many different cards or accounts were used with this address"
         yield _signal(SignalKind.LINKS, "many_cards_at_address", message, weight, "/billingAddress")
 
 
@@ -270,7 +270,7 @@ def _score(signals: Sequence[Signal], reject_score: int) -> int:
 
 
 def _reasons(signals: Sequence[Signal], reject_score: int) -> tuple[Reason, ...]:
-    """Returns the reasons for the customer: the decisive signals, or the strong ones if there are none."""
+    """Returns the rejection reasons to show the customer: the decisive signals, or else the strong ones."""
     if _score(signals, reject_score) < reject_score:
         return ()
     decisive = [signal for signal in signals if signal.kind is SignalKind.DECISIVE]
@@ -287,6 +287,6 @@ def _region(language: str) -> str:
 
 
 def _differ(code: str, country: str) -> bool:
-    """Returns whether both are country codes and differ. A country may also be written as a name, such as 中国."""
+    """Returns whether both are country codes and differ. Returns False if `country` is a name, such as 中国."""
     written = country.strip().upper()
     return bool(code) and len(written) == 2 and written.isascii() and code != _ISO_CODES.get(written, written)

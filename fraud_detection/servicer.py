@@ -1,4 +1,4 @@
-"""Serves FraudDetectionService: asks the detector, and reports its result through the causal protocol."""
+"""Implements FraudDetectionService: runs the detector and reports its result through the causal protocol."""
 
 import asyncio
 from collections.abc import Callable
@@ -23,7 +23,7 @@ from utils.verification.wire import outcome_to_proto
 
 log = get_logger()
 
-# The model may take this share of the time that is left, because suggestions come after it.
+# The fraction of the order's remaining time that the model may use. The rest is left for suggestions.
 AI_SHARE: Final = 0.5
 
 
@@ -36,9 +36,9 @@ class FraudDetectionServicer(pb_grpc.FraudDetectionServiceServicer):
         now_s: Callable[[], float],
         ai: GenerativeAi | None = None,
     ) -> None:
-        """`now_s` returns a monotonic time. Without `ai` the rules decide alone."""
+        """`now_s` is a monotonic clock. If `ai` is None, only the rules score the order."""
         self._verification = verification
-        # Below the score that rejects an order, so that the model cannot reject one alone.
+        # Capped below the rejection threshold, so that the model alone can never reject an order.
         self._ai_weight_max = min(config.fraud_ai_weight_max, config.fraud_reject_score - 1)
         self._detector = detector
         self._now_s = now_s
@@ -50,7 +50,7 @@ class FraudDetectionServicer(pb_grpc.FraudDetectionServiceServicer):
         deadline = asyncio.get_running_loop().time() + request.start.deadline_ms / 1_000
         facts = _facts(request)
         assessment = self._detector.judge(facts, self._now_s())
-        # `ask` adds to this list before event E reads it.
+        # `ask` extends this list before the check of event E reads it.
         payment_reasons: list[Reason] = list(assessment.payment_reasons)
 
         async def ask() -> None:
@@ -58,8 +58,8 @@ class FraudDetectionServicer(pb_grpc.FraudDetectionServiceServicer):
             assessment = await self._with_second_opinion(facts, assessment, deadline)
             payment_reasons.extend(assessment.payment_reasons)
 
-        # The model is asked in E, not in D. By then the user data and the card have passed their checks, so the shop
-        # does not pay the model for typing errors.
+        # The model is called in event E rather than D. By then the user data and the card have been validated, so the
+        # shop does not pay for calls about mistyped orders.
         steps = [
             Check(Event.D, assessment.user_reasons),
             Check(Event.E, payment_reasons, work=ask if self._ai is not None else None),
@@ -82,7 +82,7 @@ class FraudDetectionServicer(pb_grpc.FraudDetectionServiceServicer):
         )
 
     async def _with_second_opinion(self, facts: OrderFacts, assessment: Assessment, deadline: float) -> Assessment:
-        """Returns the assessment unchanged if the model does not answer in time."""
+        """Returns the assessment unchanged if the call to the model fails or times out."""
         assert self._ai is not None
         remaining_s = deadline - asyncio.get_running_loop().time()
         try:
@@ -106,7 +106,7 @@ def _facts(request: pb.DetectFraudRequest) -> OrderFacts:
     if request.amount_cents > AMOUNT_CENTS_MAX or len(request.device_language) > TEXT_LENGTH_MAX:
         raise InvalidArgument("amount_cents or device_language is out of bounds")
     if request.card.cvv:
-        raise InvalidArgument("only transaction verification is told a security code")
+        raise InvalidArgument("the CVV must be sent only to transaction verification")
     customer, address = (
         convert.customer_from_proto(request.customer),
         convert.address_from_proto(request.billing_address),

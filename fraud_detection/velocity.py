@@ -1,7 +1,7 @@
-"""Counts how often a customer or card was seen lately, in bounded memory. Pure: the caller passes the time.
+"""Counts recent orders per customer or card, in bounded memory. Does no I/O: the caller passes the time.
 
-A sliding window is estimated from two fixed ones: the count of the present window, and that of the one before it in
-proportion to the overlap. So each key needs only four numbers.
+This is a sliding window counter: the current fixed window's count, plus the previous window's count weighted by its
+overlap with the sliding window. Each key needs only four numbers.
 """
 
 from collections import OrderedDict
@@ -10,10 +10,10 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Pace:
-    """`orders` is the approximate number within the window, including this one."""
+    """`orders` is the approximate number of orders in the window, including the current one."""
 
     orders: int
-    # Since the last order. None for the first.
+    # The time since the previous order, or None for the first.
     interval_s: float | None
 
 
@@ -32,7 +32,7 @@ class VelocityWindow:
         self._counts: OrderedDict[bytes, _Counts] = OrderedDict()
 
     def observe(self, key: bytes, now_s: float) -> Pace:
-        """Counts `key`. `now_s` must be monotonic."""
+        """Records one order for `key`. `now_s` must be monotonic."""
         number, position = divmod(now_s, self._window_s)
         window = int(number)
         counts = self._counts.pop(key, None)

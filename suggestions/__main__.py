@@ -27,7 +27,7 @@ from utils.rpc.service import run_service
 from utils.verification.events import SUGGESTIONS
 from utils.verification.peer import VerificationPeer
 
-# An entry of its own in the health service, because orders need no encoder.
+# Semantic search has a separate health-check entry, because orders do not depend on the encoder.
 SEMANTIC_SEARCH = "semantic-search"
 
 
@@ -55,7 +55,7 @@ async def main(stopping: asyncio.Event) -> None:
     )
 
     async def vectors_of(texts: Sequence[str]) -> list[list[float]]:
-        # First, because searches use the vectors as they come.
+        # Load the query encoder first, so that searches can use each vector as soon as it is stored.
         await encoder.load()
         return await compute_vectors(await find_model(config.embedder_dir), texts)
 
@@ -63,10 +63,10 @@ async def main(stopping: asyncio.Event) -> None:
         store,
         catalogue,
         vectors_of,
-        # Healthy means that PostgreSQL has the books. Orders get suggestions without it, too.
+        # The service reports healthy once PostgreSQL has the books. Until then, orders get fallback suggestions.
         on_books=server.set_serving,
         on_vectors=searcher.set_vectors,
-        on_changes=recommender.forget_answers,
+        on_changes=recommender.invalidate_caches,
     )
     try:
         await server.start()

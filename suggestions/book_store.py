@@ -1,4 +1,4 @@
-"""Keeps books, their words and their vectors in PostgreSQL with pgvector, and reads what a customer bought before."""
+"""Stores books, their full-text index and their vectors in PostgreSQL (pgvector), and reads purchase histories."""
 
 import asyncio
 import hashlib
@@ -21,14 +21,14 @@ from utils.observe import metrics
 from utils.schema import migrate
 
 COMPONENT: Final = "books"
-# See utils.schema.
+# The schema migrations, which utils.schema applies.
 STEPS: Final = (Path(__file__).with_name("schema.sql").read_bytes(),)
-# Also for waiting until a connection is free. psycopg takes only whole seconds, and at least two.
+# Also limits the wait for a pooled connection. psycopg requires whole seconds, and at least two.
 _CONNECT_TIMEOUT_S: Final = 2
 _SETTINGS: Final[dict[str, Any]] = {
     "autocommit": True,
     "connect_timeout": _CONNECT_TIMEOUT_S,
-    # These end a connection within seconds when the server's machine is gone.
+    # These TCP settings close a connection within seconds if the server's host becomes unreachable.
     "tcp_user_timeout": 5_000,
     "keepalives_idle": 2,
     "keepalives_interval": 1,
@@ -37,22 +37,22 @@ _SETTINGS: Final[dict[str, Any]] = {
     "options": queries.SESSION,
 }
 _CLOSE_TIMEOUT_S: Final = 1.0
-# A transaction holds its locks no longer than these take.
-BOOKS_AT_ONCE: Final = 1_000
-# More orders of a customer say little more about their taste.
+# The number of books written per transaction, which limits how long locks are held.
+BOOKS_PER_BATCH: Final = 1_000
+# Recommendations use only this many of a customer's latest orders. Older ones add little.
 _ORDERS_MAX: Final = 50
-# Few people misspell the beginning of a name.
-_BEGINNING: Final = 3
+# Spelling correction matches names on a prefix of this length, because the first letters are rarely misspelt.
+_PREFIX_LENGTH: Final = 3
 
 _T = TypeVar("_T")
 _Connection = psycopg.AsyncConnection[TupleRow]
 
-# The pool would log each attempt to connect. The indexer logs once that the database is away.
+# Silence the pool, which would log every connection attempt. The indexer logs an outage once.
 logging.getLogger("psycopg.pool").setLevel(logging.CRITICAL)
 
 
 class StoreUnavailableError(Exception):
-    """PostgreSQL did not answer in time, or answered with an error."""
+    """A PostgreSQL query timed out or failed."""
 
 
 def text_of(book: CatalogueBook) -> str:
@@ -61,12 +61,12 @@ def text_of(book: CatalogueBook) -> str:
 
 
 def digest_of(text: str) -> bytes:
-    """Returns what is stored with a vector, to find out whether its text has changed."""
+    """Returns the hash that is stored with a vector to detect changes to its text."""
     return hashlib.sha256(text.encode()).digest()
 
 
 class BookStore:
-    """A small pool of connections. Belongs to one event loop. Every method raises StoreUnavailableError."""
+    """A small connection pool for a single event loop. Every query can raise StoreUnavailableError."""
 
     def __init__(self, database_url: str) -> None:
         self._pool: AsyncConnectionPool[_Connection] = AsyncConnectionPool(
@@ -74,16 +74,16 @@ class BookStore:
             kwargs=_SETTINGS,
             min_size=1,
             max_size=2,
-            # Later callers fail at once.
+            # When this many callers are waiting for a connection, further ones fail immediately.
             max_waiting=100,
-            # The pool doubles the pause between its attempts. This starts again with short ones.
+            # The pool reconnects with exponential backoff. A short timeout resets the backoff, so recovery is quick.
             reconnect_timeout=2.0,
             open=False,
         )
         self._queries: set[asyncio.Task[Any]] = set()
 
     async def open(self) -> None:
-        """Connects in the background, and again whenever a connection is lost."""
+        """Connects in the background, and reconnects whenever a connection is lost."""
         await self._pool.open(wait=False)
 
     async def close(self) -> None:
@@ -94,21 +94,21 @@ class BookStore:
     async def write_books(
         self, books: Sequence[CatalogueBook], keep: Collection[str] | None, *, timeout_s: float
     ) -> None:
-        """Creates the tables, and writes `books`. Keeps the vectors of texts that stay the same.
+        """Creates the tables and upserts `books`. Vectors of unchanged texts are preserved.
 
-        Deletes all books whose ids are not in `keep`, unless that is None. `timeout_s` is for each BOOKS_AT_ONCE books.
+        Unless `keep` is None, deletes all books whose ids are not in it. `timeout_s` applies to each batch.
         """
 
         async def prepare(connection: _Connection) -> None:
             async with connection.transaction():
-                # Other processes that seed wait for the end of this transaction.
+                # This takes a lock, so other replicas that write the catalogue wait until the transaction ends.
                 await migrate(connection, COMPONENT, STEPS)
                 if keep is not None:
                     await connection.execute("DELETE FROM books WHERE book_id <> ALL(%s)", (list(keep),))
 
         await self._with_connection(prepare, timeout_s)
-        for start in range(0, len(books), BOOKS_AT_ONCE):
-            rows = [_parameters(book) for book in books[start : start + BOOKS_AT_ONCE]]
+        for start in range(0, len(books), BOOKS_PER_BATCH):
+            rows = [_parameters(book) for book in books[start : start + BOOKS_PER_BATCH]]
 
             async def write(connection: _Connection, rows: Sequence[dict[str, Any]] = rows) -> None:
                 async with connection.transaction():
@@ -132,9 +132,9 @@ class BookStore:
     async def nearest_to_taste(
         self, basket: Collection[str], bought: Collection[str], limit: int, *, timeout_s: float
     ) -> tuple[Book, ...]:
-        """Returns the books nearest to the mean of the titles in `basket` and `bought`, without these titles.
+        """Returns the books nearest to the mean vector of the titles in `basket` and `bought`, excluding those titles.
 
-        Returns none if none of the titles has a vector.
+        The result is empty if none of the titles has a vector.
         """
         parameters = {"model": MODEL, "basket": list(basket), "bought": list(bought), "limit": limit}
         return await self._books(queries.NEAREST_TO_TASTE, parameters, timeout_s)
@@ -147,33 +147,33 @@ class BookStore:
         return await self._books(queries.NEAREST_TO_VECTOR, parameters, timeout_s)
 
     async def by_name(self, text: str, limit: int, *, timeout_s: float) -> tuple[Book, ...]:
-        """Returns the books that have every word of `text` in their titles, authors and ISBNs."""
+        """Returns the books whose title, author and ISBN together contain every word of `text`."""
         return await self._books(queries.BY_NAME, {"words": without_accents(text), "limit": limit}, timeout_s)
 
     async def by_words(
         self, text: str, limit: int, *, only_without_vector: bool = False, timeout_s: float
     ) -> tuple[Book, ...]:
-        """Returns the books that have any word of `text` in any form. Those with most of them come first."""
+        """Returns the books that contain any word of `text` after stemming, best match first."""
         lacked_model = MODEL if only_without_vector else None
         parameters = {"words": without_accents(text), "limit": limit, "lacked_model": lacked_model}
         return await self._books(queries.BY_WORDS, parameters, timeout_s)
 
     async def names_near(self, word: str, *, timeout_s: float) -> tuple[str, ...]:
-        """Returns titles and authors that may have `word` in another spelling. There are none if a book has the word.
+        """Returns titles and authors that may hold the correct spelling of `word`, or none if a book contains `word`.
 
-        `word` has at least three characters, all of them letters.
+        `word` must consist of at least three letters.
         """
-        parameters = {"beginning": word[:_BEGINNING], "word": word}
+        parameters = {"beginning": word[:_PREFIX_LENGTH], "word": word}
         return tuple(name for row in await self._fetch(queries.NAMES_NEAR, parameters, timeout_s) for name in row)
 
     async def bought(self, customer_hash: str, *, timeout_s: float) -> frozenset[str]:
-        """Returns the titles in a customer's latest approved orders, if these are recorded already."""
+        """Returns the titles in a customer's latest approved orders, as far as they have been recorded."""
         parameters = {"customer_hash": customer_hash, "orders": _ORDERS_MAX}
         try:
             return frozenset(title for (title,) in await self._fetch(queries.BOUGHT, parameters, timeout_s))
         except StoreUnavailableError as error:
             if isinstance(error.__cause__, psycopg.errors.UndefinedTable):
-                # The order queue creates the table when the first order of the shop has ended.
+                # The table does not exist until the order queue records the shop's first completed order.
                 return frozenset()
             raise
 
@@ -192,14 +192,14 @@ class BookStore:
                 with metrics.timed("db.client.operation.duration", {"db.system.name": "postgresql"}):
                     return await run(connection)
 
-        # The pool loses a connection for ever if a task is cancelled while it gets or returns one. So the query has a
-        # task of its own, which continues after the timeout. The server ends long statements.
+        # The pool leaks a connection if a task is cancelled while acquiring or releasing it. So the query runs in its
+        # own task, which outlives the timeout. The server's statement_timeout ends long queries.
         task = asyncio.create_task(query())
         self._queries.add(task)
         task.add_done_callback(self._end_query)
         done, _ = await asyncio.wait((task,), timeout=timeout_s)
         if not done:
-            raise StoreUnavailableError(f"PostgreSQL did not answer within {timeout_s} s")
+            raise StoreUnavailableError(f"PostgreSQL did not respond within {timeout_s} s")
         try:
             return task.result()
         except (psycopg.Error, PoolTimeout) as error:
@@ -208,7 +208,7 @@ class BookStore:
     def _end_query(self, task: "asyncio.Task[Any]") -> None:
         self._queries.discard(task)
         if not task.cancelled():
-            # asyncio would log an exception that nobody reads, as after a timeout.
+            # Retrieve the exception, or asyncio would log it as unhandled when the caller has already timed out.
             task.exception()
 
 

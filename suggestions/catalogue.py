@@ -1,4 +1,4 @@
-"""The books that are sold now, as suggestions know them."""
+"""The suggestions service's cached copy of the catalogue."""
 
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -14,10 +14,10 @@ READ_TIMEOUT_S: Final = 5.0
 
 
 class LiveCatalogue:
-    """Belongs to one event loop. `books` stays the same list, and its content changes between two awaits."""
+    """`books` is updated in place, atomically, so callers may keep a reference. Use it from a single event loop."""
 
     def __init__(self, samples: Sequence[CatalogueBook], details: DetailsReader | None = None) -> None:
-        """Without `details` it is the samples for ever."""
+        """If `details` is None, the catalogue always consists of `samples`."""
         self.books = list(samples)
         self._samples = tuple(samples)
         self._reader = details
@@ -25,11 +25,11 @@ class LiveCatalogue:
 
     @property
     def is_known(self) -> bool:
-        """Whether these are all books. Before the database answers, they are the samples."""
+        """Whether `books` is the complete catalogue. Until the first database read, it holds only the samples."""
         return self._reader is None or self._reader.is_known
 
     async def refresh(self) -> bool:
-        """Returns whether there is news of the books: also the first time, which may say that nothing has changed."""
+        """Rereads the catalogue. Returns True if it has changed, and after the first successful read."""
         if self._reader is None:
             return False
         try:

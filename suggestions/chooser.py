@@ -1,4 +1,4 @@
-"""Lets a generative model choose among the nearest books."""
+"""Reranks candidate books with a generative model."""
 
 from collections.abc import Sequence
 from typing import Annotated, Final
@@ -9,7 +9,7 @@ from utils.domain.order import Book
 from utils.generative_ai.client import GenerativeAi
 from utils.generative_ai.prompt import Prompt
 
-# The model gets only so many titles of a large basket.
+# The prompt includes at most this many titles from the basket.
 _TITLES_MAX: Final = 20
 
 
@@ -28,12 +28,12 @@ CHOOSE: Final = Prompt(
         " many to choose. Choose the candidates that a reader of the basket will most likely enjoy, best first, of"
         " different authors where you can. Answer with their book_id only; every other id is invalid."
     ),
-    answer=Choice,
+    response_type=Choice,
 )
 
 
 class Chooser:
-    """Tells the model nothing about customers."""
+    """Sends the model only book data, never customer data."""
 
     def __init__(self, ai: GenerativeAi) -> None:
         self._ai = ai
@@ -41,9 +41,9 @@ class Chooser:
     async def choose(
         self, titles: Sequence[str], candidates: Sequence[Book], limit: int, *, timeout_s: float
     ) -> tuple[Book, ...]:
-        """Returns `limit` candidates: first the model's choice, then the others in order. Raises GenerativeAiError."""
+        """Returns `limit` candidates: the model's picks, then the rest in order. Raises GenerativeAiError."""
         by_id = {book.book_id: book for book in candidates}
-        question = {
+        data = {
             "basket": list(titles[:_TITLES_MAX]),
             "candidates": [
                 {"book_id": book.book_id, "title": book.title, "author": book.author} for book in candidates
@@ -54,6 +54,6 @@ class Chooser:
         def valid(choice: Choice) -> bool:
             return by_id.keys() >= set(choice.book_ids) and len(set(choice.book_ids)) == len(choice.book_ids)
 
-        choice = await self._ai.ask(CHOOSE, question, timeout_s=timeout_s, valid=valid)
+        choice = await self._ai.ask(CHOOSE, data, timeout_s=timeout_s, valid=valid)
         chosen = [by_id.pop(book_id) for book_id in choice.book_ids]
         return (*chosen, *by_id.values())[:limit]

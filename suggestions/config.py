@@ -10,9 +10,9 @@ class SuggestionsConfig(GenerativeAiConfig):
     bind_host: str = variable("BIND_HOST", default="0.0.0.0")
     port: int = variable("PORT", default=50053, minimum=0, maximum=65535)
     database_url: str = variable("DATABASE_URL", secret=True)
-    # host:port of the database cluster, which knows what is sold out.
+    # host:port of each database node. The service reads the catalogue and the inventory from them.
     db_nodes: tuple[str, ...] = variable("DB_NODES")
-    # Both give the same vectors. sentence-transformers needs torch.
+    # Both encoders produce the same vectors, but sentence-transformers requires torch.
     embedder: str = variable("EMBEDDER", default="numpy", choices=("numpy", "sentence-transformers"))
-    # The folder of the model's files. If it is empty, they come from the model hub.
+    # The directory of the model files. If it is empty, they are downloaded from the model hub.
     embedder_dir: str = variable("EMBEDDER_DIR", default="")

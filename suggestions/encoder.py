@@ -9,10 +9,10 @@ DIMENSIONS: Final = 384
 
 
 class EncoderError(Exception):
-    """A file of the model is missing or is not the pinned one. The message names it."""
+    """The model cannot be loaded, for example because a file is missing or has the wrong checksum."""
 
 
 class Encoder(Protocol):
     def encode(self, texts: Sequence[str]) -> list[list[float]]:
-        """Returns a vector of length one for each text, in order. Blocks the calling thread."""
+        """Returns a unit vector for each text, in order. Blocks the calling thread."""
         ...

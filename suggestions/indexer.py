@@ -1,4 +1,4 @@
-"""Brings the catalogue and its vectors into PostgreSQL whenever it is there, and reports whether it has them."""
+"""Keeps the books and vectors in PostgreSQL in sync with the catalogue, and reports whether they are complete."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
@@ -17,16 +17,16 @@ SEED_TIMEOUT_S: Final = 20.0
 QUERY_TIMEOUT_S: Final = 2.0
 CHECK_INTERVAL_S: Final = 2.0
 RETRY_INTERVAL_S: Final = 0.5
-# Some five seconds of work. It is lost if the catalogue changes meanwhile, and each batch loads the model again.
-VECTORS_AT_ONCE: Final = 64
+# About five seconds of work. Smaller batches reload the model more often; larger ones waste more when cancelled.
+VECTORS_PER_BATCH: Final = 64
 
 
 class _CatalogueChanged(Exception):
-    """There are other books to index now."""
+    """Restarts indexing after a change to the catalogue."""
 
 
 class Indexer:
-    """Computes a vector only if it is missing."""
+    """Writes the catalogue to PostgreSQL, and computes only the vectors that are missing or outdated."""
 
     def __init__(
         self,
@@ -38,10 +38,10 @@ class Indexer:
         on_vectors: Callable[[bool], Awaitable[None]],
         on_changes: Callable[[], None],
     ) -> None:
-        """`compute_vectors` raises EncoderError if there is no model.
+        """`compute_vectors` raises EncoderError if the model is unavailable.
 
-        Calls `on_books` with whether PostgreSQL answers and has the books, and `on_vectors` with whether each book has
-        its vector. Calls `on_changes` when there are other books or new vectors, so that older answers are outdated.
+        `on_books` receives whether PostgreSQL is reachable and has the books, and `on_vectors` whether every book has a
+        vector. `on_changes` is called when books or vectors change, so that caches can be invalidated.
         """
         self._store = store
         self._catalogue = catalogue
@@ -53,7 +53,7 @@ class Indexer:
         self._lacked_vectors = True
         # The books that this process has written to PostgreSQL.
         self._written: frozenset[CatalogueBook] = frozenset()
-        self._waiting = 0
+        self._backlog = 0
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
@@ -64,8 +64,8 @@ class Indexer:
                 await self._index_and_watch()
             except _CatalogueChanged:
                 log.info("the catalogue has changed", books=len(self._catalogue.books))
-                # Until they are written and compared, all of them may lack a vector.
-                self._tell_waiting(len(set(self._catalogue.books) - self._written))
+                # Count all changed books as lacking a vector until their digests have been compared.
+                self._report_backlog(len(set(self._catalogue.books) - self._written))
                 self._on_changes()
             except StoreUnavailableError as error:
                 self._written = frozenset()
@@ -76,10 +76,10 @@ class Indexer:
     async def _write_books(self) -> None:
         """Raises StoreUnavailableError."""
         books = tuple(self._catalogue.books)
-        news = [book for book in books if book not in self._written]
-        # Until all books are known, none is deleted, because its vector would be lost.
+        changed = [book for book in books if book not in self._written]
+        # Delete nothing until the full catalogue has been read, because deleting a book also deletes its vector.
         keep = {book.book_id for book in books} if self._catalogue.is_known else None
-        await self._store.write_books(news, keep, timeout_s=SEED_TIMEOUT_S)
+        await self._store.write_books(changed, keep, timeout_s=SEED_TIMEOUT_S)
         self._written = frozenset(books)
 
     async def _index_and_watch(self) -> None:
@@ -105,7 +105,7 @@ class Indexer:
         await self._on_books(has_books)
 
     async def _watch(self) -> None:
-        """Raises _CatalogueChanged, and StoreUnavailableError when PostgreSQL does not answer or has lost books."""
+        """Raises _CatalogueChanged, or StoreUnavailableError if PostgreSQL is unavailable or has lost books."""
         while not await self._catalogue.refresh():
             await asyncio.sleep(CHECK_INTERVAL_S)
             books = await self._store.count_books(timeout_s=QUERY_TIMEOUT_S)
@@ -116,16 +116,16 @@ class Indexer:
     async def _index(self) -> None:
         stored = await self._store.digests(timeout_s=QUERY_TIMEOUT_S)
         missing = [book for book in self._catalogue.books if stored.get(book.book_id) != digest_of(text_of(book))]
-        self._tell_waiting(len(missing))
+        self._report_backlog(len(missing))
         if missing:
             self._lacked_vectors = True
             await self._on_vectors(False)
             try:
                 await self._compute(missing)
             except EncoderError as error:
-                log.warning("vectors cannot be computed: search goes by words", cause=str(error))
+                log.warning("vectors cannot be computed: using full-text search", cause=str(error))
                 return
-        # PostgreSQL may also have been away, and come back with the same vectors.
+        # Invalidate caches only if vectors were missing, not when PostgreSQL recovers with the same vectors.
         if self._lacked_vectors:
             self._lacked_vectors = False
             self._on_changes()
@@ -136,14 +136,14 @@ class Indexer:
         loop = asyncio.get_running_loop()
         started_at = loop.time()
         log.info("computing vectors", books=len(missing))
-        for start in range(0, len(missing), VECTORS_AT_ONCE):
-            books = missing[start : start + VECTORS_AT_ONCE]
+        for start in range(0, len(missing), VECTORS_PER_BATCH):
+            books = missing[start : start + VECTORS_PER_BATCH]
             vectors = await self._compute_vectors([text_of(book) for book in books])
             for book, vector in zip(books, vectors, strict=True):
                 await self._store.save_vector(book, vector, timeout_s=QUERY_TIMEOUT_S)
-            self._tell_waiting(len(missing) - start - len(books))
+            self._report_backlog(len(missing) - start - len(books))
         log.info("vectors are stored", books=len(missing), duration_s=round(loop.time() - started_at, 1))
 
-    def _tell_waiting(self, books: int) -> None:
-        count(BOOKS_WITHOUT_VECTOR, books - self._waiting)
-        self._waiting = books
+    def _report_backlog(self, books: int) -> None:
+        count(BOOKS_WITHOUT_VECTOR, books - self._backlog)
+        self._backlog = books

@@ -1,7 +1,7 @@
-"""The model all-MiniLM-L6-v2 in numpy: six layers of BERT, then the mean of the tokens, scaled to length one.
+"""all-MiniLM-L6-v2 in numpy: six BERT layers, mean pooling and L2 normalisation.
 
-It encodes one text at a time, so it needs no padding and no mask. Use one thread (OPENBLAS_NUM_THREADS=1): on a busy
-machine, a thread for each core is ten times slower.
+It encodes one text at a time, so it needs no padding or attention mask. Set OPENBLAS_NUM_THREADS=1: on a busy machine,
+one thread per core is ten times slower.
 """
 
 import hashlib
@@ -17,14 +17,14 @@ from tokenizers import Tokenizer
 
 from suggestions.encoder import EncoderError
 
-# With other weights, stored vectors would be wrong.
+# The weights are pinned, because different ones would invalidate the stored vectors.
 WEIGHTS_SHA256: Final = "53aa51172d142c89d9012cce15ae4d6cc0ca6895895114379cacb4fab128d9db"
 
 Array = NDArray[np.float32]
 
 
 def check_weights(file: Path) -> None:
-    """Raises EncoderError if the file is missing or has other weights."""
+    """Raises EncoderError if the file is unreadable or has the wrong checksum."""
     try:
         with file.open("rb") as stream:
             actual = hashlib.file_digest(stream, "sha256").hexdigest()
@@ -35,7 +35,7 @@ def check_weights(file: Path) -> None:
 
 
 class MiniLmEncoder:
-    """Loading takes some 0.5 s and 100 MB. A text of 60 words takes some 50 ms of one core."""
+    """Loading takes about 0.5 s and 100 MB. Encoding 60 words takes about 50 ms on one core."""
 
     def __init__(self, directory: Path) -> None:
         weights = directory / "model.safetensors"
@@ -45,7 +45,7 @@ class MiniLmEncoder:
         self._layers: int = config["num_hidden_layers"]
         self._epsilon: float = config["layer_norm_eps"]
         self._tokenizer: Any = Tokenizer.from_file(str(directory / "tokenizer.json"))
-        # tokenizer.json itself would pad, and cut at 128 tokens. sentence-transformers uses this limit, too.
+        # Override tokenizer.json, which pads and truncates at 128 tokens, with the limit of sentence-transformers.
         limit = json.loads((directory / "sentence_bert_config.json").read_bytes())["max_seq_length"]
         self._tokenizer.enable_truncation(limit)
         self._tokenizer.no_padding()
@@ -83,7 +83,7 @@ class MiniLmEncoder:
 
         query, key, value = by_head("query"), by_head("key"), by_head("value")
         scores = query @ key.transpose(0, 2, 1) / np.sqrt(np.float32(width // self._heads))
-        # Without the maximum, the exponential could overflow.
+        # Subtract the maximum before the softmax, so that the exponential cannot overflow.
         weights = np.exp(scores - scores.max(axis=-1, keepdims=True))
         weights /= weights.sum(axis=-1, keepdims=True)
         context: Array = (weights @ value).transpose(1, 0, 2).reshape(length, width)
@@ -102,13 +102,13 @@ class MiniLmEncoder:
 
 
 def _gelu(values: Array) -> Array:
-    """The model was trained with this exact function, and not with its approximation by tanh."""
+    """The exact GELU, which the model was trained with, rather than the tanh approximation."""
     result: Array = values * np.float32(0.5) * (np.float32(1) + erf(values * np.float32(np.sqrt(0.5))))
     return result
 
 
 def erf(values: Array) -> Array:
-    """The error function, to 4e-7 (Abramowitz and Stegun, Handbook of Mathematical Functions, 7.1.26)."""
+    """The error function, accurate to 4e-7 (Abramowitz and Stegun, Handbook of Mathematical Functions, 7.1.26)."""
     size = np.abs(values)
     t = np.float32(1) / (np.float32(1) + np.float32(0.3275911) * size)
     series = np.zeros_like(t)

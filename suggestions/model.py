@@ -1,6 +1,6 @@
-"""Downloads all-MiniLM-L6-v2 from the model hub and prints the folder of its files: `python -m suggestions.model`.
+"""`python -m suggestions.model` downloads all-MiniLM-L6-v2 from the model hub and prints its directory.
 
-The hub's client keeps the files, so later calls need no network.
+The hub's client caches the files, so later calls need no network.
 """
 
 from pathlib import Path
@@ -12,7 +12,7 @@ from suggestions.encoder import EncoderError
 
 REPOSITORY: Final = "sentence-transformers/all-MiniLM-L6-v2"
 REVISION: Final = "1110a243fdf4706b3f48f1d95db1a4f5529b4d41"
-# Only sentence-transformers needs the last six.
+# The last six files are needed only by sentence-transformers.
 FILES: Final = (
     "model.safetensors",
     "config.json",
@@ -28,16 +28,16 @@ FILES: Final = (
 
 
 def fetch() -> Path:
-    """Returns the folder of the files. Raises EncoderError."""
+    """Returns the directory of the model files, downloading any that are not cached. Raises EncoderError."""
     try:
-        paths = [_kept(name) or hf_hub_download(REPOSITORY, name, revision=REVISION) for name in FILES]
-    except Exception as error:  # the client's errors have no base of their own
-        raise EncoderError(f"{REPOSITORY} cannot be had from the model hub: {error}") from error
+        paths = [_cached(name) or hf_hub_download(REPOSITORY, name, revision=REVISION) for name in FILES]
+    except Exception as error:  # the hub client's errors have no common base class
+        raise EncoderError(f"{REPOSITORY} cannot be downloaded from the model hub: {error}") from error
     return Path(paths[0]).parent
 
 
-def _kept(name: str) -> str | None:
-    """Returns the path of a file that is there. hf_hub_download would ask the hub even then."""
+def _cached(name: str) -> str | None:
+    """Returns the path of a cached file, or None. hf_hub_download would contact the hub even for a cached file."""
     path = try_to_load_from_cache(REPOSITORY, name, revision=REVISION)
     return path if isinstance(path, str) else None
 

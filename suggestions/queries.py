@@ -2,11 +2,11 @@
 
 from typing import Final
 
-# Filters remove some of the nearest books that HNSW finds. With iterative_scan it continues until the limit is reached.
+# WHERE clauses filter the HNSW results afterwards. iterative_scan keeps scanning until LIMIT rows have passed.
 SESSION: Final = "-c hnsw.iterative_scan=strict_order -c statement_timeout=5s"
 
-# MATERIALIZED computes the centre only once, so that PostgreSQL can use the index. The basket counts twice. The sum
-# needs no division, because the cosine depends only on its direction. If the centre is NULL, so are all distances.
+# MATERIALIZED computes the centre once, so that PostgreSQL can use the index. The basket has twice the weight of past
+# purchases. The sum is not normalised, because cosine distance ignores length. A NULL centre gives no rows.
 NEAREST_TO_TASTE: Final = """
     WITH taste AS (
         SELECT avg(embedding) FILTER (WHERE title = ANY(%(basket)s::text[])) AS wanted,
@@ -44,7 +44,7 @@ NEAREST_TO_VECTOR: Final = """
     ORDER BY distance, book_id
 """
 
-# Titles, authors and ISBNs have the weight A.
+# Weight A marks the words of titles, authors and ISBNs in the `words` tsvector.
 BY_NAME: Final = """
     SELECT book_id, title, author
     FROM books, plainto_tsquery('english', %(words)s) AS query
@@ -53,7 +53,7 @@ BY_NAME: Final = """
     LIMIT %(limit)s
 """
 
-# Authors or titles have a word with this beginning. If any book has the whole word, there are none.
+# Finds books whose title or author has a word with the given prefix. Finds none if any book contains the whole word.
 NAMES_NEAR: Final = """
     SELECT title, author
     FROM books
@@ -61,7 +61,7 @@ NAMES_NEAR: Final = """
         AND NOT EXISTS (SELECT FROM books WHERE words @@ plainto_tsquery('english', %(word)s))
 """
 
-# Replacing & by | finds books with any of the words. With a `lacked_model`, only books without its vector count.
+# Replacing & with | matches any of the words. If `lacked_model` is set, books with a vector of that model are skipped.
 BY_WORDS: Final = """
     SELECT book_id, title, author
     FROM books, CAST(replace(plainto_tsquery('english', %(words)s)::text, '&', '|') AS tsquery) AS query
@@ -72,7 +72,7 @@ BY_WORDS: Final = """
     LIMIT %(limit)s
 """
 
-# The order queue owns this table.
+# The order queue creates and writes the table order_records.
 BOUGHT: Final = """
     SELECT DISTINCT item ->> 'title'
     FROM (

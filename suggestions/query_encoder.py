@@ -1,4 +1,4 @@
-"""Loads the encoder in the background, and computes the vectors of visitors' searches."""
+"""Loads the encoder in the background, and encodes search queries as vectors."""
 
 import asyncio
 import sys
@@ -7,48 +7,48 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Final
 
+from suggestions.cache import ReadThroughCache
 from suggestions.encoder import Encoder, EncoderError
-from suggestions.shared_answers import SharedAnswers
 from utils.observe.logging import get_logger
 
 log = get_logger()
 
-# A text takes 45 to 70 ms, one after the other. More texts would wait too long.
+# Texts are encoded one at a time, in 45 to 70 ms each, so a longer queue would wait too long.
 IN_FLIGHT_MAX: Final = 4
-# After this time a search stops waiting. The vector is still computed, and kept for the next search.
+# How long a search waits for its vector. After a timeout, the vector is still computed and cached.
 WAIT_S_MAX: Final = 0.5
-# A vector takes some 12 kB.
+# A cached vector takes about 12 kB.
 VECTORS_CACHED_MAX: Final = 1_024
-FETCH_AGAIN_S: Final = 60.0
+FETCH_RETRY_S: Final = 60.0
 
 
 async def find_model(chosen: str) -> Path:
-    """Returns the folder of the model's files. If none is chosen, waits until the model hub has sent them."""
+    """Returns the model directory: `chosen` if it is set, or else the download, which is retried until it succeeds."""
     if chosen:
         return Path(chosen)
     while True:
-        # In a process, because a thread that downloads cannot be ended.
+        # Download in a subprocess, because a thread cannot be cancelled.
         fetching = await asyncio.create_subprocess_exec(
             sys.executable, "-m", "suggestions.model", stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE
         )
         try:
-            folder, trouble = await fetching.communicate()
+            folder, stderr = await fetching.communicate()
         except asyncio.CancelledError:
             fetching.kill()
-            # Closes its pipes. A killed process does not keep anybody waiting.
+            # Close the pipes. This returns promptly, because the process was killed.
             await fetching.communicate()
             raise
         if fetching.returncode == 0:
             return Path(folder.decode().strip())
         log.warning(
-            "there is no model yet: search goes by words", cause=trouble.decode().strip(), again_s=FETCH_AGAIN_S
+            "the model download failed: using full-text search", cause=stderr.decode().strip(), again_s=FETCH_RETRY_S
         )
-        await asyncio.sleep(FETCH_AGAIN_S)
+        await asyncio.sleep(FETCH_RETRY_S)
 
 
 def open_encoder(kind: str, model: Path) -> Encoder:
-    """Loads the model from the folder of its files. Raises EncoderError."""
-    # Imported here, because a process that never encodes a text needs neither numpy nor torch.
+    """Loads the model from its directory. Raises EncoderError."""
+    # Imported lazily, because a process that never encodes a text needs neither numpy nor torch.
     if kind == "sentence-transformers":
         from suggestions.sentence_transformers_encoder import SentenceTransformersEncoder  # noqa: PLC0415
 
@@ -59,11 +59,11 @@ def open_encoder(kind: str, model: Path) -> Encoder:
 
 
 class EncoderBusyError(Exception):
-    """The encoder is not loaded, or has too many other texts."""
+    """The encoder is not loaded yet, or is overloaded."""
 
 
 class QueryEncoder:
-    """Belongs to one event loop. Loads and encodes in a thread, so that it never blocks the loop."""
+    """Loads and encodes in a worker thread, so that it never blocks the event loop. Use it from a single loop."""
 
     def __init__(self, find_model: Callable[[], Awaitable[Path]], open_encoder: Callable[[Path], Encoder]) -> None:
         self._find_model = find_model
@@ -71,7 +71,7 @@ class QueryEncoder:
         self._encoder: Encoder | None = None
         self._loading: asyncio.Task[Encoder] | None = None
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="query encoder")
-        self._vectors = SharedAnswers(self._encode, entries_max=VECTORS_CACHED_MAX)
+        self._vectors = ReadThroughCache(self._encode, entries_max=VECTORS_CACHED_MAX)
         self._in_flight = 0
 
     async def load(self) -> Encoder:
@@ -89,7 +89,7 @@ class QueryEncoder:
             raise EncoderBusyError(f"no vector within {WAIT_S_MAX} s") from None
 
     def close(self) -> None:
-        """Does not wait for the text that is being encoded."""
+        """Shuts down without waiting for the text that is being encoded."""
         self._thread.shutdown(wait=False, cancel_futures=True)
 
     async def _load(self) -> Encoder:
@@ -99,7 +99,7 @@ class QueryEncoder:
         try:
             self._encoder = await loop.run_in_executor(self._thread, self._open_encoder, model)
         except EncoderError:
-            log.exception("the encoder cannot be loaded: search goes by words")
+            log.exception("the encoder cannot be loaded: using full-text search")
             raise
         log.info("the encoder is loaded", duration_s=round(loop.time() - started_at, 1))
         return self._encoder

@@ -9,28 +9,26 @@ from typing import Final
 from utils.catalogue import CatalogueBook
 from utils.domain.order import Book
 
-# More than anybody sees, because some are sold out or by an author who is in the list already.
+# More candidates than are shown, because sold-out books and repeated authors are moved to the end.
 NEAR_MAX: Final = 40
-# Further books by an author come after books by others.
+# An author's books beyond this number are ranked after those of other authors.
 BOOKS_BY_AUTHOR_MAX: Final = 2
 
 _BETWEEN_AUTHORS: Final = re.compile(r", | and ")
 
 
 def on_same_subjects(catalogue: Sequence[CatalogueBook], titles: Iterable[str]) -> tuple[Book, ...]:
-    """Returns the NEAR_MAX other books that share most subjects with `titles`."""
+    """Returns the NEAR_MAX other books that share the most subjects with `titles`."""
     basket = frozenset(titles)
     subjects = {subject for book in catalogue if book.title in basket for subject in book.subjects}
     others = (book for book in catalogue if book.title not in basket)
-    # Books with equally many keep the catalogue's order. A shop may have many thousand books, and an order waits.
+    # nsmallest keeps ties in catalogue order, and is faster than sorting thousands of books while an order waits.
     near = heapq.nsmallest(NEAR_MAX, others, key=lambda book: -len(subjects.intersection(book.subjects)))
     return tuple(book.book for book in near)
 
 
 def arranged(books: Sequence[Book], sold_out: Collection[str]) -> tuple[Book, ...]:
-    """Returns all books: first those in stock, then those by an author of BOOKS_BY_AUTHOR_MAX earlier ones, and last
-    those with titles in `sold_out`.
-    """
+    """Reorders books: those in stock first, then an author's books beyond BOOKS_BY_AUTHOR_MAX, then sold-out ones."""
     seen: Counter[str] = Counter()
     places: dict[Book, tuple[bool, bool]] = {}
     for book in in_stock_first(books, sold_out):
@@ -43,5 +41,5 @@ def arranged(books: Sequence[Book], sold_out: Collection[str]) -> tuple[Book, ..
 
 
 def in_stock_first(books: Iterable[Book], sold_out: Collection[str]) -> tuple[Book, ...]:
-    """Returns all books, those with titles in `sold_out` last."""
+    """Moves the books whose titles are in `sold_out` to the end."""
     return tuple(sorted(books, key=lambda book: book.title in sold_out))

@@ -1,6 +1,6 @@
-"""Suggests books for a basket and a customer: by stored vectors, or by subjects if PostgreSQL does not answer.
+"""Suggests books for a basket and a customer by vector similarity, or by subject if PostgreSQL is unavailable.
 
-If there is a generative model, it chooses among these books.
+If a generative model is configured, it reranks these candidates.
 """
 
 import asyncio
@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from typing import Final, Literal
 
 from suggestions.book_store import BookStore, StoreUnavailableError
+from suggestions.cache import LruCache, ReadThroughCache
 from suggestions.chooser import Chooser
 from suggestions.ranking import NEAR_MAX, arranged, in_stock_first, on_same_subjects
-from suggestions.shared_answers import KeptAnswers, SharedAnswers
 from utils.catalogue import CatalogueBook
 from utils.domain.order import Book
 from utils.generative_ai.errors import GenerativeAiError
@@ -22,25 +22,25 @@ from utils.observe.logging import get_logger
 log = get_logger()
 
 ENTRIES_CACHED_MAX: Final = 4_096
-# Another replica may have stored vectors since.
+# Cached nearest books expire, because another replica may have stored new vectors.
 NEAR_AGE_S_MAX: Final = 60.0
-# A customer's latest order should soon count.
+# Cached purchase histories expire quickly, so that a customer's latest order soon affects suggestions.
 BOUGHT_AGE_S_MAX: Final = 10.0
-# An order waits at most this long for each of its two queries.
+# The timeout for each of an order's two PostgreSQL queries.
 QUERY_TIMEOUT_S: Final = 0.3
-# After a failure, no order asks the store for this time. So only one order in this time has to wait.
+# After a failure, PostgreSQL is not queried for this long, so that other orders do not wait for a timeout.
 RETRY_INTERVAL_S: Final = 1.0
-# The model chooses among so many books.
+# The number of books that the generative model chooses from.
 CANDIDATES: Final = 20
-# A choice costs money, and stays good for a long time.
+# The model's choices are cached for a long time, because each call costs money.
 CHOICE_AGE_S_MAX: Final = 3_600.0
-# The part of an order's remaining time that the model may take.
+# The fraction of an order's remaining time that the model may use.
 AI_SHARE: Final = 0.5
 
 
 @dataclass(frozen=True)
 class Suggestions:
-    """`source` says where the books come from."""
+    """`source` is the method that selected the books."""
 
     books: tuple[Book, ...]
     source: Literal["ai", "vectors", "static"]
@@ -48,7 +48,7 @@ class Suggestions:
 
 @dataclass(frozen=True)
 class Taste:
-    """The titles in a basket, and those that the same customer bought before. None of them is suggested."""
+    """The titles in a basket and the customer's past purchases. Suggestions are based on them and exclude them."""
 
     basket: frozenset[str]
     bought: frozenset[str] = frozenset()
@@ -59,7 +59,7 @@ class Taste:
 
 
 class Recommender:
-    """Answers from PostgreSQL are kept. They serve for as long as PostgreSQL is away, however old they are."""
+    """Caches query results. While PostgreSQL is unavailable, it serves them even after they have expired."""
 
     def __init__(
         self,
@@ -73,23 +73,23 @@ class Recommender:
         self._catalogue = catalogue
         self._sold_out = sold_out
         self._chooser = chooser
-        self._near = SharedAnswers(self._ask_near, entries_max=ENTRIES_CACHED_MAX, age_s_max=NEAR_AGE_S_MAX)
-        self._bought = SharedAnswers(self._ask_bought, entries_max=ENTRIES_CACHED_MAX, age_s_max=BOUGHT_AGE_S_MAX)
-        self._closed_until = 0.0
-        self.forget_answers()
+        self._near = ReadThroughCache(self._query_near, entries_max=ENTRIES_CACHED_MAX, age_s_max=NEAR_AGE_S_MAX)
+        self._bought = ReadThroughCache(self._query_bought, entries_max=ENTRIES_CACHED_MAX, age_s_max=BOUGHT_AGE_S_MAX)
+        self._paused_until = 0.0
+        self.invalidate_caches()
 
-    def forget_answers(self) -> None:
+    def invalidate_caches(self) -> None:
         """Call this when there are new vectors."""
         self._near.clear()
-        # A new object, so that a choice among the old nearest books that is still under way is not kept.
-        self._choices: KeptAnswers[tuple[Taste, int], tuple[Book, ...]] = KeptAnswers(ENTRIES_CACHED_MAX)
+        # Replace the cache, so that an in-flight model call writes its outdated choice to the discarded one.
+        self._choices: LruCache[tuple[Taste, int], tuple[Book, ...]] = LruCache(ENTRIES_CACHED_MAX)
 
     async def suggest(
         self, titles: Collection[str], limit: int, *, customer_hash: str = "", deadline: float = math.inf
     ) -> Suggestions:
-        """Returns at most `limit` books for an order by `deadline`, a time of the event loop. Never fails.
+        """Returns at most `limit` books for an order before `deadline`, in event loop time. Never fails.
 
-        None of them is in the basket, or known to be among the customer's earlier books.
+        The result excludes the basket and the customer's known past purchases.
         """
         if limit == 0:
             return Suggestions((), "static")
@@ -102,7 +102,7 @@ class Recommender:
             near = await self._suggest_near(taste, max(limit, CANDIDATES))
             if not near.books:
                 return near
-            # Not shared: when an order is stopped, only its own question to the model is cancelled.
+            # Model calls are not coalesced across orders, so that stopping an order cancels only its own call.
             loop = asyncio.get_running_loop()
             sold_out = self._sold_out()
             in_stock = [book for book in near.books if book.title not in sold_out]
@@ -115,17 +115,17 @@ class Recommender:
                 )
             except GenerativeAiError:
                 return Suggestions(near.books[:limit], near.source)
-            # A choice by subjects should not outlast PostgreSQL's absence for long.
+            # A choice among fallback candidates expires sooner, so that it is replaced after PostgreSQL recovers.
             age_s_max = CHOICE_AGE_S_MAX if near.source == "vectors" else NEAR_AGE_S_MAX
             choices.put(key, chosen, loop.time() + age_s_max)
         return Suggestions(in_stock_first(chosen, self._sold_out()), "ai")
 
     async def recommend(self, titles: Collection[str], limit: int) -> Suggestions:
-        """Returns books for a basket that is not ordered yet, without asking the model. Never fails."""
+        """Returns books for a basket before checkout, without calling the generative model. Never fails."""
         return await self._suggest_near(Taste(frozenset(titles)), limit)
 
     async def _bought_by(self, customer_hash: str) -> frozenset[str]:
-        """Returns no titles if they are not known or no customer is named."""
+        """Returns the customer's past purchases, or an empty set if there is no hash or PostgreSQL is unavailable."""
         if not customer_hash:
             return frozenset()
         try:
@@ -143,23 +143,23 @@ class Recommender:
         new = [book for book in found if book.title not in taste.titles]
         return Suggestions(arranged(new, self._sold_out())[:limit], source)
 
-    async def _ask_near(self, taste: Taste) -> tuple[Book, ...]:
+    async def _query_near(self, taste: Taste) -> tuple[Book, ...]:
         with self._pause_after_failure():
             return await self._store.nearest_to_taste(taste.basket, taste.bought, NEAR_MAX, timeout_s=QUERY_TIMEOUT_S)
 
-    async def _ask_bought(self, customer_hash: str) -> frozenset[str]:
+    async def _query_bought(self, customer_hash: str) -> frozenset[str]:
         with self._pause_after_failure():
             return await self._store.bought(customer_hash, timeout_s=QUERY_TIMEOUT_S)
 
     @contextmanager
     def _pause_after_failure(self) -> Iterator[None]:
-        """Raises StoreUnavailableError at once if the store did not answer a moment ago."""
+        """A circuit breaker: raises StoreUnavailableError immediately for RETRY_INTERVAL_S after a failed query."""
         loop = asyncio.get_running_loop()
-        if loop.time() < self._closed_until:
-            raise StoreUnavailableError("it did not answer a moment ago")
+        if loop.time() < self._paused_until:
+            raise StoreUnavailableError("queries are paused after a recent failure")
         try:
             yield
         except StoreUnavailableError as error:
-            self._closed_until = loop.time() + RETRY_INTERVAL_S
-            log.warning("suggestions come from memory and the catalogue", cause=str(error))
+            self._paused_until = loop.time() + RETRY_INTERVAL_S
+            log.warning("PostgreSQL is unavailable: using cached and static suggestions", cause=str(error))
             raise

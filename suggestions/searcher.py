@@ -1,4 +1,4 @@
-"""Finds books by the text that a visitor writes."""
+"""Semantic and full-text search of the catalogue."""
 
 import re
 from collections.abc import Awaitable, Callable
@@ -17,36 +17,36 @@ from utils.domain.spelling import code, without_accents
 from utils.observe.counters import count
 
 QUERY_TIMEOUT_S: Final = 1.0
-# For a text that no book is about ("football results", "garden hose"), the nearest book is farther away.
+# The cosine distance cut-off. Off-topic queries, such as "garden hose", are farther than this from every book.
 DISTANCE_MAX: Final = 0.8
 _ISBN: Final = re.compile(r"(?:isbn(?:-?1[03])?:? *)?([0-9][0-9 -]{8,}[0-9x])")
 _WORD: Final = re.compile(r"\w+")
-# Shorter words look like too many names.
+# Shorter words are not spell-corrected, because they resemble too many names.
 _NAME_LENGTH_MIN: Final = 5
-# The part of the letters that two spellings share.
-_LIKENESS_MIN: Final = 0.8
+# The minimum similarity ratio (difflib) for a spelling correction.
+_SIMILARITY_MIN: Final = 0.8
 
 
 @dataclass(frozen=True)
 class Found:
-    """Books, best first."""
+    """Search results, best match first."""
 
     books: tuple[Book, ...]
     ranking: Literal["semantic", "full-text"]
 
 
 class Searcher:
-    """Compares vectors if the encoder has time, and words for the books that have no vector yet."""
+    """Searches by vector. Uses full-text search if the encoder is busy, and for books that have no vector yet."""
 
     def __init__(self, store: BookStore, encoder: QueryEncoder, on_semantic: Callable[[bool], Awaitable[None]]) -> None:
-        """Calls `on_semantic` with whether it compares the vectors of all books."""
+        """`on_semantic` receives whether semantic search covers all books."""
         self._store = store
         self._encoder = encoder
         self._on_semantic = on_semantic
         self._complete = False
 
     async def set_vectors(self, complete: bool) -> None:
-        """`complete` is whether every book has its vector. Returns when the encoder is loaded, or cannot be."""
+        """Sets whether every book has a vector. If so, waits until the encoder has loaded or failed to load."""
         if complete:
             try:
                 await self._encoder.load()
@@ -57,10 +57,10 @@ class Searcher:
 
     async def search(self, query: str, limit: int) -> Found:
         """Returns at most `limit` books. Raises StoreUnavailableError."""
-        # The model ignores capitals and spaces, so such variants share a cached vector.
+        # Normalise case and whitespace, which the model ignores, so that such variants share a cached vector.
         text = " ".join(query.lower().split())
         if number := _ISBN.fullmatch(code(text)):
-            # Nothing is near to an ISBN in meaning.
+            # An ISBN needs an exact match, so semantic search is skipped.
             digits = isbn.compact(number[1], convert=True)
             found = Found(await self._store.by_name(digits, limit, timeout_s=QUERY_TIMEOUT_S), "full-text")
         else:
@@ -72,29 +72,29 @@ class Searcher:
         return found
 
     async def _respelt(self, text: str) -> str:
-        """Writes the longest word as titles and authors do: "leo tolstoi" becomes "leo tolstoy"."""
+        """Spell-corrects the longest word against titles and authors: "leo tolstoi" becomes "leo tolstoy"."""
         word = max(text.split(), key=len, default="")
         plain = without_accents(word)
         if len(plain) < _NAME_LENGTH_MIN or not plain.isalpha():
             return text
         names = await self._store.names_near(plain, timeout_s=QUERY_TIMEOUT_S)
         words = _WORD.findall(without_accents(" ".join(names)).lower())
-        like = get_close_matches(plain, {word for word in words if word[0] == plain[0]}, n=1, cutoff=_LIKENESS_MIN)
+        like = get_close_matches(plain, {word for word in words if word[0] == plain[0]}, n=1, cutoff=_SIMILARITY_MIN)
         return text.replace(word, like[0]) if like else text
 
     async def _by_meaning(self, text: str, limit: int) -> Found | None:
-        """Returns None if the encoder has no time, or if no vector is near and some books have none."""
+        """Returns None if the encoder is busy, or if no vector matches while indexing is incomplete."""
         try:
             vector = await self._encoder.vector_of(text)
         except EncoderBusyError:
             return None
-        # The model knows few names, so books are also found by their titles and authors.
+        # Embeddings represent names poorly, so exact matches on title and author are added.
         named = await self._store.by_name(text, limit, timeout_s=QUERY_TIMEOUT_S)
         near = await self._store.nearest_to_vector(vector, limit, distance_max=DISTANCE_MAX, timeout_s=QUERY_TIMEOUT_S)
         if not self._complete:
             if not near:
                 return None
             others = await self._store.by_words(text, limit, only_without_vector=True, timeout_s=QUERY_TIMEOUT_S)
-            # In turn, because a distance and a number of words cannot be compared.
+            # Interleave the two lists, because vector distances and full-text ranks are not comparable.
             near = tuple(book for pair in zip_longest(near, others) for book in pair if book is not None)
         return Found(tuple(dict.fromkeys((*named, *near)))[:limit], "semantic")

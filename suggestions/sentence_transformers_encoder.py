@@ -1,4 +1,4 @@
-"""The model all-MiniLM-L6-v2 on torch, which only the image of suggestions has."""
+"""all-MiniLM-L6-v2 on torch. Only the container image of the suggestions service includes torch."""
 
 from collections.abc import Sequence
 from importlib import import_module
@@ -9,7 +9,7 @@ from suggestions.minilm import check_weights
 
 
 class SentenceTransformersEncoder:
-    """The first start takes 10 to 20 s."""
+    """Loading takes 10 to 20 s the first time."""
 
     def __init__(self, directory: Path) -> None:
         check_weights(directory / "model.safetensors")

@@ -1,4 +1,4 @@
-"""Answers the gRPC calls of orders and visitors."""
+"""Implements the gRPC services SuggestionsService and DiscoveryService."""
 
 import asyncio
 import re
@@ -26,7 +26,7 @@ _CUSTOMER_HASH: Final = re.compile(r"([0-9a-f]{32})?")
 
 
 class SuggestionsServicer(suggestions_pb2_grpc.SuggestionsServiceServicer):
-    """Event F: suggests books with an order that has passed all checks."""
+    """Event F: suggests books for an order that has passed all checks."""
 
     def __init__(self, verification: VerificationPeer, recommender: Recommender) -> None:
         self._verification = verification
@@ -35,9 +35,9 @@ class SuggestionsServicer(suggestions_pb2_grpc.SuggestionsServiceServicer):
     async def SuggestBooks(
         self, request: suggestions_pb2.SuggestBooksRequest, context: Any
     ) -> suggestions_pb2.SuggestBooksResponse:
-        _check_question(request.titles, request.limit)
+        _check_request(request.titles, request.limit)
         if not _CUSTOMER_HASH.fullmatch(request.customer_hash):
-            raise InvalidArgument("customer_hash has 32 hexadecimal digits")
+            raise InvalidArgument("customer_hash must have 32 hexadecimal digits")
         suggestions: Suggestions | None = None
         deadline = asyncio.get_running_loop().time() + request.start.deadline_ms / 1_000
 
@@ -62,7 +62,7 @@ class SuggestionsServicer(suggestions_pb2_grpc.SuggestionsServiceServicer):
 
 
 class DiscoveryServicer(suggestions_pb2_grpc.DiscoveryServiceServicer):
-    """Answers visitors who have not ordered yet."""
+    """Serves search and recommendations to visitors before checkout."""
 
     def __init__(self, recommender: Recommender, searcher: Searcher) -> None:
         self._recommender = recommender
@@ -71,7 +71,7 @@ class DiscoveryServicer(suggestions_pb2_grpc.DiscoveryServiceServicer):
     async def RecommendBooks(
         self, request: suggestions_pb2.RecommendBooksRequest, context: Any
     ) -> suggestions_pb2.RecommendBooksResponse:
-        _check_question(request.titles, request.limit)
+        _check_request(request.titles, request.limit)
         suggestions = await self._recommender.recommend(request.titles, request.limit)
         return suggestions_pb2.RecommendBooksResponse(
             books=[book_to_proto(book) for book in suggestions.books], source=suggestions.source
@@ -81,21 +81,21 @@ class DiscoveryServicer(suggestions_pb2_grpc.DiscoveryServiceServicer):
         self, request: suggestions_pb2.SearchBooksRequest, context: Any
     ) -> suggestions_pb2.SearchBooksResponse:
         if not request.query.strip() or len(request.query) > QUERY_LENGTH_MAX or "\0" in request.query:
-            raise InvalidArgument(f"query has 1 to {QUERY_LENGTH_MAX} characters, not all of them spaces, and no NUL")
+            raise InvalidArgument(f"query must have 1 to {QUERY_LENGTH_MAX} characters, not only spaces, and no NUL")
         if request.limit > FOUND_MAX:
-            raise InvalidArgument(f"limit is at most {FOUND_MAX}")
+            raise InvalidArgument(f"limit must be at most {FOUND_MAX}")
         try:
             found = await self._searcher.search(request.query, request.limit)
         except StoreUnavailableError as error:
-            raise Unavailable("the books cannot be searched at the moment") from error
+            raise Unavailable("search is temporarily unavailable") from error
         return suggestions_pb2.SearchBooksResponse(
             books=[book_to_proto(book) for book in found.books], ranking=found.ranking
         )
 
 
-def _check_question(titles: Sequence[str], limit: int) -> None:
+def _check_request(titles: Sequence[str], limit: int) -> None:
     """Raises InvalidArgument."""
     if len(titles) > ITEMS_MAX or any(len(title) > TITLE_LENGTH_MAX or "\0" in title for title in titles):
         raise InvalidArgument(f"at most {ITEMS_MAX} titles of {TITLE_LENGTH_MAX} characters, and no NUL")
     if limit > SUGGESTIONS_MAX:
-        raise InvalidArgument(f"limit is at most {SUGGESTIONS_MAX}")
+        raise InvalidArgument(f"limit must be at most {SUGGESTIONS_MAX}")

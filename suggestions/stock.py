@@ -1,4 +1,4 @@
-"""Remembers which books are sold out, so that no order has to ask the database."""
+"""Caches which books are sold out, so that suggestions need no inventory read per order."""
 
 import asyncio
 from typing import Final
@@ -12,12 +12,12 @@ log = get_logger()
 
 REFRESH_INTERVAL_S: Final = 2.0
 READ_TIMEOUT_S: Final = 3.0
-# After this time, books that were sold out may be back.
+# Older inventory data is ignored, because sold-out books may have been restocked.
 AGE_S_MAX: Final = 30.0
 
 
 class StockWatcher:
-    """One task reads, and all others use what it read last."""
+    """Polls the inventory in one background task, and serves the latest result."""
 
     def __init__(self, database: DatabaseClient) -> None:
         self._database = database
@@ -26,7 +26,7 @@ class StockWatcher:
         self._failing = False
 
     def sold_out(self) -> frozenset[str]:
-        """Returns the titles of which every copy is sold or reserved, or none if the stock is not known."""
+        """Returns the titles whose copies are all sold or reserved, or an empty set if the data is too old."""
         return self._sold_out if asyncio.get_running_loop().time() < self._known_until else frozenset()
 
     async def run(self) -> None:
@@ -36,22 +36,22 @@ class StockWatcher:
             await asyncio.sleep(REFRESH_INTERVAL_S)
 
     async def refresh(self) -> None:
-        """Reads once. After a failure, the last stock stands until it is too old."""
-        asked_at = asyncio.get_running_loop().time()
+        """Reads the inventory once. If that fails, the previous result is used until it expires."""
+        started_at = asyncio.get_running_loop().time()
         try:
             stock = await self._database.read_all_stale(STOCK_PREFIX, timeout_s=READ_TIMEOUT_S)
         except ServiceError as error:
             if not self._failing:
-                log.warning("stock cannot be read", error=error.message)
+                log.warning("the inventory cannot be read", error=error.message)
             self._failing = True
             return
         if self._failing:
-            log.info("stock is read again")
+            log.info("the inventory can be read again")
         self._failing = False
         if stock.stale_ms is None:
             return
-        known_until = asked_at - stock.stale_ms / 1_000 + AGE_S_MAX
-        # A node that is far behind may have an older stock than another node had before.
+        known_until = started_at - stock.stale_ms / 1_000 + AGE_S_MAX
+        # Ignore a lagging replica whose data is older than the cached result.
         if known_until < self._known_until:
             return
         self._known_until = known_until

@@ -1,7 +1,7 @@
-"""Computes the vectors of books in a process of its own, so that orders and searches do not wait for it.
+"""Computes book vectors in a separate process, so that indexing does not delay orders and searches.
 
-`python -m suggestions.vectors FOLDER` reads texts as a JSON array, and writes their vectors as another. FOLDER has the
-model's files.
+`python -m suggestions.vectors FOLDER` reads a JSON array of texts from stdin and writes their vectors to stdout. FOLDER
+contains the model files.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ from suggestions.minilm import MiniLmEncoder
 from utils import portability
 
 NICENESS: Final = 19
-# Between sessions. With 19, a busy machine would not compute at all.
+# The niceness of this process's session relative to other sessions. At 19, indexing would starve on a busy machine.
 SESSION_NICENESS: Final = 10
 
 
@@ -29,30 +29,30 @@ async def compute_vectors(model: Path, texts: Sequence[str]) -> list[list[float]
         stdin=asyncio.subprocess.PIPE,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.PIPE,
-        # See _yield_to_others.
+        # A separate session lets _lower_priority set the session's niceness without affecting the service.
         start_new_session=True,
     )  # fmt: skip
     try:
-        vectors, trouble = await process.communicate(msgspec.json.encode(texts))
+        vectors, stderr = await process.communicate(msgspec.json.encode(texts))
     except asyncio.CancelledError:
         process.kill()
         raise
     if process.returncode:
-        raise EncoderError(trouble.decode().strip() or f"the encoder ended with status {process.returncode}")
+        raise EncoderError(stderr.decode().strip() or f"the encoder exited with status {process.returncode}")
     return msgspec.json.decode(vectors, type=list[list[float]])
 
 
-def _yield_to_others() -> None:
-    """Takes only the processor time that nobody else wants."""
+def _lower_priority() -> None:
+    """Lowers the CPU priority, so that indexing runs mostly on idle cores."""
     os.nice(NICENESS)
     portability.set_session_niceness(SESSION_NICENESS)
 
 
 if __name__ == "__main__":
-    _yield_to_others()
+    _lower_priority()
     try:
         encoder = MiniLmEncoder(Path(sys.argv[1]))
     except EncoderError as cause:
         raise SystemExit(str(cause)) from None
-    asked = msgspec.json.decode(sys.stdin.buffer.read(), type=list[str])
-    sys.stdout.buffer.write(msgspec.json.encode(encoder.encode(asked)))
+    inputs = msgspec.json.decode(sys.stdin.buffer.read(), type=list[str])
+    sys.stdout.buffer.write(msgspec.json.encode(encoder.encode(inputs)))

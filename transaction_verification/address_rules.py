@@ -1,4 +1,4 @@
-"""The parts that an address needs in its country, from Google's address data. Only certain errors are refused."""
+"""Per-country address requirements, from Google's address data. Only definite errors are rejected."""
 
 import re
 from dataclasses import dataclass
@@ -9,11 +9,11 @@ from i18naddress import load_validation_data
 from transaction_verification.countries import country_code
 from utils.domain.spelling import key
 
-# Google's data requires a city there, although the country is the city.
+# Google's data requires a city for Monaco and the Vatican, but customers there need not enter one.
 _CITY_STATES = frozenset({"MC", "VA"})
-# The letters of the country that people write before a postal code, as in D-10115 and LT01103.
+# The country prefix that some people write before a postal code, as in D-10115 and LT01103.
 _COUNTRY_LETTERS = re.compile(r"\A[A-Z]{1,3}(-| *(?=[0-9]))")
-# Old forms that people still use but Google's data lacks. Portugal's codes got three more digits in 1998.
+# Old postal code formats that are still used but missing from Google's data. Portugal added three digits in 1998.
 _ALSO_IN_USE = {"PT": r"\d{4}"}
 
 
@@ -23,13 +23,13 @@ class AddressRules:
     country: str
     needs_city: bool
     needs_postal_code: bool
-    # The form of postal codes. None if the country needs none, because then customers may write anything.
+    # The postal code format. None if the country does not require a postal code, in which case any text is accepted.
     form: re.Pattern[str] | None
-    # A postal code of the country.
+    # A valid postal code, shown in error messages.
     example: str
 
     def fits(self, postal_code: str) -> bool:
-        """Returns whether the postal code may be one of the country. Only its letters and digits matter."""
+        """Returns whether the postal code matches the country's format, ignoring spaces and punctuation."""
         if self.form is None:
             return True
         written = postal_code.strip().upper()
@@ -45,7 +45,7 @@ _UNKNOWN = AddressRules("", needs_city=True, needs_postal_code=False, form=None,
 
 
 def address_rules(country: str) -> AddressRules:
-    """`country` is what the customer wrote."""
+    """`country` is the customer's input: a name or a code. Unknown countries get default rules."""
     code = country_code(country)
     return _rules(code) if code else _UNKNOWN
 

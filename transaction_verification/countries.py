@@ -1,4 +1,4 @@
-"""Finds the country that people mean by a code or by a name in any language that pycountry knows."""
+"""Resolves a country code, or a country name in any language that pycountry supports, to an ISO 3166 code."""
 
 import gettext
 import re
@@ -11,21 +11,21 @@ import pycountry
 
 from utils.domain.spelling import key
 
-# Common names that pycountry lacks, in the form of `key`.
-_ALSO: Final = {
+# Common names that pycountry lacks, normalised with `key`.
+_ALIASES: Final = {
     "uk": "GB", "britain": "GB", "greatbritain": "GB", "england": "GB", "scotland": "GB", "wales": "GB",
     "northernireland": "GB", "holland": "NL", "uae": "AE", "russia": "RU", "россия": "RU", "turkey": "TR",
     "korea": "KR", "vatican": "VA",
 }  # fmt: skip
-# What may be left out of a name, as in "Falkland Islands (Malvinas)".
+# The optional parts of a country's name, such as "Republic of" or the "(Malvinas)" in "Falkland Islands (Malvinas)".
 _FORMAL: Final = re.compile(r"\b(the|(republic|kingdom|commonwealth) of|sar|city)\b|\(.*\)", re.IGNORECASE)
-# The first entry of a list of countries in a form often begins like this. It is no country.
+# Typical beginnings of the placeholder entry in a form's country drop-down.
 _PLACEHOLDERS: Final = ("select", "choose", "pleaseselect", "pleasechoose", "pickacountry")
 _NOTHING: Final = frozenset({"country", "yourcountry", "none", "null", "undefined"})
 
 
-def is_answer(text: str) -> bool:
-    """Returns whether `text` may name a country. A number does not, nor does what a form shows before a choice."""
+def may_be_country(text: str) -> bool:
+    """Returns whether `text` could name a country. Numbers and drop-down placeholders cannot."""
     written = key(text)
     return any(map(str.isalpha, written)) and written not in _NOTHING and not written.startswith(_PLACEHOLDERS)
 
@@ -37,7 +37,7 @@ def country_code(text: str) -> str:
 
 @cache
 def _in_other_languages() -> dict[str, str]:
-    """Reads some 30,000 names, so it runs only when somebody writes a name that is not English."""
+    """Loads about 30,000 translated names, so it is called only for input that is not an English name or a code."""
     names: set[tuple[str, str]] = set()
     for file in Path(pycountry.LOCALES_DIR).glob("*/LC_MESSAGES/iso3166-1.mo"):
         with file.open("rb") as opened:
@@ -51,7 +51,7 @@ def _english_key(name: str) -> str:
 
 
 def _unambiguous(names: Iterable[tuple[str, str]]) -> dict[str, str]:
-    """Maps names to codes. Names of more than one country are left out."""
+    """Maps names to country codes, omitting names that several countries share."""
     codes: dict[str, set[str]] = {}
     for name, code in names:
         codes.setdefault(name, set()).add(code)
@@ -65,7 +65,7 @@ _NAMES: Final = {
     ]
     for country in pycountry.countries
 }
-_IN_ENGLISH: Final = _ALSO | _unambiguous(
+_IN_ENGLISH: Final = _ALIASES | _unambiguous(
     [
         *((_english_key(name), code) for code, names in _NAMES.items() for name in names),
         *(

@@ -1,4 +1,4 @@
-"""Event C: checks the form of a card or a bank account. Pure. No message repeats a number."""
+"""Event C: validates the format of a card or bank account. Messages never include the number. Does no I/O."""
 
 import re
 from collections.abc import Iterator
@@ -18,20 +18,20 @@ from utils.domain.order import (
 )
 from utils.domain.spelling import compact
 
-# int() and \d would accept the digits of every script.
+# Uses [0-9] because int() and \d also accept non-ASCII digits.
 _CARD_NUMBER = re.compile(r"[0-9]{12,19}")
-# The month comes first, as on the card and as browsers fill it in, with or without a separator. The year may come first
-# if it has four digits.
+# Accepts the month first, as printed on cards and autofilled by browsers, with or without a separator. Also accepts a
+# four-digit year first.
 _EXPIRY = (
     re.compile(r"(?P<month>0?[1-9]|1[0-2])\s*[/.\s-]\s*(20)?(?P<year>[0-9]{2})"),
     re.compile(r"(?P<month>0[1-9]|1[0-2])(20)?(?P<year>[0-9]{2})"),
     re.compile(r"20(?P<year>[0-9]{2})\s*[/.\s-]?\s*(?P<month>0[1-9]|1[0-2])"),
 )
 _COUNTING_UP: Final = "0123456789" * 3
-# Where a day ends last.
+# UTC-12, the last time zone in which a day ends.
 _LAST_TIME_ZONE: Final = timezone(timedelta(hours=-12))
 
-# The ISO/IEC 7812 ranges that a shop meets. The first match decides.
+# The ISO/IEC 7812 number ranges of common card brands. The first match wins.
 _BRANDS: Final = {
     "visa": re.compile(r"4([0-9]{12}|[0-9]{15}|[0-9]{18})"),
     "mastercard": re.compile(r"(5[1-5][0-9]{2}|222[1-9]|22[3-9][0-9]|2[3-6][0-9]{2}|27[01][0-9]|2720)[0-9]{12}"),
@@ -60,7 +60,7 @@ _IBAN_FIELD = "/bankAccount/iban"
 
 
 def date_for_cards(now: datetime) -> date:
-    """Returns the earliest date that any customer may have, because a card is valid until the end of its last day."""
+    """Returns the current date in UTC-12, so that a card is accepted until its last day has ended everywhere."""
     return now.astimezone(_LAST_TIME_ZONE).date()
 
 
@@ -81,18 +81,18 @@ def check_bank_account(account: BankAccount) -> Iterator[Reason]:
     number = compact(account.iban)
     if not number:
         yield Reason("iban_missing", "Tell us the IBAN of your bank account.", _IBAN_FIELD)
-    # Only the form and the check digits count, because lists of banks are never up to date everywhere.
+    # Check only the format and the check digits, because national bank registries are often out of date.
     elif not number.isascii() or not number.isalnum() or not iban.is_valid(number, check_country=False):
         yield Reason("iban_invalid", "This is not a valid IBAN. Please check it.", _IBAN_FIELD)
 
 
 def is_card_number(number: str) -> bool:
-    """Some cards of UnionPay have no check digit."""
+    """Checks the length and the Luhn digit. UnionPay is exempt from Luhn, because some of its cards fail it."""
     return _CARD_NUMBER.fullmatch(number) is not None and (brand_of(number) == "unionpay" or luhn.is_valid(number))
 
 
 def is_made_up(number: str) -> bool:
-    """Returns whether all digits are the same or count up. Nobody types that by mistake."""
+    """Returns whether the digits are all equal or consecutive, which is deliberate rather than a typo."""
     return _CARD_NUMBER.fullmatch(number) is not None and (len(set(number)) == 1 or number in _COUNTING_UP)
 
 
@@ -102,13 +102,13 @@ def brand_of(number: str) -> str:
 
 
 def card_instrument(card: PaymentCard) -> PaymentInstrument:
-    """Returns all that is kept of a card."""
+    """Returns the only card details that the shop stores: the brand and the last four digits."""
     number = compact(card.number)
     return PaymentInstrument(PaymentMethod.CARD, _TEST_CARDS.get(number) or brand_of(number), number[-4:])
 
 
 def bank_instrument(account: BankAccount) -> PaymentInstrument:
-    """Returns all that is kept of an account."""
+    """Returns the only account detail that the shop stores: the last four characters of the IBAN."""
     return PaymentInstrument(PaymentMethod.BANK_TRANSFER, "", compact(account.iban).upper()[-4:])
 
 
@@ -120,7 +120,7 @@ def _check_expiry(text: str, today: date) -> Iterator[Reason]:
     if match is None:
         yield Reason("card_expiry_invalid", "Write the expiry date as MM/YY, as on the card.", _EXPIRY_FIELD)
         return
-    # A card is valid until the last day of its month. A year with two digits is in this century.
+    # A card is valid through the last day of its expiry month. Two-digit years mean 20YY.
     if (2000 + int(match["year"]), int(match["month"])) < (today.year, today.month):
         yield Reason("card_expired", "This card has expired.", _EXPIRY_FIELD)
 

@@ -6,17 +6,17 @@ from collections.abc import Iterator, Sequence
 import phonenumbers
 
 from transaction_verification.address_rules import address_rules
-from transaction_verification.countries import is_answer
+from transaction_verification.countries import may_be_country
 from utils.domain.order import Address, Customer, OrderItem, Reason
 
-# A plausible contact is enough, because only a message to it could prove that it exists.
+# Only the format of a contact is checked. Proving that it exists would require sending it a message.
 _EMAIL = re.compile(r"[^@\s]+@[^@\s.]+(\.[^@\s.]+)*\.[^@\s.]{2,}")
 _PHONE = re.compile(r"\(?\+?[0-9 ().\-/]{6,30}")
 _PHONE_DIGITS = range(6, 16)  # E.164 allows 15
 
 
 def check_items(items: Sequence[OrderItem], unknown_titles: Sequence[str]) -> Iterator[Reason]:
-    """Event A."""
+    """Event A: yields the reasons to reject the order's items."""
     if not items:
         yield Reason("items_missing", "Your order has no books in it.", "/items")
     unknown = frozenset(unknown_titles)
@@ -31,14 +31,14 @@ def check_items(items: Sequence[OrderItem], unknown_titles: Sequence[str]) -> It
 
 
 def check_user(customer: Customer, billing_address: Address, *, terms_accepted: bool) -> Iterator[Reason]:
-    """Event B."""
+    """Event B: yields the reasons to reject the customer's details."""
     if not customer.name.strip():
         yield Reason("name_missing", "Tell us your name.", "/user/name")
     contact = customer.contact.strip()
     if not contact:
         yield Reason("contact_missing", "Tell us your email address or phone number.", "/user/contact")
     elif not is_contact(contact):
-        yield Reason("contact_invalid", "This is no email address or phone number.", "/user/contact")
+        yield Reason("contact_invalid", "This is not a valid email address or phone number.", "/user/contact")
     yield from _check_address(billing_address)
     if not terms_accepted:
         yield Reason(
@@ -55,9 +55,9 @@ def is_contact(text: str) -> bool:
 
 
 def _without_extension(text: str) -> str:
-    """Returns "+1 608-271-1234" for "+1 608-271-1234 ext. 11". It knows the other ways to write an extension."""
+    """Strips an extension in any common notation: "+1 608-271-1234 ext. 11" becomes "+1 608-271-1234"."""
     try:
-        # The rules for extensions do not depend on the country.
+        # Any default region will do, because extensions are parsed the same way in every country.
         extension = phonenumbers.parse(text, "US").extension
     except phonenumbers.NumberParseException:
         return text
@@ -65,19 +65,19 @@ def _without_extension(text: str) -> str:
 
 
 def _check_address(address: Address) -> Iterator[Reason]:
-    # A state is never required, because most countries have none in their addresses.
+    # The state field is never required, because addresses in most countries have none.
     rules = address_rules(address.country)
     if not address.street.strip():
         yield _missing("street", "street")
     if rules.needs_city and not address.city.strip():
         yield _missing("city", "city")
-    if not (has_country := is_answer(address.country)):
+    if not (has_country := may_be_country(address.country)):
         yield _missing("country", "country")
     if not address.zip.strip():
         if rules.needs_postal_code or not has_country:
             yield _missing("zip", "postal code")
     elif not rules.fits(address.zip):
-        message = f"This is not how postal codes in {address.country.strip()} look, for example {rules.example}."
+        message = f"Enter a valid postal code for {address.country.strip()}, for example {rules.example}."
         yield Reason("zip_invalid", message, "/billingAddress/zip")
 
 

@@ -1,4 +1,4 @@
-"""Serves TransactionVerificationService: applies the rules, and reports their result through the causal protocol."""
+"""Implements TransactionVerificationService: applies the rules and reports the result through the causal protocol."""
 
 from collections.abc import Callable
 from datetime import date
@@ -17,7 +17,7 @@ log = get_logger()
 
 class TransactionVerificationServicer(pb_grpc.TransactionVerificationServiceServicer):
     def __init__(self, verification: VerificationPeer, today: Callable[[], date]) -> None:
-        """`today` decides whether a card has expired."""
+        """`today` returns the date against which card expiry is checked."""
         self._verification = verification
         self._today = today
 

@@ -1,11 +1,11 @@
-"""Measures how well books are found for 76 queries and 40 baskets, by vectors, full text and popularity.
+"""Compares the ranking quality of vectors, full-text search and popularity on 76 queries and 40 baskets.
 
 python -m benchmarks.suggestions
 
 expected.json has the expected books. They are model-labelled: chosen from the catalogue alone, before any ranking was
-seen. One result changed the product: a book's subjects became part of its encoded text. Popularity is the number of
-copies in a new shop. PostgreSQL, its indexes, the numpy encoder and the classes are those of the shop. Exits with 1
-unless vectors are better than both others. The last line is one JSON object.
+seen. One result changed the product: a book's subjects became part of its encoded text. Popularity means a book's
+initial stock. The benchmark uses the shop's own code, PostgreSQL indexes and numpy encoder. It exits with 1 unless
+vectors beat both baselines. The last line of output is a JSON summary.
 """
 
 import asyncio
@@ -37,7 +37,7 @@ EXPECTED: Final = Path(__file__).with_name("expected.json")
 CATALOGUE: Final = load_catalogue()
 TITLES: Final = {book.book_id: book.title for book in CATALOGUE}
 POPULAR: Final = [book.book_id for book in sorted(CATALOGUE, key=lambda book: -book.stock)]
-# The reciprocal rank looks at so many books.
+# The length of each ranked list, and so the cut-off for the reciprocal rank.
 LIMIT: Final = 20
 TIMEOUT_S: Final = 10.0
 
@@ -90,7 +90,7 @@ class Rankings:
 
     async def search_by_vectors(self, query: str) -> Sequence[str]:
         async with asyncio.timeout(TIMEOUT_S):
-            # On a busy machine the first answer may come from full-text search.
+            # Retry, because on a busy machine the search may fall back to full text at first.
             while (found := await self._searcher.search(query, LIMIT)).ranking != "semantic":
                 pass
         return [book.book_id for book in found.books]
@@ -104,11 +104,11 @@ class Rankings:
     async def recommend_by_vectors(self, basket: Collection[str]) -> Sequence[str]:
         suggestions = await self._recommender.recommend(basket, LIMIT)
         if suggestions.source != "vectors":
-            raise SystemExit("PostgreSQL did not answer in time: the machine is too busy to measure anything")
+            raise SystemExit("PostgreSQL timed out: the machine is too busy to measure anything")
         return [book.book_id for book in suggestions.books]
 
     async def recommend_by_words(self, basket: Collection[str]) -> Sequence[str]:
-        """Searches for the words in the texts of the basket's books."""
+        """Runs a full-text search with the texts of the basket's books as the query."""
         text = " ".join(text_of(book) for book in CATALOGUE if book.title in basket)
         found = await self._store.by_words(text, LIMIT + len(basket), timeout_s=TIMEOUT_S)
         return [book.book_id for book in found if book.title not in basket][:LIMIT]
@@ -117,12 +117,12 @@ class Rankings:
         return [book_id for book_id in POPULAR if TITLES[book_id] not in basket][:LIMIT]
 
 
-async def measure(ranking: Ranking, questions: Sequence[tuple[Any, Collection[str]]]) -> tuple[Quality, list[float]]:
-    """Returns the quality and the duration of each question. It asks each one once, so that no cache has the answer."""
+async def measure(ranking: Ranking, cases: Sequence[tuple[Any, Collection[str]]]) -> tuple[Quality, list[float]]:
+    """Returns the quality, and each case's latency in ms. Runs each case only once, to avoid cache hits."""
     lists, took_ms = [], []
-    for question, expected in questions:
+    for case, expected in cases:
         started_at = time.perf_counter()
-        lists.append((await ranking(question), expected))
+        lists.append((await ranking(case), expected))
         took_ms.append((time.perf_counter() - started_at) * 1_000)
     return quality(lists), took_ms
 
@@ -130,7 +130,7 @@ async def measure(ranking: Ranking, questions: Sequence[tuple[Any, Collection[st
 async def main() -> None:
     configure_logging("benchmark", "benchmark")
     expected = json.loads(EXPECTED.read_bytes())
-    questions: dict[str, list[tuple[Any, Collection[str]]]] = {
+    cases: dict[str, list[tuple[Any, Collection[str]]]] = {
         "queries": [(entry["query"], entry["expected"]) for entry in expected["queries"]],
         "baskets": [([TITLES[book] for book in entry["basket"]], entry["expected"]) for entry in expected["baskets"]],
     }
@@ -144,18 +144,18 @@ async def main() -> None:
             "full text": {"queries": rankings.search_by_words, "baskets": rankings.recommend_by_words},
             "popularity": {"queries": rankings.search_by_popularity, "baskets": rankings.recommend_by_popularity},
         }
-        # The first question is slower, so it does not count.
+        # Warm up, because the first query is slower.
         await searcher.search("a warm welcome", LIMIT)
         print(f"{'':<9} {'':>3} {'ranking':<11} {'recall@5':>8} {'MRR':>6} {'p50 ms':>7} {'p95 ms':>7}")
-        for kind, asked in questions.items():
-            summary[kind] = {"number": len(asked)}
+        for kind, of_kind in cases.items():
+            summary[kind] = {"number": len(of_kind)}
             for way, ranking in ways.items():
-                found, took_ms = await measure(ranking[kind], asked)
+                found, took_ms = await measure(ranking[kind], of_kind)
                 cuts = quantiles(took_ms, n=20)
                 row = {**asdict(found), "p50_ms": cuts[9], "p95_ms": cuts[18]}
                 summary[kind][way] = {name: round(value, 3) for name, value in row.items()}
                 print(
-                    f"{kind:<9} {len(asked):>3} {way:<11} {found.recall_at_5:>8.3f} {found.mrr:>6.3f} "
+                    f"{kind:<9} {len(of_kind):>3} {way:<11} {found.recall_at_5:>8.3f} {found.mrr:>6.3f} "
                     f"{cuts[9]:>7.1f} {cuts[18]:>7.1f}"
                 )
     print(json.dumps(summary))

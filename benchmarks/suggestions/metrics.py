@@ -1,17 +1,17 @@
-"""Compares lists of books with the expected ones."""
+"""Ranking metrics: recall@5 and mean reciprocal rank."""
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from statistics import fmean
 from typing import Final
 
-# About as many books as a customer looks at.
+# Roughly the number of results that a customer looks at.
 CUT: Final = 5
 
 
 @dataclass(frozen=True)
 class Quality:
-    """Means over many lists, from 0 to 1."""
+    """Metrics averaged over many ranked lists, each from 0 to 1."""
 
     recall_at_5: float
     # The mean reciprocal rank of the first expected book.
@@ -19,17 +19,17 @@ class Quality:
 
 
 def recall_at_5(books: Sequence[str], expected: Collection[str]) -> float:
-    """Returns the part of the expected books (at most five) that is among the first five."""
+    """Returns the number of expected books in the top five, as a fraction of the most that could be there."""
     return len({*books[:CUT]} & {*expected}) / min(CUT, len(expected))
 
 
 def reciprocal_rank(books: Sequence[str], expected: Collection[str]) -> float:
-    """Returns 1/n if the first expected book is at place n, or 0 if there is none."""
+    """Returns 1/n if the first expected book has rank n, or 0 if none is listed."""
     return next((1 / rank for rank, book in enumerate(books, 1) if book in expected), 0.0)
 
 
 def quality(lists: Sequence[tuple[Sequence[str], Collection[str]]]) -> Quality:
-    """Takes pairs of a list and its expected books."""
+    """Takes pairs of a ranked list and its expected books."""
     return Quality(
         fmean(recall_at_5(books, expected) for books, expected in lists),
         fmean(reciprocal_rank(books, expected) for books, expected in lists),

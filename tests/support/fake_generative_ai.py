@@ -1,11 +1,10 @@
-"""A local server that speaks the wire format of Google's generateContent (REST, v1beta), and can fail in every way.
+"""A local fake of Google's generateContent API (REST, v1beta) that can simulate many kinds of failure.
 
     async with FakeGenerativeAi() as fake:
         fake.reply = says('{"risk": 10, "concern": "none"}')
         config = ...GOOGLE_API_BASE_URL=fake.url
 
-The real client talks to it: what it sends is recorded, what it is answered is a `Reply`. A request that Google would
-refuse is refused here, too.
+It records the real client's requests and responds with `reply`. It rejects requests that Google would reject.
 """
 
 import asyncio
@@ -17,17 +16,17 @@ from typing import Any, Self
 
 Reply = Callable[[asyncio.StreamWriter], Awaitable[None]]
 
-# Shorter deadlines are an error of the caller for Google.
+# Google rejects a request whose deadline is shorter than this.
 SERVER_TIMEOUT_S_MIN = 10
-# A model that thinks can need so many before it says its first word, and they count as output.
+# A reasoning model can use this many tokens before its response begins, and they count as output tokens.
 THINKING_TOKENS = 4_000
-# Newer models have them no more.
+# Generation settings that newer models no longer accept.
 REMOVED_SETTINGS = frozenset({"temperature", "topP", "topK", "candidateCount"})
 
 
 @dataclass(frozen=True)
 class Received:
-    """One request, as it came."""
+    """A request as the fake server received it."""
 
     target: str
     headers: dict[str, str]
@@ -35,13 +34,13 @@ class Received:
 
     @property
     def message(self) -> str:
-        """What the user's side of the conversation says."""
+        """The text of the user message."""
         text: str = self.body["contents"][0]["parts"][0]["text"]
         return text
 
     @property
     def data(self) -> Any:
-        """The document between the two markers."""
+        """The JSON document between the two marker lines of the user message."""
         first, *document, last = self.message.split("\n")
         assert first == last
         return json.loads("\n".join(document))
@@ -53,7 +52,7 @@ def response(body: bytes, status: str = "200 OK") -> bytes:
 
 
 def candidate(text: str) -> dict[str, Any]:
-    """A GenerateContentResponse with one answer."""
+    """Returns a GenerateContentResponse with one candidate."""
     return {
         "candidates": [
             {"content": {"parts": [{"text": text}], "role": "model"}, "finishReason": "STOP", "index": 0},
@@ -64,7 +63,7 @@ def candidate(text: str) -> dict[str, Any]:
 
 
 def sends(raw: bytes) -> Reply:
-    """These bytes, whatever they are, and then the end of the connection."""
+    """Sends `raw` unchanged and closes the connection."""
 
     async def reply(writer: asyncio.StreamWriter) -> None:
         writer.write(raw)
@@ -74,23 +73,23 @@ def sends(raw: bytes) -> Reply:
 
 
 def says(text: str) -> Reply:
-    """The model's text, as the real service wraps it."""
+    """Responds with `text` as the model's output, in Google's response format."""
     return sends(response(json.dumps(candidate(text)).encode()))
 
 
 def responds(body: object) -> Reply:
-    """Status 200 with this JSON."""
+    """Responds with status 200 and `body` as JSON."""
     return sends(response(json.dumps(body).encode()))
 
 
 def refuses(code: int, status: str) -> Reply:
-    """An error as Google writes it, for example 429 RESOURCE_EXHAUSTED."""
+    """Responds with an error in Google's format, such as 429 RESOURCE_EXHAUSTED."""
     body = json.dumps({"error": {"code": code, "message": f"{status}: a secret of the server", "status": status}})
     return sends(response(body.encode(), f"{code} {status}"))
 
 
 def verdict(request: Received) -> Reply | None:
-    """What Google says to a request that breaks its rules, whatever the model would answer."""
+    """Returns Google's response to an invalid request, or None if the request is valid."""
     if not request.target.startswith("/v1beta/models/"):
         return refuses(404, "NOT_FOUND")
     settings = request.body.get("generationConfig", {})
@@ -104,24 +103,24 @@ def verdict(request: Received) -> Reply | None:
 
 
 async def hangs(writer: asyncio.StreamWriter) -> None:
-    """Says nothing, for ever."""
+    """Never responds."""
     await asyncio.Event().wait()
 
 
 async def hangs_in_the_middle(writer: asyncio.StreamWriter) -> None:
-    """Begins an answer and never ends it."""
+    """Sends part of a response, then hangs."""
     writer.write(response(b"x" * 1_000)[:-900])
     await writer.drain()
     await asyncio.Event().wait()
 
 
 async def disconnects(writer: asyncio.StreamWriter) -> None:
-    """Cuts the connection instead of answering."""
+    """Aborts the connection without responding."""
     writer.transport.abort()
 
 
 async def floods(writer: asyncio.StreamWriter) -> None:
-    """An answer without end."""
+    """Streams an endless response body."""
     writer.write(b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n")
     chunk = b"10000\r\n" + b" " * 65_536 + b"\r\n"
     while not writer.is_closing():
@@ -130,13 +129,13 @@ async def floods(writer: asyncio.StreamWriter) -> None:
 
 
 class FakeGenerativeAi:
-    """Listens on a port of its own inside `async with`."""
+    """Listens on a free local port inside `async with`."""
 
     def __init__(self) -> None:
         self.reply: Reply = refuses(503, "UNAVAILABLE")
         self.received: list[Received] = []
         self.arrived = asyncio.Event()
-        # Set when a client leaves before it has its answer.
+        # Set when a client disconnects before its response is complete.
         self.abandoned = asyncio.Event()
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -146,7 +145,7 @@ class FakeGenerativeAi:
 
     @property
     def open_requests(self) -> int:
-        """How many clients wait for an answer, or have not left yet."""
+        """The number of connections that are still being served."""
         return len(self._tasks)
 
     async def __aenter__(self) -> Self:
@@ -172,7 +171,7 @@ class FakeGenerativeAi:
             request = Received(head.split()[1], headers, body)
             self.received.append(request)
             self.arrived.set()
-            # Whoever is connected and has its request answered once: keep-alive is the client's wish, not a duty.
+            # Serve one request per connection, even if the client asks for keep-alive.
             replying = asyncio.create_task(_quietly(verdict(request) or self.reply, writer))
             leaving = asyncio.create_task(reader.read())
             try:

@@ -1,4 +1,4 @@
-"""The encoder's model, as the model hub gives it."""
+"""Provides the real embedding model, downloaded from the model hub."""
 
 from pathlib import Path
 

@@ -1,1 +1,1 @@
-"""Asks a generative model one question at a time. Every caller has a fallback. Start at `client`."""
+"""A client for single-turn prompts to a generative model. Every caller needs a fallback. Start with `client`."""

@@ -1,4 +1,4 @@
-"""Settings for generative AI. The settings of each service that uses it inherit them."""
+"""Settings for generative AI, inherited by the config of each service that uses it."""
 
 from dataclasses import dataclass
 
@@ -7,13 +7,13 @@ from utils.config import variable
 
 @dataclass(frozen=True, kw_only=True)
 class GenerativeAiConfig:
-    # Without a key, generative AI is off.
+    # Generative AI is disabled without a key.
     google_api_key: str = variable("GOOGLE_API_KEY", default="", secret=True)
-    # For a proxy, or a fake in tests. If it is empty, calls go to Google.
+    # The URL of a proxy or of a fake server in tests. If it is empty, calls go to Google.
     google_api_base_url: str = variable("GOOGLE_API_BASE_URL", default="")
-    # Google's name for its newest small and fast model.
+    # The default is Google's alias for its newest small, fast model.
     google_model: str = variable("GOOGLE_MODEL", default="gemini-flash-lite-latest")
-    # An order waits at most so long for the model, and at most half of the time until its own deadline.
+    # The longest that an order waits for the model. It is also limited to half of the order's remaining time.
     ai_timeout_s: float = variable("AI_TIMEOUT_S", default=1.5, minimum=0.05, maximum=30)
-    # If so many calls are in flight, an order goes on without the model.
+    # The limit on concurrent calls to the model. Orders beyond it proceed without the model.
     ai_calls_max: int = variable("AI_CALLS_MAX", default=8, minimum=1, maximum=256)

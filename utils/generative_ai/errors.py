@@ -1,28 +1,28 @@
-"""The reasons why a question gets no answer. None of them may fail an order."""
+"""The ways in which a call to the model can fail. None of them may fail an order."""
 
 import enum
 
 
 class Failure(enum.StrEnum):
-    """The value is also the name of a counter."""
+    """Each value is also the suffix of a counter's name."""
 
-    # The model was not asked.
+    # No request was sent.
     LOADING = "loading"
     BUSY = "busy"
     CIRCUIT_OPEN = "circuit_open"
     NO_TIME = "no_time"
-    # The model gave no answer.
+    # The request failed.
     TIMEOUT = "timeout"
     CONNECTION = "connection"
     HTTP = "http"
-    # The answer could not be used.
+    # The response was unusable.
     EMPTY = "empty"
     MALFORMED = "malformed"
     WRONG_SCHEMA = "wrong_schema"
 
 
 class GenerativeAiError(Exception):
-    """The message is for the log. It quotes neither the question nor the answer."""
+    """The message is safe to log: it contains neither the prompt nor the response."""
 
     def __init__(self, failure: Failure, detail: str = "") -> None:
         super().__init__(f"{failure}: {detail}" if detail else str(failure))

@@ -1,4 +1,4 @@
-"""Calls Google's generative AI through google-genai. Import this only if there is a key: it takes seconds and 65 MB."""
+"""Calls Google's generative AI through google-genai. Import it only if a key is set: that takes seconds and 65 MB."""
 
 from collections.abc import AsyncIterator
 from typing import Any, Final
@@ -11,16 +11,16 @@ from utils.generative_ai.config import GenerativeAiConfig
 from utils.generative_ai.errors import Failure, GenerativeAiError
 
 GOOGLE_URL: Final = "https://generativelanguage.googleapis.com"
-# Only this version knows model names that end in "latest", such as our default.
+# Only this API version accepts model names that end in "latest", such as our default.
 API_VERSION: Final = "v1beta"
-# An answer has only a few dozen tokens, but those of the model's reasoning count too.
+# A response needs only a few dozen tokens, but the model's reasoning tokens count towards this limit too.
 OUTPUT_TOKENS_MAX: Final = 8_192
-# Far more than any answer of so many tokens.
+# Far larger than any response of OUTPUT_TOKENS_MAX tokens.
 RESPONSE_BYTES_MAX: Final = 256 * 1_024
 
 
 class _BoundedStream(httpx2.AsyncByteStream):
-    """The body of a response. Raises GenerativeAiError after RESPONSE_BYTES_MAX."""
+    """A response body that raises GenerativeAiError once it exceeds RESPONSE_BYTES_MAX."""
 
     def __init__(self, stream: httpx2.AsyncByteStream) -> None:
         self._stream = stream
@@ -43,19 +43,19 @@ async def _bound(response: httpx2.Response) -> None:
 
 
 class GoogleModel:
-    """Belongs to one event loop."""
+    """Use it from a single event loop."""
 
     def __init__(self, config: GenerativeAiConfig) -> None:
         self._name = config.google_model
         self._http = httpx2.AsyncClient(
-            # A few compressed bytes could become a huge body.
+            # Disable compression, because a small compressed body could expand to a huge one.
             headers={"Accept-Encoding": "identity"},
             limits=httpx2.Limits(max_connections=config.ai_calls_max),
             event_hooks={"response": [_bound]},
         )
         self._client = genai.Client(
             api_key=config.google_api_key,
-            # Set explicitly, so that no environment variable can select another service.
+            # Set explicitly, so that no environment variable can switch the client to Vertex AI.
             vertexai=False,
             http_options=types.HttpOptions(
                 base_url=config.google_api_base_url or GOOGLE_URL,
@@ -63,7 +63,7 @@ class GoogleModel:
                 httpx_async_client=self._http,
                 # An order cannot wait for a retry.
                 retry_options=types.HttpRetryOptions(attempts=1),
-                # No timeout here: google-genai sends it to Google, which refuses less than 10 s. GenerativeAi has one.
+                # GenerativeAi enforces the timeout. google-genai would send it to Google, which rejects less than 10 s.
             ),
         )
 
@@ -91,7 +91,7 @@ class GoogleModel:
             # google-genai raises these if the body is not the JSON that it expects.
             raise GenerativeAiError(Failure.MALFORMED, type(error).__name__) from None
         if not text:
-            # A filter blocked the answer, or the tokens ran out before it began.
+            # A safety filter blocked the response, or reasoning used up the token limit.
             raise GenerativeAiError(Failure.EMPTY)
         return text
 

@@ -36,7 +36,7 @@ class DetectFraudRequest(_message.Message):
     amount_cents: _builtins.int
     payment_method: _order_pb2.PaymentMethod.ValueType
     device_language: _builtins.str
-    """The language of the browser (RFC 5646), or empty."""
+    """The browser's language tag (RFC 5646), or empty."""
     @_builtins.property
     def start(self) -> _verification_pb2.RunStart: ...
     @_builtins.property
@@ -47,7 +47,7 @@ class DetectFraudRequest(_message.Message):
     def items(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.OrderItem]: ...
     @_builtins.property
     def card(self) -> _order_pb2.PaymentCard:
-        """Without the CVV."""
+        """The CVV must be empty."""
 
     @_builtins.property
     def bank_account(self) -> _order_pb2.BankAccount: ...
@@ -83,12 +83,12 @@ class DetectFraudResponse(_message.Message):
     risk_score: _builtins.int
     """From 0 (nothing suspicious) to 100."""
     review: _builtins.bool
-    """The order passes, but somebody should review it."""
+    """True if the order passes but needs a manual review."""
     @_builtins.property
     def outcome(self) -> _verification_pb2.RunOutcome: ...
     @_builtins.property
     def signals(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.Reason]:
-        """Everything that raised the score, even if the order passes."""
+        """All signals that raised the score. They are reported even if the order passes."""
 
     def __init__(
         self,

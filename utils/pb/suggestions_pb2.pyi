@@ -31,7 +31,7 @@ class SuggestBooksRequest(_message.Message):
     customer_hash: _builtins.str
     """A keyed hash of the customer, 32 hexadecimal digits."""
     limit: _builtins.int
-    """At most this many books."""
+    """The maximum number of books to return."""
     @_builtins.property
     def start(self) -> _verification_pb2.RunStart: ...
     @_builtins.property
@@ -60,7 +60,7 @@ class SuggestBooksResponse(_message.Message):
     BOOKS_FIELD_NUMBER: _builtins.int
     SOURCE_FIELD_NUMBER: _builtins.int
     source: _builtins.str
-    """Where the books come from: "ai", "vectors" or "static"."""
+    """How the books were selected: "ai", "vectors" or "static"."""
     @_builtins.property
     def outcome(self) -> _verification_pb2.RunOutcome: ...
     @_builtins.property
@@ -87,7 +87,7 @@ class RecommendBooksRequest(_message.Message):
     TITLES_FIELD_NUMBER: _builtins.int
     LIMIT_FIELD_NUMBER: _builtins.int
     limit: _builtins.int
-    """At most this many books."""
+    """The maximum number of books to return."""
     @_builtins.property
     def titles(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     def __init__(
@@ -111,7 +111,7 @@ class RecommendBooksResponse(_message.Message):
     BOOKS_FIELD_NUMBER: _builtins.int
     SOURCE_FIELD_NUMBER: _builtins.int
     source: _builtins.str
-    """Where the books come from: "vectors" or "static"."""
+    """How the books were selected: "vectors" or "static"."""
     @_builtins.property
     def books(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.Book]: ...
     def __init__(
@@ -137,7 +137,7 @@ class SearchBooksRequest(_message.Message):
     query: _builtins.str
     """From 1 to 200 characters."""
     limit: _builtins.int
-    """At most this many books."""
+    """The maximum number of books to return."""
     def __init__(
         self,
         *,

@@ -45,7 +45,7 @@ class SuggestionsServiceServicer:
     """Missing associated documentation comment in .proto file."""
 
     def SuggestBooks(self, request, context):
-        """Returns when event F has happened. If the database is not available, the books come from a static list.
+        """Returns when event F has happened. Falls back to a static list if PostgreSQL is unavailable.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -99,7 +99,7 @@ class SuggestionsService:
 
 
 class DiscoveryServiceStub:
-    """For visitors who are choosing books. It gets no data of orders or customers.
+    """Search and recommendations for visitors who are browsing. This service receives no order or customer data.
     """
 
     def __init__(self, channel):
@@ -121,18 +121,18 @@ class DiscoveryServiceStub:
 
 
 class DiscoveryServiceServicer:
-    """For visitors who are choosing books. It gets no data of orders or customers.
+    """Search and recommendations for visitors who are browsing. This service receives no order or customer data.
     """
 
     def RecommendBooks(self, request, context):
-        """Recommends books for a basket. If the database is not available, they come from a static list.
+        """Recommends books for a basket. Falls back to a static list if PostgreSQL is unavailable.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def SearchBooks(self, request, context):
-        """UNAVAILABLE if the database is not available.
+        """Fails with UNAVAILABLE if PostgreSQL is unavailable.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -160,7 +160,7 @@ def add_DiscoveryServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class DiscoveryService:
-    """For visitors who are choosing books. It gets no data of orders or customers.
+    """Search and recommendations for visitors who are browsing. This service receives no order or customer data.
     """
 
     @staticmethod

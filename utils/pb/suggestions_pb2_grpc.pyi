@@ -15,7 +15,7 @@ GRPC_VERSION: str
 class SuggestionsServiceStub:
     def __init__(self, channel: _aio.Channel) -> None: ...
     SuggestBooks: _aio.UnaryUnaryMultiCallable[_suggestions_pb2.SuggestBooksRequest, _suggestions_pb2.SuggestBooksResponse]
-    """Returns when event F has happened. If the database is not available, the books come from a static list."""
+    """Returns when event F has happened. Falls back to a static list if PostgreSQL is unavailable."""
 
 class SuggestionsServiceServicer(metaclass=_abc_1.ABCMeta):
     @_abc_1.abstractmethod
@@ -24,21 +24,21 @@ class SuggestionsServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _suggestions_pb2.SuggestBooksRequest,
         context: _aio.ServicerContext[_suggestions_pb2.SuggestBooksRequest, _abc.Awaitable[_suggestions_pb2.SuggestBooksResponse]],
     ) -> _abc.Awaitable[_suggestions_pb2.SuggestBooksResponse]:
-        """Returns when event F has happened. If the database is not available, the books come from a static list."""
+        """Returns when event F has happened. Falls back to a static list if PostgreSQL is unavailable."""
 
 def add_SuggestionsServiceServicer_to_server(servicer: SuggestionsServiceServicer, server: _aio.Server) -> None: ...
 
 class DiscoveryServiceStub:
-    """For visitors who are choosing books. It gets no data of orders or customers."""
+    """Search and recommendations for visitors who are browsing. This service receives no order or customer data."""
 
     def __init__(self, channel: _aio.Channel) -> None: ...
     RecommendBooks: _aio.UnaryUnaryMultiCallable[_suggestions_pb2.RecommendBooksRequest, _suggestions_pb2.RecommendBooksResponse]
-    """Recommends books for a basket. If the database is not available, they come from a static list."""
+    """Recommends books for a basket. Falls back to a static list if PostgreSQL is unavailable."""
     SearchBooks: _aio.UnaryUnaryMultiCallable[_suggestions_pb2.SearchBooksRequest, _suggestions_pb2.SearchBooksResponse]
-    """UNAVAILABLE if the database is not available."""
+    """Fails with UNAVAILABLE if PostgreSQL is unavailable."""
 
 class DiscoveryServiceServicer(metaclass=_abc_1.ABCMeta):
-    """For visitors who are choosing books. It gets no data of orders or customers."""
+    """Search and recommendations for visitors who are browsing. This service receives no order or customer data."""
 
     @_abc_1.abstractmethod
     def RecommendBooks(
@@ -46,7 +46,7 @@ class DiscoveryServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _suggestions_pb2.RecommendBooksRequest,
         context: _aio.ServicerContext[_suggestions_pb2.RecommendBooksRequest, _abc.Awaitable[_suggestions_pb2.RecommendBooksResponse]],
     ) -> _abc.Awaitable[_suggestions_pb2.RecommendBooksResponse]:
-        """Recommends books for a basket. If the database is not available, they come from a static list."""
+        """Recommends books for a basket. Falls back to a static list if PostgreSQL is unavailable."""
 
     @_abc_1.abstractmethod
     def SearchBooks(
@@ -54,6 +54,6 @@ class DiscoveryServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _suggestions_pb2.SearchBooksRequest,
         context: _aio.ServicerContext[_suggestions_pb2.SearchBooksRequest, _abc.Awaitable[_suggestions_pb2.SearchBooksResponse]],
     ) -> _abc.Awaitable[_suggestions_pb2.SearchBooksResponse]:
-        """UNAVAILABLE if the database is not available."""
+        """Fails with UNAVAILABLE if PostgreSQL is unavailable."""
 
 def add_DiscoveryServiceServicer_to_server(servicer: DiscoveryServiceServicer, server: _aio.Server) -> None: ...

@@ -82,7 +82,7 @@ class VerifyTransactionResponse(_message.Message):
     def outcome(self) -> _verification_pb2.RunOutcome: ...
     @_builtins.property
     def instrument(self) -> _order_pb2.PaymentInstrument:
-        """Set if event C has happened."""
+        """Set only if event C, the check of the card or bank account, has passed."""
 
     def __init__(
         self,

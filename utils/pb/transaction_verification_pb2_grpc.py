@@ -45,7 +45,7 @@ class TransactionVerificationServiceServicer:
     """Missing associated documentation comment in .proto file."""
 
     def VerifyTransaction(self, request, context):
-        """Returns when events A, B and C have happened or one of them has failed. The outcome has the reasons of all checks.
+        """Returns when events A, B and C have happened or one has failed. The outcome lists the failures of all three checks.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -15,7 +15,7 @@ GRPC_VERSION: str
 class TransactionVerificationServiceStub:
     def __init__(self, channel: _aio.Channel) -> None: ...
     VerifyTransaction: _aio.UnaryUnaryMultiCallable[_transaction_verification_pb2.VerifyTransactionRequest, _transaction_verification_pb2.VerifyTransactionResponse]
-    """Returns when events A, B and C have happened or one of them has failed. The outcome has the reasons of all checks."""
+    """Returns when events A, B and C have happened or one has failed. The outcome lists the failures of all three checks."""
 
 class TransactionVerificationServiceServicer(metaclass=_abc_1.ABCMeta):
     @_abc_1.abstractmethod
@@ -24,6 +24,6 @@ class TransactionVerificationServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _transaction_verification_pb2.VerifyTransactionRequest,
         context: _aio.ServicerContext[_transaction_verification_pb2.VerifyTransactionRequest, _abc.Awaitable[_transaction_verification_pb2.VerifyTransactionResponse]],
     ) -> _abc.Awaitable[_transaction_verification_pb2.VerifyTransactionResponse]:
-        """Returns when events A, B and C have happened or one of them has failed. The outcome has the reasons of all checks."""
+        """Returns when events A, B and C have happened or one has failed. The outcome lists the failures of all three checks."""
 
 def add_TransactionVerificationServiceServicer_to_server(servicer: TransactionVerificationServiceServicer, server: _aio.Server) -> None: ...

@@ -63,7 +63,7 @@ Global___Event: _TypeAlias = Event  # noqa: Y015
 
 @_typing.final
 class RunId(_message.Message):
-    """A retry of an order through another orchestrator is another run."""
+    """Identifies one attempt to verify an order. A retry through another orchestrator gets a new `run`."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -119,7 +119,7 @@ class RunStart(_message.Message):
     PEERS_FIELD_NUMBER: _builtins.int
     OVER_FIELD_NUMBER: _builtins.int
     deadline_ms: _builtins.int
-    """How long the run may take. Counts from the receipt of this message."""
+    """The time limit of the run, counted from the receipt of this message."""
     @_builtins.property
     def run_id(self) -> Global___RunId: ...
     @_builtins.property
@@ -128,11 +128,11 @@ class RunStart(_message.Message):
 
     @_builtins.property
     def peers(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
-        """The replicas that take part in this run: their host:port by the name of the service, such as "fraud_detection"."""
+        """The replicas that take part in this run. Maps a service name, such as "fraud_detection", to host:port."""
 
     @_builtins.property
     def over(self) -> _containers.RepeatedCompositeFieldContainer[Global___ForgetRequest]:
-        """Earlier runs that are over. They come with the next order, so that they need no calls of their own."""
+        """Forget requests for earlier, completed runs. They are piggybacked on this message to save calls."""
 
     def __init__(
         self,
@@ -153,7 +153,7 @@ Global___RunStart: _TypeAlias = RunStart  # noqa: Y015
 
 @_typing.final
 class RunOutcome(_message.Message):
-    """How a service ended its part of a run."""
+    """The result of one service's part of a run."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -163,7 +163,7 @@ class RunOutcome(_message.Message):
     STOPPED_FIELD_NUMBER: _builtins.int
     EVENT_CLOCKS_FIELD_NUMBER: _builtins.int
     stopped: _builtins.bool
-    """Not all events of the service happened. If `reasons` is empty then, another service stopped the run."""
+    """True if some of the service's events did not happen. If `reasons` is also empty, another service stopped the run."""
     @_builtins.property
     def clock(self) -> _vector_clock_pb2.VectorClock:
         """The clock of the service after its last event."""
@@ -174,7 +174,7 @@ class RunOutcome(_message.Message):
 
     @_builtins.property
     def reasons(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.Reason]:
-        """Everything that the service found, whether or not the event that it belongs to was reached."""
+        """All reasons to reject the order that the service found, including those of events that were never reached."""
 
     @_builtins.property
     def event_clocks(self) -> _containers.RepeatedCompositeFieldContainer[_vector_clock_pb2.VectorClock]:
@@ -209,7 +209,7 @@ class Notification(_message.Message):
     sender: _builtins.str
     """The name of the sending service."""
     stop_cause: _builtins.str
-    """Set if an event of the sender has failed: the code of the reason. Then no more events may happen."""
+    """The reason code, if one of the sender's events has failed. No further events of the run may happen."""
     @_builtins.property
     def run_id(self) -> Global___RunId: ...
     @_builtins.property
@@ -242,7 +242,7 @@ class NotifyRequest(_message.Message):
     NOTIFICATIONS_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def notifications(self) -> _containers.RepeatedCompositeFieldContainer[Global___Notification]:
-        """At most 256, each of another run."""
+        """At most 256 notifications, each for a different run."""
 
     def __init__(
         self,
@@ -285,11 +285,11 @@ class NotifyResponse(_message.Message):
     REFUSED_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def send_again(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
-        """The positions of notifications that the sender must repeat later, because too many runs have not begun here."""
+        """The indexes of notifications that the sender must retry, because the receiver has too many pending runs."""
 
     @_builtins.property
     def refused(self) -> _containers.ScalarMap[_builtins.int, _builtins.str]:
-        """Why notifications were refused for good, by their position."""
+        """Maps the index of each permanently rejected notification to the error."""
 
     def __init__(
         self,
@@ -312,7 +312,7 @@ class StopRequest(_message.Message):
     RUN_ID_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
     cause: _builtins.str
-    """The code of the reason, for the log."""
+    """The reason code, which is logged."""
     @_builtins.property
     def run_id(self) -> Global___RunId: ...
     def __init__(
@@ -377,10 +377,10 @@ class ForgetResponse(_message.Message):
     WITHIN_FINAL_FIELD_NUMBER: _builtins.int
     CLOCK_FIELD_NUMBER: _builtins.int
     within_final: _builtins.bool
-    """False if the service had an event that the final clock does not count."""
+    """False if the service's clock contains an event that the final clock lacks."""
     @_builtins.property
     def clock(self) -> _vector_clock_pb2.VectorClock:
-        """The last clock of the service. Empty if it did not know the run."""
+        """The service's last clock. Empty if the run was unknown to it."""
 
     def __init__(
         self,

@@ -26,7 +26,7 @@ if _version_not_supported:
 
 
 class VerificationPeerStub:
-    """Served by each of the three services.
+    """Implemented by each of the three verification services.
     """
 
     def __init__(self, channel):
@@ -53,11 +53,11 @@ class VerificationPeerStub:
 
 
 class VerificationPeerServicer:
-    """Served by each of the three services.
+    """Implemented by each of the three verification services.
     """
 
     def Notify(self, request, context):
-        """Called by peers when events have happened or one has failed. It may come twice, late, or before the order itself.
+        """Called by peers when events have happened or one has failed. Calls may be duplicated, late, or precede the order.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -71,8 +71,8 @@ class VerificationPeerServicer:
         raise NotImplementedError('Method not implemented!')
 
     def Forget(self, request, context):
-        """Called by the orchestrator with the final clock. The service compares it with its own, and drops the data of the
-        run. Idempotent.
+        """Called by the orchestrator with the final clock. The service checks its own clock against it and evicts the run.
+        Idempotent.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -105,7 +105,7 @@ def add_VerificationPeerServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class VerificationPeer:
-    """Served by each of the three services.
+    """Implemented by each of the three verification services.
     """
 
     @staticmethod

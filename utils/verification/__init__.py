@@ -1,1 +1,1 @@
-"""The causal protocol by which three services verify one order together. Start with `peer`."""
+"""The protocol by which the three verification services check an order in causal order. Start with `peer`."""

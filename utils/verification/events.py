@@ -10,9 +10,9 @@ SERVICES: Final = (TRANSACTION_VERIFICATION, FRAUD_DETECTION, SUGGESTIONS)
 
 
 class Event(enum.StrEnum):
-    """What has been checked: A the items, B the user data, C the card or account.
+    """The verification steps. A checks the items, B the user data, and C the card or bank account.
 
-    D is the fraud check of the user, E that of the card or account. F is the choice of suggested books.
+    D is the fraud check of the user, and E that of the card or bank account. F selects the suggested books.
     """
 
     A = "A"
@@ -40,5 +40,5 @@ PREREQUISITE: Final[dict[Event, Event | None]] = dict(zip(CAUSAL_ORDER, (None, *
 
 
 def events_of(service: str) -> tuple[Event, ...]:
-    """Returns the events of a service in causal order."""
+    """Returns the events that `service` performs, in causal order."""
     return tuple(event for event in CAUSAL_ORDER if OWNER[event] == service)

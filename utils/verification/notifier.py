@@ -1,10 +1,9 @@
-"""Notifies the peers of a run about the events here, and repeats a notification until it arrives.
+"""Notifies the other verification services of local events, and retries until each notification is delivered.
 
-An event is told only to the service that waits for it. That a run is stopped is told to both peers. A notification
-holds everything that its sender knows about the run: all events and the clock, or that the run is stopped. So one
-notification tells of all the events that happened while the one before was on its way.
+An event is sent only to the service that waits for it; a stop is sent to both peers. Each notification is cumulative:
+it carries all of the sender's events and its clock, so it supersedes the earlier ones.
 
-While a notification is under way to a peer, those of other runs gather for up to `HOLD_S` and share the next call.
+While a call to a peer is in flight, notifications of other runs are batched for up to `HOLD_S`.
 """
 
 import asyncio
@@ -25,55 +24,55 @@ from utils.verification.runs import LocalRun
 log = get_logger()
 
 HOLD_S = 0.01
-# For each peer.
+# The limit on concurrent calls to one peer.
 CALLS_MAX = 8
 ATTEMPT_TIMEOUT_S = 1.0
-COURIERS_MAX = 64
+SENDERS_MAX = 64
 
-# The service that waits for each event. A service does not wait for its own events.
+# Maps each event to the service whose next event depends on it.
 _WAITING = {prerequisite: OWNER[event] for event, prerequisite in PREREQUISITE.items() if prerequisite is not None}
 
 
 class Notifier:
-    """Has one courier for each replica that a run of this service names as a peer."""
+    """Keeps one sender for each peer address that a run has named."""
 
     def __init__(self) -> None:
-        self._couriers: OrderedDict[str, _Courier] = OrderedDict()
+        self._senders: OrderedDict[str, _Sender] = OrderedDict()
         self._closing: set[asyncio.Task[None]] = set()
 
-    def tell_event(self, run: LocalRun, event: Event) -> None:
+    def notify_event(self, run: LocalRun, event: Event) -> None:
         address = run.peers.get(_WAITING.get(event, ""))
         if address is not None:
-            self._courier(address).take(run)
+            self._sender(address).submit(run)
 
-    def tell_stop(self, run: LocalRun) -> None:
-        """Tells the peers that the run has failed here."""
+    def notify_stop(self, run: LocalRun) -> None:
+        """Notifies both peers that the run has failed at this service."""
         run.has_failed = True
         for address in run.peers.values():
-            self._courier(address).take(run)
+            self._sender(address).submit(run)
 
     async def close(self) -> None:
-        """Gives up the notifications that have not arrived."""
-        await asyncio.gather(*self._closing, *(courier.close() for courier in self._couriers.values()))
-        self._couriers.clear()
+        """Drops all undelivered notifications."""
+        await asyncio.gather(*self._closing, *(sender.close() for sender in self._senders.values()))
+        self._senders.clear()
 
-    def _courier(self, address: str) -> "_Courier":
-        """Makes room for a new courier by closing the one that has been idle for longest."""
-        courier = self._couriers.get(address)
-        if courier is None:
-            if len(self._couriers) >= COURIERS_MAX:
-                idle = next((address for address, courier in self._couriers.items() if courier.idle), None)
+    def _sender(self, address: str) -> "_Sender":
+        """Returns the sender for `address`. At the size limit, evicts the least recently used idle sender."""
+        sender = self._senders.get(address)
+        if sender is None:
+            if len(self._senders) >= SENDERS_MAX:
+                idle = next((address for address, sender in self._senders.items() if sender.idle), None)
                 if idle is not None:
-                    closing = asyncio.create_task(self._couriers.pop(idle).close())
+                    closing = asyncio.create_task(self._senders.pop(idle).close())
                     self._closing.add(closing)
                     closing.add_done_callback(self._closing.discard)
-            courier = self._couriers[address] = _Courier(Channel(address))
-        self._couriers.move_to_end(address)
-        return courier
+            sender = self._senders[address] = _Sender(Channel(address))
+        self._senders.move_to_end(address)
+        return sender
 
 
-class _Courier:
-    """Sends notifications to one address. Repeats each until it arrives or is obsolete."""
+class _Sender:
+    """Sends notifications to one address, and retries each until it is delivered or obsolete."""
 
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
@@ -87,8 +86,8 @@ class _Courier:
     def idle(self) -> bool:
         return self._batcher.idle
 
-    def take(self, run: LocalRun) -> None:
-        # In a trace these would be a third of all spans, and say nothing that the events do not say.
+    def submit(self, run: LocalRun) -> None:
+        # Notifications are left out of the trace: they would be a third of its spans and only repeat the events.
         with tracing.apart():
             self._batcher.submit(run)
 
@@ -97,33 +96,33 @@ class _Courier:
         await self._channel.close()
 
     async def _send(self, batch: Sequence[LocalRun]) -> Sequence[None]:
-        due = [run for run in dict.fromkeys(batch) if _has_news(run)]
+        due = [run for run in dict.fromkeys(batch) if _needs_notification(run)]
         again = await self._notify(due) if due else []
         self._failures = self._failures + 1 if again else 0
         if again:
             await asyncio.sleep(backoff_s(self._failures))
             for run in again:
-                self.take(run)
+                self.submit(run)
         return [None] * len(batch)
 
     async def _notify(self, batch: Sequence[LocalRun]) -> Sequence[LocalRun]:
-        """Returns the runs whose peer has to be notified again."""
+        """Returns the runs whose notification must be retried."""
         request = verification_pb2.NotifyRequest(notifications=[wire.notification(run) for run in batch])
         try:
             response = await self._stub.Notify(request, timeout=ATTEMPT_TIMEOUT_S)
         except (Unavailable, DeadlineExceeded, ResourceExhausted):
             return batch
         except ServiceError as error:
-            log.warning("a peer refused notifications", peer=self._channel.address, cause=error.message)
+            log.warning("a peer rejected notifications", peer=self._channel.address, cause=error.message)
             return []
         for position, cause in response.refused.items():
             order_id = batch[position].run_id.order_id
-            log.warning("a peer refused a notification", peer=self._channel.address, order_id=order_id, cause=cause)
+            log.warning("a peer rejected a notification", peer=self._channel.address, order_id=order_id, cause=cause)
         return [batch[position] for position in response.send_again]
 
 
-def _has_news(run: LocalRun) -> bool:
-    """A run that another service has stopped has no news from here: that service tells everybody."""
+def _needs_notification(run: LocalRun) -> bool:
+    """Returns False if the run was evicted, has timed out, or was stopped by a peer, which notifies the others."""
     assert run.deadline is not None
     is_stopped_elsewhere = run.stopped.is_set() and not run.has_failed
-    return not run.over and not is_stopped_elsewhere and asyncio.get_running_loop().time() < run.deadline
+    return not run.evicted and not is_stopped_elsewhere and asyncio.get_running_loop().time() < run.deadline

@@ -1,4 +1,4 @@
-"""Takes one service through its events of a run, in causal order with the other two services.
+"""Performs one service's verification events, in causal order with those of the other two services.
 
 peer = VerificationPeer(FRAUD_DETECTION)
 peer.add_to(server)
@@ -29,10 +29,10 @@ log = get_logger()
 
 @dataclass(frozen=True)
 class Check:
-    """What decides about one event.
+    """The checks and the work behind one event.
 
-    If there are `reasons` against the order, the event fails and no later event happens. `work` starts once the
-    prerequisite has happened, and the event happens when the work is done. The work is cancelled if the run is stopped.
+    If `reasons` to reject the order are given, the event fails and no later event happens. `work` starts after the
+    prerequisite event, and the event happens when `work` returns. Stopping the run cancels `work`.
     """
 
     event: Event
@@ -41,7 +41,7 @@ class Check:
 
 
 class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
-    """The causal protocol of one service process. Belongs to one event loop."""
+    """One service's side of the causal protocol. Use it from a single event loop."""
 
     def __init__(self, service: str, *, limits: RunLimits | None = None) -> None:
         self.service = service
@@ -49,19 +49,19 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         self._notifier = Notifier()
 
     def add_to(self, server: RpcServer) -> None:
-        """Serves the peers and the orchestrator."""
+        """Registers the RPCs that the peers and the orchestrator call."""
         verification_pb2_grpc.add_VerificationPeerServicer_to_server(self, server)  # type: ignore[arg-type]
 
     async def perform(self, start: pb.RunStart, checks: Sequence[Check]) -> RunOutcome:
-        """Returns when every event has happened, one has failed, or the run was stopped.
+        """Returns when all of this service's events have happened, one has failed, or the run was stopped.
 
-        The deadline of `start` counts from this call. Raises Unavailable if a prerequisite has not happened by then,
-        InvalidArgument, AlreadyExists, ResourceExhausted, FailedPrecondition if the run is over, and whatever the work
-        of a check raises.
+        The deadline in `start` counts from this call. Raises Unavailable if the events have not happened by then,
+        FailedPrecondition if the run was evicted, InvalidArgument, AlreadyExists, ResourceExhausted, and any error from
+        a check's `work`.
         """
         assert tuple(check.event for check in checks) == events_of(self.service)
         if len(start.over) > wire.OVER_MAX:
-            raise InvalidArgument(f"at most {wire.OVER_MAX} runs that are over")
+            raise InvalidArgument(f"`over` may list at most {wire.OVER_MAX} runs")
         for request in start.over:
             self._forget(request)
         peers = wire.peers_of(self.service, start.peers)
@@ -79,18 +79,18 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         return outcome
 
     async def close(self) -> None:
-        """Stops every run. Peers do not get the notifications that are still waiting."""
+        """Stops all runs and drops undelivered notifications."""
         self.runs.close()
         await self._notifier.close()
 
     async def Notify(self, request: pb.NotifyRequest, context: Any) -> pb.NotifyResponse:
         if len(request.notifications) > wire.NOTIFICATIONS_MAX:
-            raise InvalidArgument(f"at most {wire.NOTIFICATIONS_MAX} notifications at once")
+            raise InvalidArgument(f"at most {wire.NOTIFICATIONS_MAX} notifications per request")
         response = pb.NotifyResponse()
         for position, notification in enumerate(request.notifications):
-            # A refused notification must not hold up those of other orders.
+            # One invalid notification must not fail the rest of the batch, which belongs to other orders.
             try:
-                self._hear(notification)
+                self._receive(notification)
             except ResourceExhausted:
                 response.send_again.append(position)
             except (InvalidArgument, ImpossibleNotificationError) as error:
@@ -107,26 +107,26 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
     def _forget(self, request: pb.ForgetRequest) -> pb.ForgetResponse:
         """Raises InvalidArgument."""
         run_id, final_clock = wire.run_id(request.run_id), wire.clock(request.final_clock)
-        clock = self.runs.forget(run_id)
+        clock = self.runs.evict(run_id)
         within_final = clock <= final_clock or not request.HasField("final_clock")
         if not within_final:
             clocks = {"clock": clock.entries, "final_clock": final_clock.entries}
             log.error("the clock exceeds the final clock", **run_id._asdict(), **clocks)
         return pb.ForgetResponse(within_final=within_final, clock=clock_to_proto(clock.entries))
 
-    def _hear(self, notification: pb.Notification) -> None:
+    def _receive(self, notification: pb.Notification) -> None:
         """Raises InvalidArgument, ImpossibleNotificationError, ResourceExhausted."""
         run_id, events = wire.run_id(notification.run_id), wire.events(notification.events)
         clock = wire.clock(notification.clock)
         cause = wire.cause(notification.stop_cause) if notification.stop_cause else None
-        if (run := self.runs.hear_of(run_id)) is not None:
-            run.hear(notification.sender, events, clock)
+        if (run := self.runs.get_or_create(run_id)) is not None:
+            run.merge_notification(notification.sender, events, clock)
             if cause is not None:
                 self._stop(run_id, cause)
 
     def _stop(self, run_id: RunId, cause: str) -> None:
         """Raises ResourceExhausted."""
-        if (run := self.runs.hear_of(run_id)) is not None and run.stop(cause):
+        if (run := self.runs.get_or_create(run_id)) is not None and run.stop(cause):
             log.info("verification stopped", **run_id._asdict(), cause=cause)
 
     async def _perform(self, run: LocalRun, checks: Sequence[Check]) -> RunOutcome:
@@ -135,14 +135,14 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
                 await self._take_steps(run, checks)
         except BaseException as error:
             if isinstance(error, asyncio.CancelledError):
-                run.stop("cancelled")  # by the orchestrator, which tells the peers itself
+                run.stop("cancelled")  # the orchestrator cancelled the call and notifies the peers itself
             elif isinstance(error, TimeoutError) and scope.expired():
-                run.stop("unavailable")  # the peers have the same deadline
+                run.stop("unavailable")  # the peers reach the same deadline, so they need no notification
                 raise _unavailable(run, checks) from None
             elif run.stop("failed"):
-                self._notifier.tell_stop(run)
+                self._notifier.notify_stop(run)
             raise
-        # A dict, unlike a set, keeps the reasons in the order of the form that the customer fills in.
+        # A dict removes duplicates but, unlike a set, keeps the reasons in the order of the checkout form's fields.
         reasons = tuple(dict.fromkeys(reason for check in checks for reason in check.reasons))[:REASONS_MAX]
         return RunOutcome(run.clock, run.own_events, reasons, stopped=len(run.own_events) < len(checks))
 
@@ -157,15 +157,15 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
                     return
                 if check.reasons:
                     run.stop(check.reasons[0].code)
-                    self._notifier.tell_stop(run)
+                    self._notifier.notify_stop(run)
                     return
                 run.happen(check.event)
                 log.debug("event happened", **run.run_id._asdict(), event_name=check.event, clock=run.clock.entries)
-                self._notifier.tell_event(run, check.event)
+                self._notifier.notify_event(run, check.event)
 
 
 async def _unless_stopped(run: LocalRun, work: Awaitable[object]) -> None:
-    """Waits for `work` and raises what it raises. Cancels it if the run is stopped first."""
+    """Awaits `work` and propagates its errors. Cancels it if the run is stopped first."""
     working = asyncio.ensure_future(work)
     stopped = asyncio.create_task(run.stopped.wait())
     try:

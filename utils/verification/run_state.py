@@ -1,8 +1,8 @@
-"""What one service knows about one run of verification. Pure: only the rules of the causal protocol.
+"""One service's state for one verification run. It enforces the rules of the causal protocol and does no I/O.
 
 1. Each event happens once, in its own service, after its prerequisite. It ticks the service's entry of the clock.
-2. A notification names all events that have happened at its sender, with the sender's clock. The receiver merges both,
-   so a notification may be lost, repeated or late.
+2. A notification carries all of the sender's events and its clock. The receiver merges both, so lost, duplicated and
+   late notifications are harmless.
 3. After a service has stopped a run, no event of the run happens there.
 """
 
@@ -15,20 +15,20 @@ from utils.verification.events import OWNER, PREREQUISITE, SERVICES, Event, even
 
 
 class ImpossibleNotificationError(Exception):
-    """The protocol never sends this notification. The sender has a defect or is not the service that it names."""
+    """The notification violates the protocol: the sender has a bug, or is not the service that it claims to be."""
 
 
 @dataclass(frozen=True)
 class RunOutcome:
-    """How a service ended its part of a run.
+    """The result of one service's part of a run.
 
-    `stopped` says that not all of its events happened. If `reasons` is empty then, another service stopped the run.
+    `stopped` is True if some of its events did not happen. If `reasons` is also empty, another service stopped the run.
     """
 
     clock: VectorClock
-    # The events that happened, in order, and the clock at each of them.
+    # The events that happened, in order, each with its vector clock.
     events: dict[Event, VectorClock]
-    # Everything that this service found, whether or not the event that it belongs to was reached.
+    # All reasons to reject the order that this service found, including those of events that were never reached.
     reasons: tuple[Reason, ...]
     stopped: bool
 
@@ -37,27 +37,27 @@ class RunState:
     def __init__(self, service: str) -> None:
         self.service = service
         self._known: set[Event] = set()
-        # The events that have happened here, in order, and the clock at each of them.
+        # This service's events so far, in order, each with its vector clock.
         self.own_events: dict[Event, VectorClock] = {}
         self.clock = VectorClock()
         self.stop_cause: str | None = None
 
     def knows(self, event: Event | None) -> bool:
-        """Returns whether `event` is known to have happened. None stands for "no prerequisite": always True."""
+        """Returns whether `event` is known to have happened. Returns True for None, which means "no prerequisite"."""
         return event is None or event in self._known
 
     def receive(self, clock: VectorClock) -> None:
         """Merges the clock of a message from the orchestrator."""
         self.clock = self.clock.merge(clock)
 
-    def hear(self, sender: str, events: Sequence[Event], clock: VectorClock) -> None:
-        """Merges a notification. Raises ImpossibleNotificationError, and then changes nothing."""
+    def merge_notification(self, sender: str, events: Sequence[Event], clock: VectorClock) -> None:
+        """Merges a peer's events and clock. Raises ImpossibleNotificationError and leaves the state unchanged."""
         if sender not in SERVICES or sender == self.service:
-            raise ImpossibleNotificationError(f"{sender} is no peer of {self.service}")
+            raise ImpossibleNotificationError(f"{sender} is not a peer of {self.service}")
         if tuple(events) != events_of(sender)[: len(events)]:
             raise ImpossibleNotificationError(f"{sender} does not have the events {', '.join(events)} in this order")
         if clock[sender] < len(events) or clock[self.service] > self.clock[self.service]:
-            raise ImpossibleNotificationError(f"the clock {clock} does not fit the events of {sender}")
+            raise ImpossibleNotificationError(f"the clock {clock} is inconsistent with the events of {sender}")
         self._known.update(events)
         self.clock = self.clock.merge(clock)
 
@@ -70,7 +70,7 @@ class RunState:
         self.clock = self.own_events[event] = self.clock.tick(self.service)
 
     def stop(self, cause: str) -> bool:
-        """Returns False if the run was stopped before. The first cause stays."""
+        """Records the first cause only. Returns False if the run was already stopped."""
         if self.stop_cause is not None:
             return False
         self.stop_cause = cause

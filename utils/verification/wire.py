@@ -1,4 +1,4 @@
-"""Converts the messages of verification.proto, and refuses malformed ones."""
+"""Converts the messages of verification.proto, and rejects malformed ones."""
 
 import re
 from collections.abc import Iterable, Mapping
@@ -26,10 +26,10 @@ _EVENTS_FROM_PROTO: Final = {number: event for event, number in _EVENTS_TO_PROTO
 
 
 def peers_of(service: str, addresses: Mapping[str, str]) -> dict[str, str]:
-    """Raises InvalidArgument."""
+    """Returns the addresses of the other two services. Raises InvalidArgument."""
     peers = {name: addresses[name] for name in SERVICES if name != service and name in addresses}
     if len(peers) != len(SERVICES) - 1:
-        raise InvalidArgument(f"peers must name the addresses of the services beside {service}")
+        raise InvalidArgument(f"peers must contain the address of each verification service other than {service}")
     if not all(_ADDRESS.fullmatch(address) for address in peers.values()):
         raise InvalidArgument("peers must be host:port")
     return peers
@@ -46,7 +46,7 @@ def clock(message: vector_clock_pb2.VectorClock) -> VectorClock:
     """Raises InvalidArgument."""
     entries = clock_from_proto(message)
     if len(entries) > CLOCK_ENTRIES_MAX or not all(_NAME.fullmatch(process) for process in entries):
-        raise InvalidArgument(f"a clock names at most {CLOCK_ENTRIES_MAX} processes")
+        raise InvalidArgument(f"a clock may have at most {CLOCK_ENTRIES_MAX} entries, with valid process names")
     return VectorClock(entries)
 
 
@@ -59,14 +59,14 @@ def events(numbers: Iterable[verification_pb2.Event.ValueType]) -> tuple[Event, 
 
 
 def cause(text: str) -> str:
-    """Raises InvalidArgument for any text but the code of a reason, because the cause is logged."""
+    """Raises InvalidArgument unless `text` has the form of a reason code. Causes are logged, so free text is unsafe."""
     if not _CAUSE.fullmatch(text):
-        raise InvalidArgument("cause must be a reason's code")
+        raise InvalidArgument("cause must be a reason code")
     return text
 
 
 def notification(run: LocalRun) -> verification_pb2.Notification:
-    """Tells all events of this service and, if the run has failed here, why."""
+    """Builds a notification with all of this service's events and, if the run failed here, the cause."""
     return verification_pb2.Notification(
         run_id=verification_pb2.RunId(order_id=run.run_id.order_id, run=run.run_id.run),
         sender=run.service,

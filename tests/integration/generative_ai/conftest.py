@@ -1,4 +1,4 @@
-"""The fake of Google's service, and counters that begin at nothing."""
+"""Fixtures: a fake of Google's API, and counters that are reset for each test."""
 
 from collections.abc import AsyncIterator
 

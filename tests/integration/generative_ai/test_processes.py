@@ -1,4 +1,4 @@
-"""The services as they are started: with a key they ask the model, and without one they import nothing for it."""
+"""The services as real processes. With an API key they call the model; without one they do not import its client."""
 
 import asyncio
 import json
@@ -11,7 +11,7 @@ import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from bookstore.launcher.system import free_ports
-from tests.integration.generative_ai.asking import KEY
+from tests.integration.generative_ai.real_client import KEY
 from tests.integration.verification.services import Caller
 from tests.integration.verification.test_processes import is_serving, start_process
 from tests.support.fake_generative_ai import FakeGenerativeAi, refuses
@@ -19,12 +19,12 @@ from tests.support.waiting import eventually_async
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc
 from utils.verification.events import FRAUD_DETECTION, SERVICES, SUGGESTIONS
 
-# Importing google-genai takes seconds when nothing is in the disk's cache.
+# Importing google-genai takes seconds with a cold disk cache.
 LOADED_WITHIN_S = 60
 
 
 class Shop(Caller):
-    """Asks for suggestions too."""
+    """A Caller whose SuggestBooks requests ask for actual books."""
 
     async def suggest(self, start: object) -> suggestions_pb2.SuggestBooksResponse:
         stub = suggestions_pb2_grpc.SuggestionsServiceStub(self.channels[SUGGESTIONS])
@@ -34,13 +34,13 @@ class Shop(Caller):
 
 
 @pytest.mark.slow
-async def test_both_services_ask_the_model_and_go_on_without_its_answer(fake: FakeGenerativeAi, tmp_path: Path) -> None:
+async def test_both_services_call_the_model_and_fall_back_if_it_fails(fake: FakeGenerativeAi, tmp_path: Path) -> None:
     fake.reply = refuses(503, "UNAVAILABLE")
     ports = free_ports(SERVICES)
     processes = [
         await start_process(
             service, tmp_path / service, BIND_HOST="127.0.0.1", PORT=str(ports[service]), GOOGLE_API_KEY=KEY,
-            # Nobody listens there: suggestions come from the catalogue.
+            # Nothing listens on this PostgreSQL port, so suggestions fall back to the catalogue.
             GOOGLE_API_BASE_URL=fake.url, DATABASE_URL="postgresql://127.0.0.1:1/none",
             DB_NODES="127.0.0.1:1",
         )
@@ -50,21 +50,21 @@ async def test_both_services_ask_the_model_and_go_on_without_its_answer(fake: Fa
     try:
         for service in set(SERVICES) - {SUGGESTIONS}:
             await eventually_async(partial(is_serving, shop.addresses[service]), f"{service} serves")
-        # Not healthy without PostgreSQL, it serves all the same.
+        # Without PostgreSQL, suggestions reports unhealthy but still serves requests.
         async with asyncio.timeout(20), grpc.aio.insecure_channel(shop.addresses[SUGGESTIONS]) as channel:
             await health_pb2_grpc.HealthStub(channel).Check(health_pb2.HealthCheckRequest(), wait_for_ready=True)
-        asked: set[str] = set()
+        prompts: set[str] = set()
         async with asyncio.timeout(LOADED_WITHIN_S):
-            while asked != {"fraud", "suggestions"}:
+            while prompts != {"fraud", "suggestions"}:
                 responses = await shop.all_three(shop.start_message())
                 if any(isinstance(response, Exception) for response in responses):
-                    # While it imports google-genai, a service on a busy machine can be silent for too long.
+                    # Retry: on a busy machine, a service can miss the deadline while it imports google-genai.
                     continue
                 verified, detected, suggested = responses
                 assert [len(part.outcome.events) for part in (verified, detected, suggested)] == [3, 2, 1]
                 assert "second_opinion" not in {signal.code for signal in detected.signals}
                 assert (suggested.source, len(suggested.books)) == ("static", 3)
-                asked = {"suggestions" if "basket" in request.data else "fraud" for request in fake.received}
+                prompts = {"suggestions" if "basket" in request.data else "fraud" for request in fake.received}
         for process in processes:
             process.terminate()
             assert await asyncio.wait_for(process.wait(), 20) == 0
@@ -81,7 +81,7 @@ async def test_both_services_ask_the_model_and_go_on_without_its_answer(fake: Fa
     assert not any(KEY in text for text in logs.values())
 
 
-async def test_without_a_key_nothing_is_imported_for_it() -> None:
+async def test_the_model_client_is_not_imported_without_a_key() -> None:
     code = (
         "import sys, fraud_detection.__main__, suggestions.__main__;"
         "from utils.generative_ai.client import open_generative_ai;"

@@ -1,4 +1,4 @@
-"""Suggestions with a model that chooses: only among near books, and never longer than an order has time."""
+"""The generative model may choose only among the nearest books, and only within the order's deadline."""
 
 import asyncio
 from collections import Counter
@@ -7,7 +7,7 @@ from collections.abc import Collection
 from suggestions.book_store import BookStore, StoreUnavailableError
 from suggestions.chooser import Chooser
 from suggestions.recommender import Recommender
-from tests.integration.generative_ai.asking import client
+from tests.integration.generative_ai.real_client import client
 from tests.support.fake_generative_ai import FakeGenerativeAi, Reply, hangs, refuses, says
 from utils.catalogue import load_catalogue
 from utils.domain.order import Book
@@ -19,16 +19,16 @@ NEAR = tuple(book.book for book in CATALOGUE[30:50])
 
 
 class Store(BookStore):
-    """Has NEAR for every basket; can be away."""
+    """Returns NEAR for every basket, or fails if it is marked unavailable."""
 
-    def __init__(self, *, away: bool = False) -> None:
-        self.away = away
+    def __init__(self, *, unavailable: bool = False) -> None:
+        self.unavailable = unavailable
 
     async def nearest_to_taste(
         self, basket: Collection[str], bought: Collection[str], limit: int, *, timeout_s: float
     ) -> tuple[Book, ...]:
-        if self.away:
-            raise StoreUnavailableError("away")
+        if self.unavailable:
+            raise StoreUnavailableError("simulated outage")
         return NEAR[:limit]
 
     async def bought(self, customer_hash: str, *, timeout_s: float) -> frozenset[str]:
@@ -44,17 +44,17 @@ def chooses(*books: Book) -> Reply:
     return says(f'{{"book_ids": [{ids}]}}')
 
 
-async def test_the_model_chooses_among_near_books_and_the_nearest_fill_up(fake: FakeGenerativeAi) -> None:
+async def test_the_models_picks_are_padded_with_the_nearest_books(fake: FakeGenerativeAi) -> None:
     fake.reply = chooses(NEAR[19], NEAR[4])
     async with client(fake.url) as ai:
-        answer = await recommender_with(ai).suggest(["Dune"], 4)
-    assert (answer.books, answer.source) == ((NEAR[19], NEAR[4], NEAR[0], NEAR[1]), "ai")
+        result = await recommender_with(ai).suggest(["Dune"], 4)
+    assert (result.books, result.source) == ((NEAR[19], NEAR[4], NEAR[0], NEAR[1]), "ai")
     [request] = fake.received
     assert request.data["basket"] == ["Dune"]
     assert [book["book_id"] for book in request.data["candidates"]] == [book.book_id for book in NEAR]
 
 
-async def test_a_choice_is_kept_for_its_basket(fake: FakeGenerativeAi) -> None:
+async def test_a_choice_is_cached_per_basket(fake: FakeGenerativeAi) -> None:
     fake.reply = chooses(NEAR[3])
     async with client(fake.url) as ai:
         recommender = recommender_with(ai)
@@ -62,25 +62,25 @@ async def test_a_choice_is_kept_for_its_basket(fake: FakeGenerativeAi) -> None:
         fake.reply = hangs
         assert await recommender.suggest(["1984", "Dune"], 3) == first
         assert len(fake.received) == 1
-        recommender.forget_answers()
+        recommender.invalidate_caches()
         fake.reply = chooses(NEAR[5])
         assert (await recommender.suggest(["1984", "Dune"], 3)).books[0] == NEAR[5]
 
 
-async def test_it_is_offered_nothing_sold_out_or_bought_before_and_no_history(fake: FakeGenerativeAi) -> None:
+async def test_the_prompt_omits_sold_out_books_and_past_purchases(fake: FakeGenerativeAi) -> None:
     fake.reply = chooses(NEAR[3])
     async with client(fake.url) as ai:
         recommender = recommender_with(ai, sold_out={NEAR[1].title})
-        answer = await recommender.suggest(["Dune"], 3, customer_hash="c0ffee00" * 4)
+        result = await recommender.suggest(["Dune"], 3, customer_hash="c0ffee00" * 4)
     [request] = fake.received
     assert request.data["basket"] == ["Dune"]
     assert [book["book_id"] for book in request.data["candidates"]] == [book.book_id for book in NEAR[2:]]
-    assert answer.books == (NEAR[3], NEAR[2], NEAR[4])
+    assert result.books == (NEAR[3], NEAR[2], NEAR[4])
 
 
-async def test_without_vectors_it_chooses_among_the_catalogues_subjects(fake: FakeGenerativeAi) -> None:
+async def test_without_vectors_the_candidates_are_selected_by_subject(fake: FakeGenerativeAi) -> None:
     async with client(fake.url) as ai:
-        recommender = recommender_with(ai, Store(away=True))
+        recommender = recommender_with(ai, Store(unavailable=True))
         static = await recommender.suggest(["Dune"], 3)
         assert static.source == "static"
         offered = [book["book_id"] for book in fake.received[0].data["candidates"]]
@@ -103,12 +103,12 @@ NO_CHOICES = [
 ]
 
 
-async def test_without_a_choice_the_nearest_stand(fake: FakeGenerativeAi) -> None:
+async def test_the_nearest_books_are_used_if_the_model_fails(fake: FakeGenerativeAi) -> None:
     async with client(fake.url, failures_max=99) as ai:
         for reply, _ in NO_CHOICES:
             fake.reply = reply
-            answer = await recommender_with(ai).suggest(["Dune"], 3)
-            assert (answer.books, answer.source) == (NEAR[:3], "vectors")
+            result = await recommender_with(ai).suggest(["Dune"], 3)
+            assert (result.books, result.source) == (NEAR[:3], "vectors")
     assert counters() == Counter(f"generative_ai.suggestions.{failure}" for _, failure in NO_CHOICES)
 
 
@@ -116,11 +116,11 @@ async def test_an_order_with_little_time_left_does_not_wait(fake: FakeGenerative
     fake.reply = hangs
     async with client(fake.url, ai_timeout_s=30) as ai:
         deadline = asyncio.get_running_loop().time() + 0.5
-        answer = await asyncio.wait_for(recommender_with(ai).suggest(["Dune"], 3, deadline=deadline), 20)
-    assert answer.source == "vectors"
+        result = await asyncio.wait_for(recommender_with(ai).suggest(["Dune"], 3, deadline=deadline), 20)
+    assert result.source == "vectors"
 
 
-async def test_an_order_that_is_stopped_abandons_its_own_question_only(fake: FakeGenerativeAi) -> None:
+async def test_stopping_an_order_cancels_only_its_own_model_call(fake: FakeGenerativeAi) -> None:
     fake.reply = hangs
     async with client(fake.url, failures_max=1, ai_timeout_s=30) as ai:
         recommender = recommender_with(ai)
@@ -133,8 +133,8 @@ async def test_an_order_that_is_stopped_abandons_its_own_question_only(fake: Fak
         assert (await asyncio.wait_for(other, 5)).books[0] == NEAR[2]
 
 
-async def test_a_basket_of_everything_leaves_nothing_to_ask(fake: FakeGenerativeAi) -> None:
+async def test_the_model_is_not_called_without_candidates(fake: FakeGenerativeAi) -> None:
     async with client(fake.url) as ai:
-        recommender = recommender_with(ai, Store(away=True))
+        recommender = recommender_with(ai, Store(unavailable=True))
         assert (await recommender.suggest([book.title for book in CATALOGUE], 3)).books == ()
     assert fake.received == []

@@ -5,7 +5,7 @@ import pytest
 
 from tests.support.postgres import PostgresServer, running_postgres
 
-# OpenBLAS reads this when numpy is imported. On a busy machine, a thread for each core is ten times slower.
+# Must be set before numpy is imported. On a busy machine, one OpenBLAS thread per core is ten times slower.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 

@@ -1,4 +1,4 @@
-"""Runs the process of suggestions, with two peers for the other events of an order."""
+"""Runs suggestions as a subprocess, with two in-process peers that stand in for the other verification services."""
 
 import asyncio
 import json
@@ -24,7 +24,7 @@ from utils.verification.peer import Check, VerificationPeer
 
 SERVING = health_pb2.HealthCheckResponse.SERVING
 NOT_SERVING = health_pb2.HealthCheckResponse.NOT_SERVING
-# Nobody listens there, so the stock is not known.
+# Nothing listens on this address, so the service has no inventory data.
 NOWHERE = "127.0.0.1:1"
 CAUSE = Reason("fraud", "This looks like fraud.")
 
@@ -42,7 +42,7 @@ class Service:
     async def suggest(
         self, *titles: str, customer_hash: str = "", failing: Event | None = None
     ) -> suggestions_pb2.SuggestBooksResponse:
-        """Takes an order through all six events, or only up to `failing`, which is not Event.F."""
+        """Runs an order through all six events, or up to the event `failing`, which must not be Event.F."""
         self.runs += 1
         start = verification_pb2.RunStart(
             run_id=verification_pb2.RunId(order_id=f"{self.runs:032x}", run=f"{self.runs:016x}"),
@@ -76,7 +76,7 @@ class Service:
         return response
 
     async def eventually_healthy(self, status: int, part: str = "") -> None:
-        """Returns when the health service says `status`."""
+        """Waits until the health service reports `status`."""
         stub = health_pb2_grpc.HealthStub(self.channel)
 
         async def has_status() -> bool:
@@ -109,7 +109,7 @@ async def running(postgres: PostgresServer, db_nodes: Sequence[str] = (NOWHERE,)
             line = await process.stderr.readline()
             assert line, "the service ended before it served"
             port = json.loads(line).get("port", 0)
-    # Otherwise its log would fill the pipe.
+    # Drain stderr, or the service would block once its log fills the pipe.
     draining = asyncio.create_task(process.stderr.read())
     verifications = {name: VerificationPeer(name) for name in (TRANSACTION_VERIFICATION, FRAUD_DETECTION)}
     servers = {name: RpcServer("127.0.0.1:0", node_id=name) for name in verifications}
@@ -133,7 +133,7 @@ async def running(postgres: PostgresServer, db_nodes: Sequence[str] = (NOWHERE,)
 
 
 async def store_vectors(postgres: PostgresServer, vectors: Mapping[str, Sequence[float]]) -> None:
-    """Stores vectors by title, as an earlier start would have done."""
+    """Stores vectors by title, as if a previous run of the service had computed them."""
     catalogue = load_catalogue()
     store = BookStore(postgres.dsn)
     await store.open()

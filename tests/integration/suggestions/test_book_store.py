@@ -66,12 +66,12 @@ async def test_nothing_is_near_a_basket_without_vectors(store: BookStore) -> Non
     assert await titles_near(store, A.title, C.title) == [B.title]
 
 
-async def test_what_was_bought_says_half_as_much_as_the_basket(store: BookStore) -> None:
+async def test_past_purchases_have_half_the_weight_of_the_basket(store: BookStore) -> None:
     await seed(store, *BOOKS)
     await save(store, *BOOKS)
     by_past = await store.nearest_to_taste((), [A.title], 3, timeout_s=5)
     assert by_past == (B.book, C.book, D.book)
-    # Twice what C says and once what D says points nearer to B than to A.
+    # The weighted sum 2C + D is nearer to B than to A.
     assert await store.nearest_to_taste([C.title], [D.title], 3, timeout_s=5) == (B.book, A.book)
     assert await store.nearest_to_taste([A.title], [C.title], 3, timeout_s=5) == (B.book, D.book)
     assert await store.nearest_to_taste([D.title], ["no such book"], 1, timeout_s=5) == (C.book,)
@@ -101,9 +101,9 @@ async def test_books_are_found_by_their_words_in_any_form_and_without_accents(st
     assert await found("stanislaw") == await found("Stanisław") == ["Solaris"]
     for name in ("stanislaw", "Stanisław Lem", "LEM solaris"):
         assert [book.title for book in await store.by_name(name, 3, timeout_s=5)] == ["Solaris"]
-    # A description is no name.
+    # by_name does not search descriptions.
     assert await store.by_name("ocean", 3, timeout_s=5) == ()
-    # Another word with that beginning is in a title, and "whale" is in a description.
+    # "tolstoi" shares its prefix with a known name. "whale" occurs in a description, so it needs no correction.
     assert "Leo Tolstoy" in await store.names_near("tolstoi", timeout_s=5)
     assert "Frankenstein" in await store.names_near("frankenstien", timeout_s=5)
     assert await store.names_near("whale", timeout_s=5) == await store.names_near("tolstoy", timeout_s=5) == ()
@@ -111,7 +111,7 @@ async def test_books_are_found_by_their_words_in_any_form_and_without_accents(st
     (whales,) = (book for book in load_catalogue() if book.title == "Moby-Dick")
     await store.save_vector(whales, VECTORS[A], timeout_s=5)
     assert whales.book not in await store.by_words("whales", 3, only_without_vector=True, timeout_s=5)
-    # Most of the words, and the title before the description.
+    # Books that match more words rank first, and a match in the title outranks one in the description.
     assert (await found("dragons on the moon"))[0] == "The Girl with the Dragon Tattoo"
     assert await found("the and of") == []
     assert await found("'); DROP TABLE prices; -- & | ! <-> :*") == []
@@ -151,7 +151,7 @@ async def test_vectors_stay_when_the_catalogue_is_seeded_again(store: BookStore)
 async def test_books_follow_the_catalogue(store: BookStore, postgres: PostgresServer) -> None:
     await seed(store, *BOOKS)
     await save(store, *BOOKS)
-    # D is gone, A and B have swapped their titles, C has another description.
+    # D is removed, A and B swap titles, and C gets a new description.
     renamed = (msgspec.structs.replace(A, title=B.title), msgspec.structs.replace(B, title=A.title))
     changed = msgspec.structs.replace(C, description="Another description that is long enough to be one.")
     await seed(store, *renamed, changed)
@@ -176,7 +176,7 @@ async def test_replicas_may_seed_at_the_same_time(postgres: PostgresServer) -> N
             await store.close()
 
 
-async def test_server_that_is_away_or_hangs_is_unavailable_in_time_and_found_again(
+async def test_store_times_out_on_a_stopped_or_hung_server_and_reconnects(
     store: BookStore, postgres: PostgresServer
 ) -> None:
     await seed(store, *BOOKS)
@@ -221,7 +221,7 @@ def test_texts_of_all_books_differ() -> None:
     assert all(one != other for one, other in pairwise(digests))
 
 
-async def test_queries_that_are_given_up_at_any_moment_take_no_connection_with_them(store: BookStore) -> None:
+async def test_cancelled_queries_leak_no_connections(store: BookStore) -> None:
     await seed(store, *BOOKS)
     await save(store, *BOOKS)
     random_source = random.Random(1)

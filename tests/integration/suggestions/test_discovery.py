@@ -1,4 +1,4 @@
-"""Searches and recommendations of the process, also while PostgreSQL or the database is away."""
+"""Search and recommendations through the real process, including outages of PostgreSQL and the database."""
 
 from pathlib import Path
 
@@ -9,7 +9,7 @@ from suggestions.book_store import text_of
 from suggestions.encoder import DIMENSIONS
 from tests.integration.db_node.database_cluster import database_processes
 from tests.integration.suggestions.service_process import NOT_SERVING, SERVING, Service, running, store_vectors
-from tests.integration.suggestions.test_purchases import ADA, ended, write
+from tests.integration.suggestions.test_purchases import ADA, completed, write
 from tests.support.model import encoder
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
@@ -33,7 +33,7 @@ def vectors(*titles: str) -> dict[str, list[float]]:
 
 
 def a_line_of(*titles: str) -> dict[str, list[float]]:
-    """Returns vectors with which the other `titles` are near to the first one, in order. All other books are far."""
+    """Returns vectors that rank the other `titles` nearest to the first, in order. All remaining books are far."""
     stored = {book.title: [-1.0, *[0.0] * (DIMENSIONS - 1)] for book in CATALOGUE}
     stored |= {title: [1.0, 0.1 * place, *[0.0] * (DIMENSIONS - 2)] for place, title in enumerate(titles)}
     return stored
@@ -47,7 +47,7 @@ async def expect_suggestions(service: Service, customer_hash: str, titles: list[
     await eventually_async(are_suggested, f"{titles} are suggested for Dune")
 
 
-async def test_search_goes_by_words_while_vectors_are_computed(postgres: PostgresServer) -> None:
+async def test_search_uses_full_text_while_vectors_are_computed(postgres: PostgresServer) -> None:
     async with running(postgres) as service:
         await service.eventually_healthy(SERVING)
         found = await service.search("whales")
@@ -55,13 +55,13 @@ async def test_search_goes_by_words_while_vectors_are_computed(postgres: Postgre
         await service.eventually_healthy(NOT_SERVING, SEMANTIC_SEARCH)
 
 
-async def test_search_goes_by_meaning_once_all_is_there_and_again_after_the_database_was_away(
+async def test_search_is_semantic_after_indexing_and_again_after_an_outage(
     postgres: PostgresServer,
 ) -> None:
     await store_vectors(postgres, vectors("Moby-Dick", "Dracula", "The Martian"))
     async with running(postgres) as service:
         await service.eventually_healthy(SERVING, SEMANTIC_SEARCH)
-        # The catalogue has none of these words.
+        # The query word occurs nowhere in the catalogue, so only semantic search can find the book.
         found = await service.search("astronaut")
         assert (found.ranking, found.books[0].title) == ("semantic", "The Martian")
         assert (await service.search("vampires", limit=1)).books[0].title == "Dracula"
@@ -77,7 +77,7 @@ async def test_search_goes_by_meaning_once_all_is_there_and_again_after_the_data
         assert (await service.search("astronaut")).ranking == "semantic"
 
 
-async def test_recommendations_go_with_the_basket(postgres: PostgresServer) -> None:
+async def test_recommendations_match_the_basket(postgres: PostgresServer) -> None:
     await store_vectors(postgres, a_line_of("Dune", "Emma", "Faust", "Solaris"))
     async with running(postgres) as service:
         await service.eventually_healthy(SERVING, SEMANTIC_SEARCH)
@@ -88,7 +88,7 @@ async def test_recommendations_go_with_the_basket(postgres: PostgresServer) -> N
         assert len((await service.recommend("no such book")).books) == 3
 
 
-async def test_sold_out_books_give_way_until_they_are_back(postgres: PostgresServer, tmp_path: Path) -> None:
+async def test_sold_out_books_rank_last_until_restocked(postgres: PostgresServer, tmp_path: Path) -> None:
     await store_vectors(postgres, a_line_of("Dune", "Emma", "Faust", "Solaris", "Beloved"))
     async with database_processes(tmp_path) as nodes:
         client = DatabaseClient(nodes.addresses)
@@ -105,14 +105,14 @@ async def test_sold_out_books_give_way_until_they_are_back(postgres: PostgresSer
 
 async def test_customers_are_not_offered_what_they_bought(postgres: PostgresServer) -> None:
     await store_vectors(postgres, a_line_of("Dune", "Emma", "Faust", "Solaris", "Beloved"))
-    await write(postgres, ended(1, ADA, "Emma", "Solaris"))
+    await write(postgres, completed(1, ADA, "Emma", "Solaris"))
     async with running(postgres) as service:
         await expect_suggestions(service, "b" * 32, ["Emma", "Faust", "Solaris"])
         suggested = await service.suggest("Dune", customer_hash=ADA)
         assert [book.title for book in suggested.books][:2] == ["Faust", "Beloved"]
 
 
-async def test_malformed_questions_are_refused(postgres: PostgresServer) -> None:
+async def test_malformed_requests_are_refused(postgres: PostgresServer) -> None:
     async with running(postgres) as service:
         stub = suggestions_pb2_grpc.DiscoveryServiceStub(service.channel)
         for query in ("", "  \t", "x" * 201, "whale\0"):

@@ -1,4 +1,4 @@
-"""The indexer brings the catalogue into PostgreSQL whenever it is there, and computes each vector once."""
+"""The indexer writes the catalogue whenever PostgreSQL is available, and computes each vector once."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
@@ -19,7 +19,7 @@ Encode = Callable[[Sequence[str]], Awaitable[list[list[float]]]]
 
 
 class CountingEncoder:
-    """Remembers the texts that it has encoded."""
+    """Records the texts that it has encoded."""
 
     def __init__(self) -> None:
         self.texts: list[str] = []
@@ -29,8 +29,8 @@ class CountingEncoder:
         return [[float(len(text)), 1.0, *[0.0] * (DIMENSIONS - 2)] for text in texts]
 
 
-class Heard:
-    """Keeps the latest reports of the indexer, and waits for new ones."""
+class Reports:
+    """Records the indexer's callbacks, and lets a test wait for them."""
 
     def __init__(self) -> None:
         self.has_books: bool | None = None
@@ -60,20 +60,20 @@ class Heard:
 @asynccontextmanager
 async def running(
     postgres: PostgresServer, encode: Encode, books: Sequence[CatalogueBook] = BOOKS
-) -> AsyncIterator[tuple[Heard, BookStore]]:
-    store, heard = BookStore(postgres.dsn), Heard()
+) -> AsyncIterator[tuple[Reports, BookStore]]:
+    store, reports = BookStore(postgres.dsn), Reports()
     await store.open()
     indexer = Indexer(
         store,
         LiveCatalogue(books),
         encode,
-        on_books=heard.on_books,
-        on_vectors=heard.on_vectors,
-        on_changes=heard.on_changes,
+        on_books=reports.on_books,
+        on_vectors=reports.on_vectors,
+        on_changes=reports.on_changes,
     )
     task = asyncio.create_task(indexer.run())
     try:
-        yield heard, store
+        yield reports, store
     finally:
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)
@@ -82,70 +82,70 @@ async def running(
 
 async def test_vectors_are_computed_once_and_again_only_for_a_changed_text(postgres: PostgresServer) -> None:
     encoder = CountingEncoder()
-    async with running(postgres, encoder.encode) as (heard, store), asyncio.timeout(20):
-        await heard.indexed.wait()
+    async with running(postgres, encoder.encode) as (reports, store), asyncio.timeout(20):
+        await reports.indexed.wait()
         assert encoder.texts == [text_of(book) for book in BOOKS]
         assert await store.digests(timeout_s=5) == {book.book_id: digest_of(text_of(book)) for book in BOOKS}
 
-    # At the next start one book has another description, and one is new.
+    # Restart with one changed description and one new book.
     changed = msgspec.structs.replace(BOOKS[0], description="Another description that is long enough to be one.")
     new = load_catalogue()[5]
     encoder.texts.clear()
-    async with running(postgres, encoder.encode, (changed, *BOOKS[1:], new)) as (heard, store), asyncio.timeout(20):
-        await heard.indexed.wait()
+    async with running(postgres, encoder.encode, (changed, *BOOKS[1:], new)) as (reports, store), asyncio.timeout(20):
+        await reports.indexed.wait()
         assert encoder.texts == [text_of(changed), text_of(new)]
 
 
 async def test_no_vector_is_computed_twice(postgres: PostgresServer) -> None:
     encoder = CountingEncoder()
-    async with running(postgres, encoder.encode) as (heard, _store), asyncio.timeout(20):
-        await heard.indexed.wait()
-    async with running(postgres, encoder.encode) as (heard, _store), asyncio.timeout(20):
-        await heard.indexed.wait()
+    async with running(postgres, encoder.encode) as (reports, _store), asyncio.timeout(20):
+        await reports.indexed.wait()
+    async with running(postgres, encoder.encode) as (reports, _store), asyncio.timeout(20):
+        await reports.indexed.wait()
     assert len(encoder.texts) == len(BOOKS)
 
 
-async def test_books_are_there_before_their_vectors(postgres: PostgresServer) -> None:
+async def test_books_are_stored_before_their_vectors(postgres: PostgresServer) -> None:
     async def fail(_texts: Sequence[str]) -> list[list[float]]:
         raise EncoderError("no weights")
 
-    async with running(postgres, fail) as (heard, store):
-        await heard.books(True)
+    async with running(postgres, fail) as (reports, store):
+        await reports.books(True)
         assert await store.count_books(timeout_s=5) == len(BOOKS)
         assert await store.digests(timeout_s=5) == {}
-        assert not heard.indexed.is_set()
+        assert not reports.indexed.is_set()
 
 
-async def test_absence_and_return_of_the_database_are_told(
+async def test_postgres_outage_and_recovery_are_reported(
     postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("suggestions.indexer.CHECK_INTERVAL_S", 0.1)
     postgres.stop()
-    async with running(postgres, CountingEncoder().encode) as (heard, store):
-        await heard.books(False)
+    async with running(postgres, CountingEncoder().encode) as (reports, store):
+        await reports.books(False)
         postgres.start()
-        await heard.books(True)
+        await reports.books(True)
         async with asyncio.timeout(20):
-            await heard.indexed.wait()
+            await reports.indexed.wait()
         postgres.stop()
-        await heard.books(False)
-        assert not heard.indexed.is_set()
+        await reports.books(False)
+        assert not reports.indexed.is_set()
         postgres.start()
         async with asyncio.timeout(20):
-            await heard.indexed.wait()
+            await reports.indexed.wait()
         assert await store.count_books(timeout_s=5) == len(BOOKS)
-        # It came back with the same vectors.
-        assert heard.changes == 1
+        # PostgreSQL recovered with the same vectors, so no further change is reported.
+        assert reports.changes == 1
 
 
-async def test_books_that_somebody_deletes_come_back(postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_deleted_books_are_restored(postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("suggestions.indexer.CHECK_INTERVAL_S", 0.1)
-    async with running(postgres, CountingEncoder().encode) as (heard, store):
-        await heard.books(True)
+    async with running(postgres, CountingEncoder().encode) as (reports, store):
+        await reports.books(True)
         other = BookStore(postgres.dsn)
         await other.open()
         await other.write_books((), {BOOKS[0].book_id}, timeout_s=5)
         await other.close()
-        await heard.books(False)
-        await heard.books(True)
+        await reports.books(False)
+        await reports.books(True)
         assert await store.count_books(timeout_s=5) == len(BOOKS)

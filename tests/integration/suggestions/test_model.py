@@ -1,4 +1,4 @@
-"""The service waits for its model while the hub has trouble, and can be stopped meanwhile."""
+"""The service retries the model download while the hub fails, and can be stopped during the download."""
 
 import asyncio
 import threading
@@ -15,24 +15,27 @@ from suggestions.query_encoder import find_model
 
 
 class Hub(ThreadingHTTPServer):
-    """Sends files whose content is their path. Refuses the first `refusals` requests. Waits until `answers` is set."""
+    """A fake model hub. Each file contains its own path.
+
+    It fails the first `refusals` requests, and blocks until `may_respond` is set.
+    """
 
     daemon_threads = True
 
     def __init__(self) -> None:
-        super().__init__(("127.0.0.1", 0), Answers)
+        super().__init__(("127.0.0.1", 0), HubHandler)
         self.refusals = 0
-        self.asked = threading.Event()
-        self.answers = threading.Event()
-        self.answers.set()
+        self.requested = threading.Event()
+        self.may_respond = threading.Event()
+        self.may_respond.set()
 
 
-class Answers(BaseHTTPRequestHandler):
+class HubHandler(BaseHTTPRequestHandler):
     server: Hub
 
     def do_GET(self) -> None:
-        self.server.asked.set()
-        self.server.answers.wait()
+        self.server.requested.set()
+        self.server.may_respond.wait()
         refused = self.server.refusals > 0
         self.server.refusals -= refused
         body = self.path.encode()
@@ -58,27 +61,27 @@ def hub(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Hub]:
         monkeypatch.setenv("NO_PROXY", "127.0.0.1")
         threading.Thread(target=hub.serve_forever).start()
         yield hub
-        hub.answers.set()
+        hub.may_respond.set()
         hub.shutdown()
 
 
-async def test_a_hub_in_trouble_is_asked_again_and_then_no_more(hub: Hub, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(query_encoder, "FETCH_AGAIN_S", 0.01)
+async def test_a_failed_download_is_retried_and_then_cached(hub: Hub, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(query_encoder, "FETCH_RETRY_S", 0.01)
     hub.refusals = 1
     folder = await find_model("")
     assert hub.refusals == 0
     assert [(folder / name).read_text().rpartition(REVISION)[2] for name in FILES] == [f"/{name}" for name in FILES]
-    hub.asked.clear()
+    hub.requested.clear()
     assert await find_model("") == folder
-    assert not hub.asked.is_set()
+    assert not hub.requested.is_set()
 
 
-async def test_whoever_stops_does_not_wait_for_the_hub(hub: Hub) -> None:
-    hub.answers.clear()
-    # Processes of earlier tests.
+async def test_cancellation_does_not_wait_for_the_hub(hub: Hub) -> None:
+    hub.may_respond.clear()
+    # Ignore child processes left by earlier tests.
     others = psutil.Process().children()
     finding = asyncio.create_task(find_model(""))
-    assert await asyncio.to_thread(hub.asked.wait, 60)
+    assert await asyncio.to_thread(hub.requested.wait, 60)
     (fetching,) = {*psutil.Process().children()} - {*others}
     finding.cancel()
     with pytest.raises(asyncio.CancelledError):
@@ -86,6 +89,6 @@ async def test_whoever_stops_does_not_wait_for_the_hub(hub: Hub) -> None:
     assert await asyncio.to_thread(psutil.wait_procs, [fetching], 60) == ([fetching], [])
 
 
-async def test_a_chosen_folder_is_taken_as_it_is(hub: Hub, tmp_path: Path) -> None:
+async def test_a_configured_directory_needs_no_download(hub: Hub, tmp_path: Path) -> None:
     assert await find_model(str(tmp_path)) == tmp_path
-    assert not hub.asked.is_set()
+    assert not hub.requested.is_set()

@@ -17,11 +17,11 @@ from utils.catalogue import load_catalogue
 CATALOGUE = load_catalogue()
 BY_NEARNESS = "Index Scan using book_embeddings_by_nearness"
 VECTOR = str([1.0] * 2 + [0.0] * (DIMENSIONS - 2))
-QUESTIONS: dict[str, tuple[str, dict[str, Any]]] = {
+QUERIES: dict[str, tuple[str, dict[str, Any]]] = {
     "taste": (NEAREST_TO_TASTE, {"model": MODEL, "basket": ["Dune"], "bought": ["Emma"], "limit": 40}),
     "vector": (NEAREST_TO_VECTOR, {"model": MODEL, "vector": VECTOR, "limit": 20, "distance_max": 2.0}),
 }
-# Adds four thousand books, each with a vector of its own.
+# Adds 4,000 books, each with a distinct vector.
 MANY = """
     WITH numbers AS (SELECT generate_series(1, 4000) AS number), made AS (
         INSERT INTO books (book_id, title, author, year, subjects, description, words)
@@ -52,22 +52,22 @@ async def connection(postgres: PostgresServer) -> AsyncIterator[psycopg.Connecti
         yield connection
 
 
-def plan(connection: psycopg.Connection[Any], question: str, named: dict[str, Any]) -> str:
-    return "\n".join(line for (line,) in connection.execute(f"EXPLAIN {question}", named).fetchall())
+def plan(connection: psycopg.Connection[Any], query: str, named: dict[str, Any]) -> str:
+    return "\n".join(line for (line,) in connection.execute(f"EXPLAIN {query}", named).fetchall())
 
 
-@pytest.mark.parametrize(("question", "named"), QUESTIONS.values(), ids=QUESTIONS)
-def test_few_books_are_compared_one_by_one_and_the_index_gives_the_same(
-    connection: psycopg.Connection[Any], question: str, named: dict[str, Any]
+@pytest.mark.parametrize(("query", "named"), QUERIES.values(), ids=QUERIES)
+def test_few_books_are_scanned_sequentially_and_the_index_agrees(
+    connection: psycopg.Connection[Any], query: str, named: dict[str, Any]
 ) -> None:
-    assert BY_NEARNESS not in plan(connection, question, named)
-    exact = connection.execute(question, named).fetchall()
+    assert BY_NEARNESS not in plan(connection, query, named)
+    exact = connection.execute(query, named).fetchall()
     assert exact
     with connection.transaction():
         connection.execute("SET LOCAL enable_seqscan = off")
         connection.execute("SET LOCAL enable_sort = off")
-        assert BY_NEARNESS in plan(connection, question, named)
-        found = connection.execute(question, named).fetchall()
+        assert BY_NEARNESS in plan(connection, query, named)
+        found = connection.execute(query, named).fetchall()
     # The index is approximate, so a few books may differ.
     assert len(found) == len(exact)
     assert len({*found} & {*exact}) >= 0.9 * len(exact)
@@ -75,15 +75,15 @@ def test_few_books_are_compared_one_by_one_and_the_index_gives_the_same(
 
 @pytest.mark.slow
 def test_many_books_are_searched_by_the_index(connection: psycopg.Connection[Any]) -> None:
-    # Adding four thousand books may take longer than a query.
+    # Inserting 4,000 books may exceed the session's statement timeout.
     connection.execute("SET statement_timeout = 0")
     connection.execute(MANY, {"model": MODEL, "dimensions": DIMENSIONS})
     connection.execute("ANALYZE")
-    for question, named in QUESTIONS.values():
-        assert BY_NEARNESS in plan(connection, question, named)
+    for query, named in QUERIES.values():
+        assert BY_NEARNESS in plan(connection, query, named)
     for model in (None, MODEL):
         named = {"words": "w77 w78", "limit": 5, "lacked_model": model}
         assert re.search("Index Scan on books_by_words", plan(connection, BY_WORDS, named))
-    rows = connection.execute(QUESTIONS["taste"][0], QUESTIONS["taste"][1]).fetchall()
+    rows = connection.execute(QUERIES["taste"][0], QUERIES["taste"][1]).fetchall()
     assert len(rows) == 40
     assert not {"dune", "emma"} & {row[0] for row in rows}

@@ -25,7 +25,7 @@ async def store(postgres: PostgresServer) -> AsyncIterator[BookStore]:
     await store.close()
 
 
-def ended(number: int, customer_hash: str, *titles: str, approved: bool = True) -> OrderRecord:
+def completed(number: int, customer_hash: str, *titles: str, approved: bool = True) -> OrderRecord:
     items = tuple(PricedItem(title, 1, 999) for title in titles)
     order = msgspec.structs.replace(words.order(number), customer_hash=customer_hash, items=items)
     state = OrderState.APPROVED if approved else OrderState.REJECTED
@@ -48,10 +48,10 @@ async def test_titles_of_approved_orders_of_the_same_customer(store: BookStore, 
     assert await store.bought(ADA, timeout_s=5) == frozenset()
     await write(
         postgres,
-        ended(1, ADA, "Dune", "Emma"),
-        ended(2, ADA, "Emma", "1984"),
-        ended(3, ADA, "Hamlet", approved=False),
-        ended(4, BOB, "Faust"),
+        completed(1, ADA, "Dune", "Emma"),
+        completed(2, ADA, "Emma", "1984"),
+        completed(3, ADA, "Hamlet", approved=False),
+        completed(4, BOB, "Faust"),
         rejected_by_verification(5),
     )
     assert await store.bought(ADA, timeout_s=5) == {"Dune", "Emma", "1984"}
@@ -63,7 +63,7 @@ async def test_only_the_latest_orders_are_read(
     store: BookStore, postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "_ORDERS_MAX", 2)
-    await write(postgres, ended(1, ADA, "Dune"), ended(3, ADA, "Emma"), ended(2, ADA, "1984"))
+    await write(postgres, completed(1, ADA, "Dune"), completed(3, ADA, "Emma"), completed(2, ADA, "1984"))
     assert await store.bought(ADA, timeout_s=5) == {"Emma", "1984"}
 
 
@@ -71,7 +71,7 @@ async def test_table_of_an_earlier_version_gets_its_index(postgres: PostgresServ
     with psycopg.connect(postgres.dsn) as connection:
         connection.execute(STEPS[0])
         connection.execute("DROP INDEX order_records_by_customer")
-    await write(postgres, ended(2, ADA, "Emma"))
+    await write(postgres, completed(2, ADA, "Emma"))
     with psycopg.connect(postgres.dsn) as connection:
         found = connection.execute("SELECT 1 FROM pg_indexes WHERE indexname = 'order_records_by_customer'").fetchall()
     assert found

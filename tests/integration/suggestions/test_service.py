@@ -1,4 +1,4 @@
-"""The process suggests books after the other five events, also while PostgreSQL is away, and reports its health."""
+"""The real process suggests books after the other five events, survives PostgreSQL outages, and reports its health."""
 
 import asyncio
 import os
@@ -26,7 +26,7 @@ FINAL_CLOCK = {"orchestrator": 1, TRANSACTION_VERIFICATION: 3, FRAUD_DETECTION: 
 async def test_books_come_from_vectors_after_every_other_event(postgres: PostgresServer) -> None:
     catalogue = load_catalogue()
     position = {book.title: index for index, book in enumerate(catalogue)}
-    # All vectors are random, except that of "Solaris" and those of the basket, which are near to it.
+    # All vectors are random, except that the basket's vectors are placed near that of "Solaris".
     vectors = np.random.default_rng(1).normal(size=(len(catalogue), DIMENSIONS))
     vectors /= np.linalg.norm(vectors, axis=1, keepdims=True)
     missing = position["Solaris"]
@@ -64,7 +64,7 @@ async def test_failed_event_stops_suggestions(postgres: PostgresServer) -> None:
         assert list(response.books) == []
 
 
-async def test_orders_get_suggestions_while_the_database_is_away_and_health_tells(postgres: PostgresServer) -> None:
+async def test_an_outage_fails_the_health_check_but_not_suggestions(postgres: PostgresServer) -> None:
     postgres.stop()
     async with running(postgres) as service:
         await service.eventually_healthy(NOT_SERVING)
@@ -78,7 +78,7 @@ async def test_orders_get_suggestions_while_the_database_is_away_and_health_tell
         assert len((await service.suggest("Emma")).books) == 3
 
 
-async def test_a_known_basket_gets_the_same_books_while_the_database_is_away(postgres: PostgresServer) -> None:
+async def test_a_cached_basket_gets_the_same_books_during_an_outage(postgres: PostgresServer) -> None:
     vectors = np.random.default_rng(1).normal(size=(len(load_catalogue()), DIMENSIONS)).tolist()
     await store_vectors(postgres, {book.title: vector for book, vector in zip(load_catalogue(), vectors, strict=True)})
     async with running(postgres) as service:

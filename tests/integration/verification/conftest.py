@@ -1,5 +1,3 @@
-"""Fixtures of the trio's tests."""
-
 from collections.abc import AsyncIterator
 
 import pytest
@@ -10,14 +8,14 @@ from utils.verification.runs import LocalRun
 
 
 @pytest.fixture
-async def trio() -> AsyncIterator[VerificationServices]:
+async def services() -> AsyncIterator[VerificationServices]:
     async with running_services() as running:
         yield running
 
 
 @pytest.fixture
 def history(monkeypatch: pytest.MonkeyPatch) -> History:
-    """Every event of all three services, as it happens, with its clock."""
+    """Records the events of all three services in the order that they happen, with their clocks."""
     history = History()
     happen = LocalRun.happen
 

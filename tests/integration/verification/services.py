@@ -1,4 +1,4 @@
-"""The three services on real sockets, an orchestrator that calls them, and relays that lose or repeat notifications."""
+"""Runs the verification services on real sockets, with a fake orchestrator and proxies that inject message faults."""
 
 import asyncio
 import secrets
@@ -40,13 +40,13 @@ ADDRESS = order_pb2.Address(street="Narva mnt 18", city="Tartu", zip="51009", co
 CARD = order_pb2.PaymentCard(number="4111 1111 1111 1111", expiration_date="12/30", cvv="123")
 
 Forward = Callable[[verification_pb2.Notification], Awaitable[Any]]
-# What a relay does with a notification instead of forwarding it once.
-Spoil = Callable[[verification_pb2.Notification, Forward], Awaitable[None]]
+# A function that a relay calls for each notification, to drop, duplicate or delay it.
+Fault = Callable[[verification_pb2.Notification, Forward], Awaitable[None]]
 Work = Callable[[], Awaitable[object]]
 
 
 class SuggestionsDouble(suggestions_pb2_grpc.SuggestionsServiceServicer):
-    """Event F with whatever work a test gives it."""
+    """A fake suggestions service whose event F runs `work`, which a test can set."""
 
     def __init__(self, verification: VerificationPeer) -> None:
         self._verification = verification
@@ -58,19 +58,19 @@ class SuggestionsDouble(suggestions_pb2_grpc.SuggestionsServiceServicer):
 
 
 class Relay(verification_pb2_grpc.VerificationPeerServicer):
-    """A proxy in front of one service."""
+    """A proxy in front of one service that injects faults into its notifications."""
 
-    def __init__(self, target: str, spoil: Spoil) -> None:
+    def __init__(self, target: str, fault: Fault) -> None:
         self._channel = Channel(target)
         self._stub = verification_pb2_grpc.VerificationPeerStub(self._channel)
-        self._spoil = spoil
+        self._fault = fault
 
     async def Notify(self, request: Any, context: Any) -> verification_pb2.NotifyResponse:
         async def forward(notification: verification_pb2.Notification) -> None:
             await self._stub.Notify(verification_pb2.NotifyRequest(notifications=[notification]), timeout=5)
 
         for notification in request.notifications:
-            await self._spoil(notification, forward)
+            await self._fault(notification, forward)
         return verification_pb2.NotifyResponse()
 
     async def Stop(self, request: Any, context: Any) -> verification_pb2.StopResponse:
@@ -84,7 +84,7 @@ class Relay(verification_pb2_grpc.VerificationPeerServicer):
 
 
 class Caller:
-    """The calls that an orchestrator makes, to services at their addresses."""
+    """Makes the orchestrator's calls to the services at `addresses`."""
 
     def __init__(self, addresses: Mapping[str, str]) -> None:
         self.addresses = dict(addresses)
@@ -105,7 +105,7 @@ class Caller:
         )
 
     async def verify(self, start: verification_pb2.RunStart, **fields: Any) -> Any:
-        """VerifyTransaction for a good order, except for `fields`."""
+        """Calls VerifyTransaction with a valid order, overridden by `fields`."""
         good: dict[str, Any] = {
             "customer": CUSTOMER,
             "billing_address": ADDRESS,
@@ -120,7 +120,7 @@ class Caller:
         return await stub.VerifyTransaction(request, timeout=10)
 
     async def detect(self, start: verification_pb2.RunStart, **fields: Any) -> Any:
-        """DetectFraud for a good order, except for `fields`."""
+        """Calls DetectFraud with a valid order, overridden by `fields`."""
         good: dict[str, Any] = {
             "customer": CUSTOMER,
             "billing_address": ADDRESS,
@@ -135,19 +135,18 @@ class Caller:
         return await stub.DetectFraud(request, timeout=10)
 
     async def suggest(self, start: verification_pb2.RunStart) -> Any:
-        """SuggestBooks."""
         stub = suggestions_pb2_grpc.SuggestionsServiceStub(self.channels[SUGGESTIONS])
         return await stub.SuggestBooks(suggestions_pb2.SuggestBooksRequest(start=start), timeout=10)
 
     async def all_three(self, start: verification_pb2.RunStart) -> list[Any]:
-        """Three good requests at once; errors are in the list."""
+        """Sends a valid order to all three services concurrently. Exceptions are returned in the list."""
         calls = (self.verify(start), self.detect(start), self.suggest(start))
         return list(await asyncio.gather(*calls, return_exceptions=True))
 
     async def notify(
         self, service: str, *notifications: verification_pb2.Notification
     ) -> verification_pb2.NotifyResponse:
-        """As a peer does it."""
+        """Calls Notify on `service`, as a peer would."""
         request = verification_pb2.NotifyRequest(notifications=notifications)
         return await self.peer(service).Notify(request, timeout=5)
 
@@ -156,7 +155,7 @@ class Caller:
 
 
 class VerificationServices(Caller):
-    """The three services in this process, and their caller."""
+    """Runs the three verification services in this process, and calls them."""
 
     def __init__(self, limits: RunLimits | None = None, ai: GenerativeAi | None = None) -> None:
         self._ai = ai
@@ -200,28 +199,28 @@ class VerificationServices(Caller):
             await relay.close()
             await server.stop(0)
 
-    async def relay_to(self, service: str, spoil: Spoil) -> str:
-        """The address of a relay before `service`."""
+    async def relay_to(self, service: str, fault: Fault) -> str:
+        """Starts a relay in front of `service` and returns its address."""
         server = RpcServer("127.0.0.1:0", node_id="relay")
-        relay = Relay(self.addresses[service], spoil)
+        relay = Relay(self.addresses[service], fault)
         verification_pb2_grpc.add_VerificationPeerServicer_to_server(relay, server)
         await server.start()
         self._relays.append((server, relay))
         return f"127.0.0.1:{server.port}"
 
     async def begun(self, service: str, start: verification_pb2.RunStart) -> LocalRun:
-        """The run of `service`, once the order has reached it."""
+        """Waits until the order has reached `service`, and returns its run there."""
         run_id = RunId(start.run_id.order_id, start.run_id.run)
 
         def begun_run() -> LocalRun | None:
-            run = self.verifications[service].runs.hear_of(run_id)
+            run = self.verifications[service].runs.get_or_create(run_id)
             return run if run is not None and run.deadline is not None else None
 
         return await eventually_async(begun_run, f"the order reaches {service}")
 
 
 class History:
-    """Every event of all three services, as it happens, with its clock."""
+    """Records the events of all three services in the order that they happen, with their clocks."""
 
     def __init__(self) -> None:
         self.events: list[Event] = []
@@ -234,7 +233,7 @@ class History:
         self._happened[event].set()
 
     async def reaches(self, event: Event) -> None:
-        """Waits until some run has come to `event`."""
+        """Waits until `event` has happened in any run."""
         await asyncio.wait_for(self._happened[event].wait(), 5)
 
 
@@ -242,10 +241,10 @@ class History:
 async def running_services(
     limits: RunLimits | None = None, ai: GenerativeAi | None = None
 ) -> AsyncIterator[VerificationServices]:
-    """`ai` is what fraud detection asks, if anybody."""
-    trio = VerificationServices(limits, ai)
-    await trio.start()
+    """`ai` is the generative model for fraud detection, if any."""
+    services = VerificationServices(limits, ai)
+    await services.start()
     try:
-        yield trio
+        yield services
     finally:
-        await trio.stop()
+        await services.stop()

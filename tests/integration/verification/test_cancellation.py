@@ -1,6 +1,6 @@
-"""After a rejection nothing of the order is left in the three services, and nobody works on it any more.
+"""After a rejection, the verification services stop working on the order and release its data.
 
-The orchestrator's own code has orders verified, over real sockets; everything lives on the one event loop of `runtime`.
+The real orchestrator code calls them over real sockets. Everything runs on the single event loop of `runtime`.
 """
 
 import asyncio
@@ -15,12 +15,12 @@ from structlog.testing import CapturingLogger
 
 from bookstore.testing.shop_client import order_body
 from fraud_detection.rules import OrderFacts
-from orchestrator.clients import verification as trio_client
+from orchestrator.clients import verification as client_module
 from orchestrator.clients.verification import Service, VerificationClient, VerificationRun
 from orchestrator.schemas import PricedCheckout, parse_checkout
 from orchestrator.verification import Verification
 from suggestions.chooser import Chooser
-from tests.integration.generative_ai.asking import client
+from tests.integration.generative_ai.real_client import client
 from tests.integration.verification.services import VerificationServices
 from tests.support.fake_generative_ai import FakeGenerativeAi, hangs
 from tests.support.waiting import eventually
@@ -32,8 +32,8 @@ from utils.pb import fraud_detection_pb2, suggestions_pb2, transaction_verificat
 from utils.rpc.blocking import BlockingRuntime
 
 ORDERS = 50
-PATIENCE_S = 20.0
-# What holds an order's data while a service works on it.
+TIMEOUT_S = 20.0
+# The types that hold an order's data while a service processes it.
 DATA = (
     transaction_verification_pb2.VerifyTransactionRequest,
     fraud_detection_pb2.DetectFraudRequest,
@@ -51,15 +51,15 @@ def runtime() -> Iterator[BlockingRuntime]:
 
 
 class Shop:
-    """The three services, and the part of the orchestrator that has orders verified by them."""
+    """The three verification services, and the part of the orchestrator that calls them."""
 
     def __init__(self, runtime: BlockingRuntime, *, fraud_asks: bool = False, suggestions_ask: bool = False) -> None:
         self.runtime = runtime
-        # Of other tests in this process.
+        # Ignore objects left by other tests in this process.
         self._others = data_of_orders()
         self._asks = (fraud_asks, suggestions_ask)
         runtime.run(self._start())
-        addresses = {service: self.trio.addresses[service] for service in Service}
+        addresses = {service: self.services.addresses[service] for service in Service}
         self.client = VerificationClient(runtime, addresses)
         self.verification = Verification(self.client, node_id="orchestrator", timeout_s=30)
 
@@ -69,10 +69,10 @@ class Shop:
         self._ai = client(self.ai_server.url, ai_timeout_s=60, ai_calls_max=ORDERS)
         ai = await self._ai.__aenter__()
         fraud_asks, suggestions_ask = self._asks
-        self.trio = VerificationServices(ai=ai if fraud_asks else None)
+        self.services = VerificationServices(ai=ai if fraud_asks else None)
         if suggestions_ask:
-            self.trio.suggestions.work = lambda: _choose(ai)
-        await self.trio.start()
+            self.services.suggestions.work = lambda: _choose(ai)
+        await self.services.start()
 
     def close(self) -> None:
         self.verification.close()
@@ -80,28 +80,23 @@ class Shop:
         self.runtime.run(self._stop())
 
     async def _stop(self) -> None:
-        await self.trio.stop()
+        await self.services.stop()
         await self._ai.__aexit__(None, None, None)
         await self.ai_server.__aexit__()
 
     def wait_until_gone(self) -> None:
-        """Until no run and no question to the model is left, and with them no data of an order.
-
-        That is long before any of them would end by itself.
-        """
-        eventually(lambda: not self.runtime.run(self._works()), "nobody works on an order", PATIENCE_S)
+        """Waits until no run, model call or order data is left. The wait is far shorter than their own timeouts."""
+        eventually(lambda: not self.runtime.run(self._works()), "no service is processing an order", TIMEOUT_S)
         others = {id(thing) for thing in self._others}
-        eventually(
-            lambda: all(id(thing) in others for thing in data_of_orders()), "no order's data is held", PATIENCE_S
-        )
+        eventually(lambda: all(id(thing) in others for thing in data_of_orders()), "no order's data is held", TIMEOUT_S)
 
     async def _works(self) -> bool:
-        tables = [verification.runs for verification in self.trio.verifications.values()]
-        return any(table._begun or table._early for table in tables) or self.ai_server.open_requests > 0
+        tables = [verification.runs for verification in self.services.verifications.values()]
+        return any(table._started or table._pending for table in tables) or self.ai_server.open_requests > 0
 
 
 def data_of_orders() -> list[object]:
-    """Returns the objects in this process that hold data of a customer."""
+    """Returns all live objects in this process that hold customer data."""
     gc.collect()
     return [thing for thing in gc.get_objects() if isinstance(thing, DATA)]
 
@@ -136,8 +131,8 @@ def order(**changes: Any) -> PricedCheckout:
     )
 
 
-def test_fifty_rejected_orders_at_once_leave_nothing_behind(opened: Callable[..., Shop]) -> None:
-    """Some fail in A, some in D, some in C."""
+def test_fifty_concurrent_rejected_orders_leave_no_data(opened: Callable[..., Shop]) -> None:
+    """The orders fail different checks: the terms, the fraud check of the user, or the card's expiry date."""
     shop = opened()
     wrong: tuple[dict[str, Any], ...] = (
         {"termsAndConditionsAccepted": False},
@@ -152,26 +147,26 @@ def test_fifty_rejected_orders_at_once_leave_nothing_behind(opened: Callable[...
 
 
 @pytest.mark.parametrize("asks", ["fraud_asks", "suggestions_ask"])
-def test_fifty_slow_questions_to_the_model_are_abandoned(opened: Callable[..., Shop], asks: str) -> None:
+def test_fifty_slow_model_calls_are_cancelled(opened: Callable[..., Shop], asks: str) -> None:
     shop = opened(**{asks: True})
 
     runs = [
         VerificationRun(secrets.token_hex(16), secrets.token_hex(8), VectorClock(), timeout_s=60) for _ in range(ORDERS)
     ]
     calls = [shop.client.begin(service, order(), run) for run in runs for service in Service]
-    eventually(lambda: shop.ai_server.open_requests >= ORDERS, "the model is asked about every order", PATIENCE_S)
-    assert data_of_orders(), "what is looked for can be found"
+    eventually(lambda: shop.ai_server.open_requests >= ORDERS, "the model is asked about every order", TIMEOUT_S)
+    assert data_of_orders(), "the search finds order data while orders are in flight"
     for run in runs:
         shop.client.stop(run, "customer_left")
         shop.client.forget(run, VectorClock(), [])
     shop.wait_until_gone()
-    assert all(call.result(PATIENCE_S).outcome.stopped for call in calls[2::3])
+    assert all(call.result(TIMEOUT_S).outcome.stopped for call in calls[2::3])
 
 
-def test_a_service_whose_answer_never_came_forgets_the_order_too(opened: Callable[..., Shop]) -> None:
-    """Suggestions hang, and the orchestrator goes on without them: it has no clock of theirs to compare."""
+def test_a_service_that_never_responded_also_evicts_the_run(opened: Callable[..., Shop]) -> None:
+    """Suggestions hangs, so the orchestrator proceeds without it and has no clock from it."""
     shop = opened()
-    shop.trio.suggestions.work = asyncio.Event().wait
+    shop.services.suggestions.work = asyncio.Event().wait
     verdict = shop.verification.verify(order(), timeout_s=30)
     assert not verdict.reasons
     assert "suggestions" not in verdict.clock.entries
@@ -179,11 +174,11 @@ def test_a_service_whose_answer_never_came_forgets_the_order_too(opened: Callabl
 
 
 def test_a_clock_beyond_the_final_one_is_an_error(opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch) -> None:
-    """The final clock that the orchestrator sends lacks an event: as if it had missed what a service did."""
+    """The orchestrator's final clock lacks one event, as if it had missed a step of one service."""
     log = CapturingLogger()
     monkeypatch.setattr("utils.verification.peer.log", log)
     shop = opened()
-    seen = ForgetfulClient(shop.client, "fraud_detection")
+    seen = EventDroppingClient(shop.client, "fraud_detection")
     monkeypatch.setattr(shop.verification, "_trio", seen)
     assert not shop.verification.verify(order(), timeout_s=30).reasons
     shop.wait_until_gone()
@@ -191,30 +186,30 @@ def test_a_clock_beyond_the_final_one_is_an_error(opened: Callable[..., Shop], m
     assert {fields["clock"]["fraud_detection"] for fields in errors} == {2}
 
 
-def test_the_next_order_takes_along_what_is_over(opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(trio_client, "FORGET_AFTER_S", 60)
+def test_forget_is_piggybacked_on_the_next_order(opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(client_module, "FORGET_AFTER_S", 60)
     shop = opened()
     for _ in range(3):
         assert not shop.verification.verify(order(), timeout_s=30).reasons
-    begun = [len(peer.runs._begun) for peer in shop.trio.verifications.values()]
-    assert begun == [1, 1, 1], "only the last run is not over"
+    begun = [len(peer.runs._started) for peer in shop.services.verifications.values()]
+    assert begun == [1, 1, 1], "all runs but the last are evicted"
 
 
 def test_a_client_that_closes_leaves_no_run_behind(
     opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(trio_client, "FORGET_AFTER_S", 60)
+    monkeypatch.setattr(client_module, "FORGET_AFTER_S", 60)
     shop = opened()
-    client = VerificationClient(shop.runtime, {service: shop.trio.addresses[service] for service in Service})
+    client = VerificationClient(shop.runtime, {service: shop.services.addresses[service] for service in Service})
     verification = Verification(client, node_id="orchestrator", timeout_s=30)
     assert not verification.verify(order(), timeout_s=30).reasons
     verification.close()
     client.close()
-    assert [len(peer.runs._begun) for peer in shop.trio.verifications.values()] == [0, 0, 0]
+    assert [len(peer.runs._started) for peer in shop.services.verifications.values()] == [0, 0, 0]
 
 
-class ForgetfulClient:
-    """Between the orchestrator and its client: one event of `service` is missing in every final clock."""
+class EventDroppingClient:
+    """Wraps the orchestrator's client and removes one event of `service` from every final clock."""
 
     def __init__(self, client: VerificationClient, service: str) -> None:
         self._client = client

@@ -1,4 +1,4 @@
-"""A -> B -> D -> C -> E -> F by messages between the services alone, whatever becomes of the messages."""
+"""Notifications alone enforce the order A -> B -> D -> C -> E -> F, even if they are lost, duplicated or late."""
 
 import asyncio
 from collections import Counter
@@ -42,16 +42,16 @@ def assert_passed(responses: list[Any]) -> None:
         assert not response.outcome.reasons
 
 
-async def forget(trio: VerificationServices, start: verification_pb2.RunStart, clock: dict[str, int]) -> list[Any]:
+async def forget(services: VerificationServices, start: verification_pb2.RunStart, clock: dict[str, int]) -> list[Any]:
     request = verification_pb2.ForgetRequest(
         run_id=start.run_id, final_clock=vector_clock_pb2.VectorClock(entries=clock)
     )
-    return [await trio.peer(service).Forget(request, timeout=5) for service in SERVICES]
+    return [await services.peer(service).Forget(request, timeout=5) for service in SERVICES]
 
 
-async def test_six_events_happen_in_causal_order(trio: VerificationServices, history: History) -> None:
-    start = trio.start_message()
-    responses = await trio.all_three(start)
+async def test_six_events_happen_in_causal_order(services: VerificationServices, history: History) -> None:
+    start = services.start_message()
+    responses = await services.all_three(start)
     assert_passed(responses)
     assert_causal(history)
     assert responses[0].instrument.brand == "test-approved"
@@ -60,23 +60,23 @@ async def test_six_events_happen_in_causal_order(trio: VerificationServices, his
     for response in responses:
         final = final.merge(VectorClock(response.outcome.clock.entries))
     assert final.entries == FINAL
-    answers = await forget(trio, start, final.entries)
-    assert all(answer.within_final for answer in answers)
-    # Only the ids of what is over are left.
-    assert all(len(trio.verifications[service].runs) == 1 for service in SERVICES)
+    responses = await forget(services, start, final.entries)
+    assert all(response.within_final for response in responses)
+    # Each service retains only the run's tombstone.
+    assert all(len(services.verifications[service].runs) == 1 for service in SERVICES)
 
 
-async def test_a_service_hears_of_all_that_happened_before_its_own_events(trio: VerificationServices) -> None:
-    start = trio.start_message()
-    assert_passed(await trio.all_three(start))
-    heard = {service: (await trio.begun(service, start)).clock.entries for service in SERVICES}
+async def test_each_clock_includes_all_causally_earlier_events(services: VerificationServices) -> None:
+    start = services.start_message()
+    assert_passed(await services.all_three(start))
+    clocks = {service: (await services.begun(service, start)).clock.entries for service in SERVICES}
     before_f = {"orchestrator": 1, TV: 3, FD: 2}
-    assert heard == {TV: {**before_f, FD: 1}, FD: before_f, SG: FINAL}
+    assert clocks == {TV: {**before_f, FD: 1}, FD: before_f, SG: FINAL}
 
 
-async def test_many_runs_at_once_do_not_mix(trio: VerificationServices, history: History) -> None:
-    starts = [trio.start_message() for _ in range(30)]
-    for responses in await asyncio.gather(*(trio.all_three(start) for start in starts)):
+async def test_concurrent_runs_are_isolated(services: VerificationServices, history: History) -> None:
+    starts = [services.start_message() for _ in range(30)]
+    for responses in await asyncio.gather(*(services.all_three(start) for start in starts)):
         assert_passed(responses)
         assert responses[2].outcome.clock.entries == FINAL
     assert Counter(history.events) == dict.fromkeys(Event, 30)
@@ -84,14 +84,14 @@ async def test_many_runs_at_once_do_not_mix(trio: VerificationServices, history:
 
 @pytest.mark.parametrize("first", ["verify", "detect", "suggest"])
 async def test_the_order_may_reach_the_services_in_any_order(
-    trio: VerificationServices, history: History, first: str
+    services: VerificationServices, history: History, first: str
 ) -> None:
-    start = trio.start_message()
+    start = services.start_message()
     calls: dict[str, Callable[[Any], Coroutine[Any, Any, Any]]] = {
-        "verify": trio.verify, "detect": trio.detect, "suggest": trio.suggest,
+        "verify": services.verify, "detect": services.detect, "suggest": services.suggest,
     }  # fmt: skip
     early = asyncio.create_task(calls.pop(first)(start))
-    await asyncio.wait_for(trio.begun({"verify": TV, "detect": FD, "suggest": SG}[first], start), 5)
+    await asyncio.wait_for(services.begun({"verify": TV, "detect": FD, "suggest": SG}[first], start), 5)
     if first == "verify":
         await history.reaches(Event.B)
     assert not early.done()
@@ -99,75 +99,75 @@ async def test_the_order_may_reach_the_services_in_any_order(
     assert_causal(history)
 
 
-async def test_a_notification_before_the_order_waits_for_it(trio: VerificationServices, history: History) -> None:
-    start = trio.start_message()
+async def test_a_notification_before_the_order_waits_for_it(services: VerificationServices, history: History) -> None:
+    start = services.start_message()
     notification = verification_pb2.Notification(
         run_id=start.run_id,
         sender=TV,
         events=[verification_pb2.EVENT_A, verification_pb2.EVENT_B],
         clock=vector_clock_pb2.VectorClock(entries={TV: 2}),
     )
-    await trio.notify(FD, notification)
-    detecting = asyncio.create_task(trio.detect(start))
+    await services.notify(FD, notification)
+    detecting = asyncio.create_task(services.detect(start))
     await history.reaches(Event.D)
     assert history.events == [Event.D]
     detecting.cancel()
 
 
-async def test_lost_doubled_and_overtaken_notifications_change_nothing(
-    trio: VerificationServices, history: History
+async def test_lost_duplicated_and_reordered_notifications_are_harmless(
+    services: VerificationServices, history: History
 ) -> None:
-    """Before each service: the first is lost, the others arrive twice, and every earlier one comes again afterwards."""
-    spoiled: Counter[str] = Counter()
+    """A relay in front of each service drops the first notification, duplicates the rest, and replays earlier ones."""
+    injected: Counter[str] = Counter()
 
-    def spoiler(service: str) -> Callable[[verification_pb2.Notification, Forward], Coroutine[Any, Any, None]]:
+    def fault_for(service: str) -> Callable[[verification_pb2.Notification, Forward], Coroutine[Any, Any, None]]:
         seen: list[verification_pb2.Notification] = []
 
-        async def spoil(notification: verification_pb2.Notification, forward: Forward) -> None:
+        async def fault(notification: verification_pb2.Notification, forward: Forward) -> None:
             seen.append(notification)
             if len(seen) == 1:
-                spoiled["lost"] += 1
+                injected["lost"] += 1
                 raise Unavailable("lost")
             for again in (notification, notification, *seen):
-                spoiled["again"] += 1
+                injected["again"] += 1
                 await forward(again)
 
-        return spoil
+        return fault
 
-    peers = {service: await trio.relay_to(service, spoiler(service)) for service in SERVICES}
-    assert_passed(await trio.all_three(trio.start_message(peers=peers)))
+    peers = {service: await services.relay_to(service, fault_for(service)) for service in SERVICES}
+    assert_passed(await services.all_three(services.start_message(peers=peers)))
     assert_causal(history)
-    assert spoiled["lost"] == 3
-    assert spoiled["again"] > 6
+    assert injected["lost"] == 3
+    assert injected["again"] > 6
 
 
-async def test_late_notifications_change_nothing(trio: VerificationServices, history: History) -> None:
+async def test_late_notifications_change_nothing(services: VerificationServices, history: History) -> None:
     kept: list[tuple[verification_pb2.Notification, Forward]] = []
 
     async def keep(notification: verification_pb2.Notification, forward: Forward) -> None:
         await forward(notification)
         kept.append((notification, forward))
 
-    start = trio.start_message(peers={SG: await trio.relay_to(SG, keep)})
-    assert_passed(await trio.all_three(start))
-    await forget(trio, start, FINAL)
+    start = services.start_message(peers={SG: await services.relay_to(SG, keep)})
+    assert_passed(await services.all_three(start))
+    await forget(services, start, FINAL)
     assert kept
     for notification, forward in kept:
         await forward(notification)
     assert len(history.events) == 6
-    assert len(trio.verifications[SG].runs) == 1
+    assert len(services.verifications[SG].runs) == 1
 
 
-async def test_a_prerequisite_that_does_not_come_is_unavailable_and_no_rejection(
-    trio: VerificationServices, history: History
+async def test_a_missing_prerequisite_raises_unavailable_instead_of_rejecting(
+    services: VerificationServices, history: History
 ) -> None:
     async def lose(notification: verification_pb2.Notification, forward: Forward) -> None:
         raise Unavailable("lost")
 
     loop = asyncio.get_running_loop()
-    start = trio.start_message(deadline_s=0.4, peers={FD: await trio.relay_to(FD, lose)})
+    start = services.start_message(deadline_s=0.4, peers={FD: await services.relay_to(FD, lose)})
     begun_at = loop.time()
-    verified, detected, suggested = await trio.all_three(start)
+    verified, detected, suggested = await services.all_three(start)
     assert 0.35 < loop.time() - begun_at < 2
     assert history.events == [Event.A, Event.B]
     assert [str(outcome) for outcome in (verified, detected, suggested)] == [
@@ -178,14 +178,14 @@ async def test_a_prerequisite_that_does_not_come_is_unavailable_and_no_rejection
     assert {type(outcome) for outcome in (verified, detected, suggested)} == {Unavailable}
 
 
-async def test_a_dead_peer_is_unavailable_within_the_deadline(trio: VerificationServices) -> None:
-    await trio.servers[FD].stop(0)
-    verifying = trio.verify(trio.start_message(deadline_s=0.3))
+async def test_a_dead_peer_is_unavailable_within_the_deadline(services: VerificationServices) -> None:
+    await services.servers[FD].stop(0)
+    verifying = services.verify(services.start_message(deadline_s=0.3))
     with pytest.raises(Unavailable, match="event C waits for D"):
         await asyncio.wait_for(verifying, 15)
 
 
-async def test_work_that_takes_too_long_is_unavailable_and_ends(trio: VerificationServices) -> None:
+async def test_slow_work_is_cancelled_and_raises_unavailable(services: VerificationServices) -> None:
     ended = asyncio.Event()
 
     async def work() -> None:
@@ -194,57 +194,57 @@ async def test_work_that_takes_too_long_is_unavailable_and_ends(trio: Verificati
         finally:
             ended.set()
 
-    trio.suggestions.work = work
-    # The five other events must fit into the deadline, also on a busy machine.
-    verified, detected, suggested = await trio.all_three(trio.start_message(deadline_s=2))
+    services.suggestions.work = work
+    # The deadline must leave time for the other five events, even on a busy machine.
+    verified, detected, suggested = await services.all_three(services.start_message(deadline_s=2))
     assert_passed([verified, detected])
     assert isinstance(suggested, Unavailable)
     assert suggested.message == "event F was not done by the deadline"
     assert ended.is_set()
 
 
-async def test_dead_suggestions_do_not_hold_up_the_others(trio: VerificationServices) -> None:
-    await trio.servers[SG].stop(0)
-    start = trio.start_message()
-    verified, detected = await asyncio.wait_for(asyncio.gather(trio.verify(start), trio.detect(start)), 15)
+async def test_dead_suggestions_do_not_hold_up_the_others(services: VerificationServices) -> None:
+    await services.servers[SG].stop(0)
+    start = services.start_message()
+    verified, detected = await asyncio.wait_for(asyncio.gather(services.verify(start), services.detect(start)), 15)
     assert_passed([verified, detected])
 
 
-async def test_forgetting_with_too_small_a_clock_is_an_error(
-    trio: VerificationServices, monkeypatch: pytest.MonkeyPatch
+async def test_forget_with_an_incomplete_final_clock_is_an_error(
+    services: VerificationServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     log = CapturingLogger()
     monkeypatch.setattr("utils.verification.peer.log", log)
-    start = trio.start_message()
-    assert_passed(await trio.all_three(start))
-    # Transaction verification has heard of only one event of fraud detection.
-    answers = await forget(trio, start, {**FINAL, FD: 1})
-    assert [(answer.within_final, answer.clock.entries[FD]) for answer in answers] == [
+    start = services.start_message()
+    assert_passed(await services.all_three(start))
+    # Transaction verification has received only one of fraud detection's two events.
+    responses = await forget(services, start, {**FINAL, FD: 1})
+    assert [(response.within_final, response.clock.entries[FD]) for response in responses] == [
         (True, 1),
         (False, 2),
         (False, 2),
     ]
     errors = [call.args for call in log.calls if call.method_name == "error"]
     assert errors == [("the clock exceeds the final clock",)] * 2
-    # The same question gets the same answer. A run that nobody knows is within any clock.
-    assert not (await forget(trio, start, {**FINAL, FD: 1}))[1].within_final
-    unknown = (await forget(trio, trio.start_message(), {}))[0]
+    # Forget is idempotent. For an unknown run, it reports within_final for any clock.
+    assert not (await forget(services, start, {**FINAL, FD: 1}))[1].within_final
+    unknown = (await forget(services, services.start_message(), {}))[0]
     assert unknown.within_final
     assert not unknown.clock.entries
 
 
-async def test_a_run_begins_once_and_not_after_it_is_over(trio: VerificationServices) -> None:
-    start = trio.start_message()
-    assert_passed(await trio.all_three(start))
+async def test_a_run_cannot_start_twice_or_after_eviction(services: VerificationServices) -> None:
+    start = services.start_message()
+    assert_passed(await services.all_three(start))
     with pytest.raises(AlreadyExists):
-        await trio.verify(start)
-    await forget(trio, start, FINAL)
+        await services.verify(start)
+    await forget(services, start, FINAL)
     with pytest.raises(FailedPrecondition):
-        await trio.verify(start)
+        await services.verify(start)
 
 
 @pytest.mark.parametrize(
-    "spoil",
+    "fault",
     [
         pytest.param(lambda start: start.run_id.Clear(), id="no id"),
         pytest.param(lambda start: setattr(start, "deadline_ms", 0), id="no deadline"),
@@ -255,63 +255,65 @@ async def test_a_run_begins_once_and_not_after_it_is_over(trio: VerificationServ
         pytest.param(lambda start: start.clock.entries.update({"A\n": 1}), id="a strange clock"),
     ],
 )
-async def test_a_malformed_start_is_refused(trio: VerificationServices, spoil: Callable[[Any], object]) -> None:
-    start = trio.start_message()
-    spoil(start)
+async def test_a_malformed_start_is_refused(services: VerificationServices, fault: Callable[[Any], object]) -> None:
+    start = services.start_message()
+    fault(start)
     with pytest.raises(InvalidArgument):
-        await trio.verify(start)
+        await services.verify(start)
 
 
 @pytest.mark.parametrize(
     "fields",
     [{"sender": FD}, {"sender": "payment"}, {"events": [2]}, {"events": [77]}, {"run_id": verification_pb2.RunId()}],
 )
-async def test_a_malformed_notification_is_refused(trio: VerificationServices, fields: dict[str, Any]) -> None:
+async def test_a_malformed_notification_is_refused(services: VerificationServices, fields: dict[str, Any]) -> None:
     good: dict[str, Any] = {
-        "run_id": trio.start_message().run_id,
+        "run_id": services.start_message().run_id,
         "sender": TV,
         "events": [verification_pb2.EVENT_A],
         "clock": vector_clock_pb2.VectorClock(entries={TV: 1}),
     }
     bad = verification_pb2.Notification(**(good | fields))
-    response = await trio.notify(FD, bad, verification_pb2.Notification(**good))
-    assert list(response.refused) == [0], "the other one is taken"
+    response = await services.notify(FD, bad, verification_pb2.Notification(**good))
+    assert list(response.refused) == [0], "the valid notification is accepted"
     assert not response.send_again
 
 
-async def test_too_many_notifications_at_once_are_refused(trio: VerificationServices) -> None:
+async def test_too_many_notifications_in_one_request_are_refused(services: VerificationServices) -> None:
     with pytest.raises(InvalidArgument):
-        await trio.notify(FD, *[verification_pb2.Notification()] * (NOTIFICATIONS_MAX + 1))
+        await services.notify(FD, *[verification_pb2.Notification()] * (NOTIFICATIONS_MAX + 1))
 
 
-async def test_a_flood_of_notifications_for_orders_that_never_come_is_bounded_and_stops_no_order() -> None:
-    """Whoever floods is told to send again; orders go on, and what was kept expires."""
-    limits = RunLimits(early_max=50, early_age_s_max=0.3, over_age_s_max=0.3, sweep_interval_s=0.02)
-    async with running_services(limits) as trio:
+async def test_a_flood_of_orphan_notifications_is_bounded_and_blocks_no_order() -> None:
+    """Excess notifications get `send_again`, real orders still pass, and the pending runs expire."""
+    limits = RunLimits(pending_max=50, pending_age_s_max=0.3, tombstone_age_s_max=0.3, sweep_interval_s=0.02)
+    async with running_services(limits) as services:
 
         def orphan() -> verification_pb2.Notification:
             return verification_pb2.Notification(
-                run_id=trio.start_message().run_id,
+                run_id=services.start_message().run_id,
                 sender=TV,
                 events=[verification_pb2.EVENT_A],
                 clock=vector_clock_pb2.VectorClock(entries={TV: 1}),
             )
 
-        response = await trio.notify(FD, *[orphan() for _ in range(200)])
+        response = await services.notify(FD, *[orphan() for _ in range(200)])
         assert list(response.send_again) == list(range(50, 200))
-        assert len(trio.verifications[FD].runs) == 50
-        start = trio.start_message()
-        assert_passed(await trio.all_three(start))
-        await forget(trio, start, FINAL)
-        await eventually_async(lambda: len(trio.verifications[FD].runs) == 0, "all runs expire", 5)
+        assert len(services.verifications[FD].runs) == 50
+        start = services.start_message()
+        assert_passed(await services.all_three(start))
+        await forget(services, start, FINAL)
+        await eventually_async(lambda: len(services.verifications[FD].runs) == 0, "all runs expire", 5)
 
 
-async def test_a_notification_that_finds_no_room_is_sent_again(trio: VerificationServices, history: History) -> None:
-    """The order has not reached fraud detection when transaction verification speaks of it, and there is no room."""
-    full = replace(RunLimits(), early_max=0)
-    trio.verifications[FD].runs._limits = full
-    start = trio.start_message()
-    verifying = asyncio.create_task(trio.verify(start))
+async def test_a_notification_is_retried_if_the_receiver_is_full(
+    services: VerificationServices, history: History
+) -> None:
+    """Fraud detection is notified before the order reaches it, while its table of pending runs is full."""
+    full = replace(RunLimits(), pending_max=0)
+    services.verifications[FD].runs._limits = full
+    start = services.start_message()
+    verifying = asyncio.create_task(services.verify(start))
     await history.reaches(Event.B)
-    assert_passed([*await asyncio.gather(trio.detect(start), trio.suggest(start)), await verifying])
+    assert_passed([*await asyncio.gather(services.detect(start), services.suggest(start)), await verifying])
     assert_causal(history)

@@ -1,4 +1,4 @@
-"""The services as they are started: their environment, their health, their logs, their end."""
+"""The verification services as real processes: configuration, health checks, logs and shutdown."""
 
 import asyncio
 import json
@@ -21,7 +21,7 @@ from utils.verification.events import FRAUD_DETECTION, SUGGESTIONS, TRANSACTION_
 
 REPOSITORY = Path(__file__).resolve().parents[3]
 SERVICES = (TRANSACTION_VERIFICATION, FRAUD_DETECTION)
-# Fields whose digits may be any, by chance those of a card.
+# Log fields with arbitrary digits, which could match part of a card number by chance.
 NUMBERS_OF_OTHERS = {"timestamp", "order_id", "run", "address", "port"}
 SECRET_CARD = order_pb2.PaymentCard(number="4012 8888 8888 1881", expiration_date="12/39", cvv="739")
 
@@ -83,9 +83,9 @@ async def test_an_order_passes_and_leaves_no_card_in_any_log(
         lines = [json.loads(line) for line in (tmp_path / service).read_text().splitlines()]
         assert {start.run_id.order_id for start in (good, bad)} <= {line.get("order_id") for line in lines}
         assert {line["node_id"] for line in lines} == {f"{service}_7"}
-        told = str([{name: line[name] for name in line.keys() - NUMBERS_OF_OTHERS} for line in lines])
+        output = str([{name: line[name] for name in line.keys() - NUMBERS_OF_OTHERS} for line in lines])
         for secret in ("4012", "8888", "739", "mari@", "Maasikas"):
-            assert secret not in told
+            assert secret not in output
 
 
 @pytest.mark.parametrize(

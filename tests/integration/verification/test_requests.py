@@ -1,4 +1,4 @@
-"""What the two services take and refuse on the wire, beside the causal protocol."""
+"""Request validation in transaction verification and fraud detection, apart from the causal protocol."""
 
 import asyncio
 from typing import Any
@@ -17,12 +17,12 @@ def items(count: int, *, quantity: int = 1) -> list[order_pb2.OrderItem]:
     return [order_pb2.OrderItem(title=f"Book {number}", quantity=quantity) for number in range(count)]
 
 
-async def test_a_bank_transfer_is_checked_by_its_iban(trio: VerificationServices) -> None:
+async def test_a_bank_transfer_is_checked_by_its_iban(services: VerificationServices) -> None:
     fields: dict[str, Any] = {
         "payment_method": order_pb2.PAYMENT_METHOD_BANK_TRANSFER, "card": None, "bank_account": IBAN,
     }  # fmt: skip
-    start = trio.start_message(deadline_s=30)
-    verified, detected = await asyncio.gather(trio.verify(start, **fields), trio.detect(start, **fields))
+    start = services.start_message(deadline_s=30)
+    verified, detected = await asyncio.gather(services.verify(start, **fields), services.detect(start, **fields))
     assert verified.instrument.method == order_pb2.PAYMENT_METHOD_BANK_TRANSFER
     assert verified.instrument.last_four == "5685"
     assert not detected.outcome.stopped
@@ -41,34 +41,34 @@ REFUSED_BY_BOTH: list[dict[str, Any]] = [
 
 
 @pytest.mark.parametrize("fields", REFUSED_BY_BOTH)
-async def test_what_is_beyond_the_limits_is_refused_and_not_judged(
-    trio: VerificationServices, fields: dict[str, Any]
+async def test_requests_beyond_the_limits_are_refused_without_a_verdict(
+    services: VerificationServices, fields: dict[str, Any]
 ) -> None:
-    for call in (trio.verify, trio.detect):
+    for call in (services.verify, services.detect):
         with pytest.raises(InvalidArgument):
-            await call(trio.start_message(), **fields)
+            await call(services.start_message(), **fields)
 
 
 @pytest.mark.parametrize("fields", [{"card": CARD}, {"amount_cents": 10**12 + 1}, {"device_language": LONG}])
 async def test_fraud_detection_refuses_a_security_code_and_what_is_out_of_bounds(
-    trio: VerificationServices, fields: dict[str, Any]
+    services: VerificationServices, fields: dict[str, Any]
 ) -> None:
     with pytest.raises(InvalidArgument):
-        await trio.detect(trio.start_message(), **fields)
+        await services.detect(services.start_message(), **fields)
 
 
-async def test_too_many_unknown_titles_are_refused(trio: VerificationServices) -> None:
+async def test_too_many_unknown_titles_are_refused(services: VerificationServices) -> None:
     with pytest.raises(InvalidArgument):
-        await trio.verify(trio.start_message(), unknown_titles=["x"] * 101)
+        await services.verify(services.start_message(), unknown_titles=["x"] * 101)
 
 
 async def test_the_same_card_and_customer_hundreds_of_times_raise_the_score_and_pass(
-    trio: VerificationServices,
+    services: VerificationServices,
 ) -> None:
     scores = []
     for _ in range(120):
-        start = trio.start_message(deadline_s=30)
-        detected, verified = await asyncio.gather(trio.detect(start), trio.verify(start))
+        start = services.start_message(deadline_s=30)
+        detected, verified = await asyncio.gather(services.detect(start), services.verify(start))
         assert not detected.outcome.stopped
         assert not verified.outcome.stopped
         scores.append(detected.risk_score)

@@ -1,4 +1,4 @@
-"""Fraud detection reaches its precision and recall with the usual seed and with random ones."""
+"""Fraud detection meets its precision and recall targets with the default seed and with random seeds."""
 
 from benchmarks.fraud import PRECISION_MIN, RECALL_MIN, USUAL_SEED, Measurement, measure
 from benchmarks.fraud_behaviours import Behaviours
@@ -14,7 +14,7 @@ def test_the_usual_seed() -> None:
 
 
 def test_seeds_that_the_rules_were_not_tuned_on() -> None:
-    """Measures three together, because the recall of a single seed varies by 1.5 percent."""
+    """Pools three seeds, because the recall of a single seed varies by 1.5 percent."""
     together = Measurement()
     for seed in (1_000_001, 1_000_002, 1_000_003):
         measurement = measure(seed)

@@ -1,4 +1,4 @@
-"""Names and email addresses of people from all countries are not taken for those of programs."""
+"""Real names and email addresses from many countries are not mistaken for machine-generated ones."""
 
 import pytest
 from hypothesis import given, strategies as st
@@ -44,7 +44,7 @@ def test_nicknames_are_unlike_the_name_and_not_random(local: str) -> None:
 
 @pytest.mark.parametrize("local", ["x7k2qp9d", "8f3jq0zz", "qwvxzplk", "a1b2c3d", "k4tplm.x9"])
 @pytest.mark.parametrize("domain", ["gmail.com", "yahoo.co.uk", "mail.ru"])
-def test_addresses_that_nobody_could_remember_are_random(local: str, domain: str) -> None:
+def test_machine_generated_addresses_are_random(local: str, domain: str) -> None:
     assert looks_random(f"{local}@{domain}", "Mari Maasikas")
 
 
@@ -78,5 +78,5 @@ def test_the_local_part_is_before_the_tag() -> None:
 
 @given(st.text(max_size=60), st.text(max_size=60))
 def test_no_text_crashes_the_checks(contact: str, name: str) -> None:
-    for told in (looks_random(contact, name), unlike_name(contact, name), odd_name(name)):
-        assert told in {True, False}
+    for result in (looks_random(contact, name), unlike_name(contact, name), odd_name(name)):
+        assert result in {True, False}

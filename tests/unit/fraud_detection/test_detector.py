@@ -1,4 +1,4 @@
-"""The detector's memory: a customer may order often, but not with new cards each time."""
+"""The detector's order history: a customer may order often, but not with a new card each time."""
 
 from typing import Any
 

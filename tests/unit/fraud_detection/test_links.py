@@ -1,4 +1,4 @@
-"""Counting the different cards of a contact."""
+"""LinkWindow counts the distinct cards that a contact has used."""
 
 from hypothesis import given, strategies as st
 
@@ -14,7 +14,7 @@ def test_a_repeated_link_counts_once() -> None:
     assert window.observe(b"b" * 16, CARDS[0], 0.0) == 1
 
 
-def test_forgets_what_was_not_seen_for_a_window() -> None:
+def test_links_expire_after_the_window() -> None:
     window = LinkWindow(100, keys_max=10, links_max=8)
     for now_s, card in ((0.0, 0), (50.0, 1), (90.0, 0)):
         window.observe(b"a" * 16, CARDS[card], now_s)

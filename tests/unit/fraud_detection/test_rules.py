@@ -81,7 +81,7 @@ def test_known_domains_are_fraud(address: str) -> None:
 )
 def test_other_contacts_raise_no_signal(address: str) -> None:
     assessment = assessed(customer=contact(address))
-    # The only signal may be that the address is unlike the name.
+    # The only signal allowed is that the email address does not resemble the name.
     assert {signal.reason.code for signal in assessment.signals} <= {"unlike_name"}
     assert not assessment.user_reasons
 
@@ -136,7 +136,7 @@ def test_all_velocity_together_is_capped() -> None:
         ({"address_new_instruments": 7}, "many_cards_at_address", 30),
     ],
 )
-def test_each_oddity_has_its_weight_and_rejects_nobody(changes: dict[str, Any], code: str, score: int) -> None:
+def test_each_signal_has_its_weight_and_does_not_reject_alone(changes: dict[str, Any], code: str, score: int) -> None:
     assessment = assessed(**changes)
     assert [signal.reason.code for signal in assessment.signals] == [code]
     assert assessment.score == score
@@ -156,7 +156,7 @@ def test_a_random_address_is_also_unlike_the_name_and_no_more_than_that() -> Non
         ("Raamatupood 24/7", "info@pood.ee"),
     ],
 )  # fmt: skip
-def test_everything_that_honest_people_have_leads_to_a_review_and_not_to_an_accusation(name: str, address: str) -> None:
+def test_signals_of_honest_customers_cause_a_review_but_no_rejection(name: str, address: str) -> None:
     moved: dict[str, Any] = {
         "device_language": "en-US",
         "instrument_country": "DE",
@@ -198,7 +198,7 @@ def test_a_countrys_name_is_not_compared_with_a_code() -> None:
     assert assessed(billing_address=address, device_language="en-US", instrument_country="DE").score == 0
 
 
-# The worst order for each kind of signal.
+# For each kind of signal, the order that scores highest.
 WORST: dict[SignalKind, dict[str, Any]] = {
     SignalKind.CONTACT: {"customer": Customer("7uicll 91vfmuv", "x7k2qp9d@gmail.com")},
     SignalKind.BASKET: {"items": [OrderItem("A", 99), OrderItem("B", 99)], "amount_cents": 10**9},
@@ -231,7 +231,7 @@ def test_a_load_client_with_a_big_basket_abroad_is_not_rejected() -> None:
 def test_several_kinds_together_reject_with_reasons() -> None:
     assessment = assessed(**WORST[SignalKind.CONTACT], **WORST[SignalKind.BASKET])
     assert assessment.score == 100
-    # The customer does not read of signals that are not strong, such as a large order.
+    # Weak signals, such as a large order, are not shown to the customer.
     assert {reason.code for reason in assessment.user_reasons} == {"fraud_random_contact", "fraud_random_name"}
     assert all("fraud" in reason.message for reason in assessment.user_reasons)
 

@@ -1,4 +1,4 @@
-"""The data that the model gets, and the effect of its answer."""
+"""The data that is sent to the generative model, and the effect of its response on the score."""
 
 import json
 
@@ -22,12 +22,12 @@ FACTS = OrderFacts(
 
 
 def test_the_model_gets_no_personal_data() -> None:
-    told = json.dumps(features(FACTS, Detector(FraudDetectionConfig(), Fingerprints("key")).judge(FACTS, 0.0)))
+    output = json.dumps(features(FACTS, Detector(FraudDetectionConfig(), Fingerprints("key")).judge(FACTS, 0.0)))
     for secret in ("Mari", "mari", "Maasikas", "secret-domain", "Narva", "Tartu", "51009", "4012", "1881", "ignore"):
-        assert secret not in told
-    assert json.loads(told)["country"] == "unknown"
-    assert json.loads(told)["browser_region"] == "EE"
-    assert len(json.loads(told)["items"]) == 20
+        assert secret not in output
+    assert json.loads(output)["country"] == "unknown"
+    assert json.loads(output)["browser_region"] == "EE"
+    assert len(json.loads(output)["items"]) == 20
 
 
 @pytest.mark.parametrize(("risk", "weight"), [(0, None), (1, None), (50, 15), (100, 30)])
@@ -37,7 +37,7 @@ def test_the_weight_is_in_proportion_and_bounded(risk: int, weight: int | None) 
     assert signal is None or signal.kind is SignalKind.MODEL
 
 
-def test_answers_out_of_range_are_refused() -> None:
+def test_responses_out_of_range_are_refused() -> None:
     properties = RISK.schema()["properties"]
     assert (properties["risk"]["minimum"], properties["risk"]["maximum"]) == (0, 100)
     assert set(properties["concern"]["enum"]) == {

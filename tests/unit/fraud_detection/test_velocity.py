@@ -30,7 +30,7 @@ def test_never_counts_more_than_two_windows_or_less_than_this_one(times: list[fl
         assert count <= sum(time // 60 >= now_s // 60 - 1 for time in seen)
 
 
-def test_the_key_that_was_unseen_for_longest_makes_room() -> None:
+def test_the_least_recently_seen_key_is_evicted() -> None:
     window = VelocityWindow(60, 2)
     for key in (b"a", b"b", b"a", b"c"):
         window.observe(key, 0.0)

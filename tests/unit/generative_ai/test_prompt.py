@@ -1,4 +1,4 @@
-"""Decoding answers, and quoting data so that it cannot end its own quotation."""
+"""Parsing of model responses, and quoting of data so that it cannot escape its markers."""
 
 from typing import Annotated, Literal
 
@@ -24,7 +24,7 @@ def failure(text: str) -> Failure:
     return caught.value.failure
 
 
-def test_an_answer_of_the_schema_is_decoded() -> None:
+def test_a_response_that_matches_the_schema_is_decoded() -> None:
     assert parse(MOOD, '{"score": 100, "word": "bad"}', lambda mood: mood.score == 100) == Mood(100, "bad")
 
 
@@ -47,14 +47,14 @@ def test_json_of_another_schema_is_refused(text: str) -> None:
     assert failure(text) in {Failure.WRONG_SCHEMA, Failure.MALFORMED}
 
 
-def test_an_answer_that_is_not_among_the_possible_ones() -> None:
+def test_a_response_that_fails_validation_is_refused() -> None:
     with pytest.raises(GenerativeAiError) as caught:
         parse(MOOD, '{"score": 1, "word": "bad"}', lambda _: False)
     assert caught.value.failure is Failure.WRONG_SCHEMA
 
 
 @given(st.text(max_size=200))
-def test_every_text_is_an_answer_or_a_generative_ai_error(text: str) -> None:
+def test_any_text_parses_or_raises_generative_ai_error(text: str) -> None:
     failure(text)
 
 

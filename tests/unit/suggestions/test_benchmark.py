@@ -11,14 +11,14 @@ from utils.catalogue import load_catalogue
 
 def test_every_expected_book_is_in_the_catalogue_and_none_is_in_its_basket() -> None:
     known = {book.book_id for book in load_catalogue()}
-    questions = json.loads(EXPECTED.read_bytes())
-    assert len(questions["queries"]) + len(questions["baskets"]) >= 60
-    for question in (*questions["queries"], *questions["baskets"]):
-        basket = question.get("basket", [])
-        assert question["expected"]
-        assert known >= {*question["expected"], *basket}
-        assert not {*question["expected"]} & {*basket}
-    assert len({entry["query"] for entry in questions["queries"]}) == len(questions["queries"])
+    cases = json.loads(EXPECTED.read_bytes())
+    assert len(cases["queries"]) + len(cases["baskets"]) >= 60
+    for case in (*cases["queries"], *cases["baskets"]):
+        basket = case.get("basket", [])
+        assert case["expected"]
+        assert known >= {*case["expected"], *basket}
+        assert not {*case["expected"]} & {*basket}
+    assert len({entry["query"] for entry in cases["queries"]}) == len(cases["queries"])
 
 
 @pytest.mark.parametrize(

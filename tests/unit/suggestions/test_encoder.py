@@ -31,7 +31,8 @@ def test_similarities_are_those_of_the_authors_quick_start(encoder: MiniLmEncode
 
 
 def test_similarities_are_those_of_the_model_hub(encoder: MiniLmEncoder) -> None:
-    # https://huggingface.co/docs/inference-providers/detailed_options: the answer of its sentence-similarity example
+    # Expected values: the sentence-similarity example at
+    # https://huggingface.co/docs/inference-providers/detailed_options
     source, *others = (
         "That is a happy person",
         "That is a happy dog",
@@ -42,7 +43,7 @@ def test_similarities_are_those_of_the_model_hub(encoder: MiniLmEncoder) -> None
     assert row[1:] == pytest.approx([0.6945773, 0.9429150, 0.2568760], abs=1e-5)
 
 
-def test_vectors_have_length_one_and_do_not_depend_on_their_company(encoder: MiniLmEncoder) -> None:
+def test_vectors_are_normalised_and_independent_of_the_batch(encoder: MiniLmEncoder) -> None:
     alone = encoder.encode(["a desert planet"])[0]
     together = encoder.encode(["a wizard's school", "a desert planet", ""])
     assert len(alone) == DIMENSIONS
@@ -50,8 +51,8 @@ def test_vectors_have_length_one_and_do_not_depend_on_their_company(encoder: Min
     assert [math.hypot(*vector) for vector in together] == pytest.approx([1, 1, 1])
 
 
-def test_long_text_is_cut_where_the_model_cuts(encoder: MiniLmEncoder) -> None:
-    # 256 tokens, two of which are marks.
+def test_long_text_is_truncated_at_the_token_limit(encoder: MiniLmEncoder) -> None:
+    # The limit is 256 tokens, including [CLS] and [SEP].
     longest = "word " * 254
     assert encoder.encode([longest + "and much more"]) == encoder.encode([longest])
     assert encoder.encode(["word " * 200]) != encoder.encode(["word " * 201])

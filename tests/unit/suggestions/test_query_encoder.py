@@ -1,4 +1,4 @@
-"""The encoder never blocks the event loop, is loaded once, and refuses texts that would wait too long."""
+"""The query encoder loads once, never blocks the event loop, and rejects texts when it is overloaded."""
 
 import asyncio
 import threading
@@ -19,7 +19,7 @@ from suggestions.query_encoder import (
 
 
 class FakeEncoder:
-    """Encodes when the test allows it, and remembers its threads."""
+    """Blocks until the test releases it, and records the threads that call it."""
 
     def __init__(self) -> None:
         self.texts: list[str] = []
@@ -56,7 +56,7 @@ async def encoder(fake: FakeEncoder) -> AsyncIterator[QueryEncoder]:
     encoder.close()
 
 
-async def test_it_is_loaded_once_in_another_thread_whoever_asks(fake: FakeEncoder, encoder: QueryEncoder) -> None:
+async def test_the_encoder_is_loaded_once_in_a_worker_thread(fake: FakeEncoder, encoder: QueryEncoder) -> None:
     with pytest.raises(EncoderBusyError):
         await encoder.vector_of("whale")
     assert {id(loaded) for loaded in await asyncio.gather(encoder.load(), encoder.load())} == {id(fake)}
@@ -73,7 +73,7 @@ async def test_each_text_is_encoded_once(fake: FakeEncoder, encoder: QueryEncode
     assert fake.texts == ["whale"]
 
 
-async def test_more_texts_than_it_may_hold_are_turned_away(fake: FakeEncoder, encoder: QueryEncoder) -> None:
+async def test_texts_beyond_the_in_flight_limit_are_rejected(fake: FakeEncoder, encoder: QueryEncoder) -> None:
     await encoder.load()
     fake.may_encode.clear()
     held = [asyncio.create_task(encoder.vector_of(f"text {number}")) for number in range(IN_FLIGHT_MAX)]
@@ -85,7 +85,7 @@ async def test_more_texts_than_it_may_hold_are_turned_away(fake: FakeEncoder, en
     assert await encoder.vector_of("one more") == [8.0]
 
 
-async def test_nobody_waits_long_and_the_vector_is_there_for_who_asks_again(
+async def test_a_slow_encoding_times_out_but_is_cached(
     fake: FakeEncoder, encoder: QueryEncoder, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await encoder.load()
@@ -99,7 +99,7 @@ async def test_nobody_waits_long_and_the_vector_is_there_for_who_asks_again(
     assert fake.texts == ["whale"]
 
 
-async def test_encoder_that_cannot_be_loaded_is_told_to_all_who_ask(fake: FakeEncoder, encoder: QueryEncoder) -> None:
+async def test_a_load_error_is_raised_to_every_caller(fake: FakeEncoder, encoder: QueryEncoder) -> None:
     fake.broken = True
     for _ in range(2):
         with pytest.raises(EncoderError):

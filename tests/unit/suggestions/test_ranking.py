@@ -21,7 +21,7 @@ def test_books_that_share_most_subjects_come_first() -> None:
     assert [found.title for found in on_same_subjects(CATALOGUE, ["War"])] == ["Mars", "Moon", "Cooking"]
 
 
-def test_equals_keep_the_catalogues_order() -> None:
+def test_ties_keep_the_catalogue_order() -> None:
     assert [found.title for found in on_same_subjects(CATALOGUE, ["Moon"])] == ["Mars", "War", "Cooking"]
     assert [found.title for found in on_same_subjects(CATALOGUE, ["unknown"])] == ["Cooking", "Mars", "Moon", "War"]
 
@@ -50,14 +50,12 @@ def test_each_of_several_authors_counts() -> None:
     assert numbers(arranged(by("A", "A and B", "B", "C, A and D", "B", "D"), ())) == [0, 1, 2, 5, 3, 4]
 
 
-def test_sold_out_books_take_no_place_from_their_author() -> None:
+def test_sold_out_books_do_not_count_towards_the_author_limit() -> None:
     assert numbers(arranged(by("A", "A", "A", "B"), {"Title 0", "Title 1"})) == [2, 3, 0, 1]
 
 
 @given(st.lists(st.sampled_from("ABCD"), max_size=12), st.sets(st.integers(0, 11)), st.integers(0, 12))
-def test_nothing_is_lost_and_no_author_has_more_than_his_share_before_others(
-    authors: list[str], gone: set[int], limit: int
-) -> None:
+def test_ranking_keeps_all_books_and_respects_the_author_limit(authors: list[str], gone: set[int], limit: int) -> None:
     books = by(*authors)
     sold_out = {f"Title {number}" for number in gone}
     result = arranged(books, sold_out)

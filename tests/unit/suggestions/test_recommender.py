@@ -20,49 +20,49 @@ CUSTOMER = "0123456789abcdef" * 2
 
 
 class FakeStore(BookStore):
-    """Answers when the test allows it, and can be away."""
+    """Blocks until the test releases it, and can simulate an outage."""
 
     def __init__(self, books: tuple[Book, ...] = NEAREST, bought: Collection[str] = ()) -> None:
         self.books = books
         self.titles_bought = frozenset(bought)
-        self.away = False
-        self.asked: list[tuple[set[str], set[str]]] = []
+        self.unavailable = False
+        self.queries: list[tuple[set[str], set[str]]] = []
         self.customers: list[str] = []
-        self.answering = asyncio.Event()
-        self.answering.set()
+        self.may_respond = asyncio.Event()
+        self.may_respond.set()
 
     async def nearest_to_taste(
         self, basket: Collection[str], bought: Collection[str], limit: int, *, timeout_s: float
     ) -> tuple[Book, ...]:
-        self.asked.append((set(basket), set(bought)))
+        self.queries.append((set(basket), set(bought)))
         assert limit == NEAR_MAX
-        await self._answer()
+        await self._respond()
         return self.books
 
     async def bought(self, customer_hash: str, *, timeout_s: float) -> frozenset[str]:
         self.customers.append(customer_hash)
-        await self._answer()
+        await self._respond()
         return self.titles_bought
 
-    async def _answer(self) -> None:
-        await self.answering.wait()
-        if self.away:
-            raise StoreUnavailableError("away")
+    async def _respond(self) -> None:
+        await self.may_respond.wait()
+        if self.unavailable:
+            raise StoreUnavailableError("simulated outage")
 
 
 class FakeChooser(Chooser):
-    """Chooses the last candidate when the test allows it."""
+    """Blocks until the test releases it, then chooses the last candidate."""
 
     def __init__(self) -> None:
-        self.asked = asyncio.Semaphore(0)
-        self.may_answer = asyncio.Event()
-        self.may_answer.set()
+        self.called = asyncio.Semaphore(0)
+        self.may_respond = asyncio.Event()
+        self.may_respond.set()
 
     async def choose(
         self, titles: Sequence[str], candidates: Sequence[Book], limit: int, *, timeout_s: float
     ) -> tuple[Book, ...]:
-        self.asked.release()
-        await self.may_answer.wait()
+        self.called.release()
+        await self.may_respond.wait()
         return (candidates[-1],)
 
 
@@ -70,99 +70,99 @@ def of(store: FakeStore, sold_out: Collection[str] = (), chooser: Chooser | None
     return Recommender(store, CATALOGUE, lambda: sold_out, chooser)
 
 
-async def test_nearest_books_come_from_vectors_and_are_asked_for_once() -> None:
+async def test_nearest_books_come_from_vectors_and_are_cached() -> None:
     store = FakeStore()
     recommender = of(store)
-    answers = [await recommender.suggest(titles, 3) for titles in (["Dune", "1984"], ["1984", "Dune", "Dune"])]
-    assert [(answer.books, answer.source) for answer in answers] == [(NEAREST, "vectors")] * 2
-    assert store.asked == [({"1984", "Dune"}, set())]
+    results = [await recommender.suggest(titles, 3) for titles in (["Dune", "1984"], ["1984", "Dune", "Dune"])]
+    assert [(result.books, result.source) for result in results] == [(NEAREST, "vectors")] * 2
+    assert store.queries == [({"1984", "Dune"}, set())]
     await recommender.suggest(["Dune"], 3)
     await recommender.suggest(["1984", "Dune"], 4)
-    assert len(store.asked) == 2
+    assert len(store.queries) == 2
     assert store.customers == []
 
 
-async def test_orders_at_the_same_time_share_one_query_and_one_may_leave() -> None:
+async def test_concurrent_orders_share_one_query_even_if_one_is_cancelled() -> None:
     store = FakeStore()
-    store.answering.clear()
+    store.may_respond.clear()
     recommender = of(store)
     first, second = (asyncio.create_task(recommender.suggest(["Dune"], 3)) for _ in range(2))
     await asyncio.sleep(0)
     await asyncio.sleep(0)
     first.cancel()
-    store.answering.set()
+    store.may_respond.set()
     assert (await second).source == "vectors"
     assert first.cancelled()
-    assert len(store.asked) == 1
+    assert len(store.queries) == 1
 
 
-async def test_store_that_is_away_is_no_failure_and_is_left_alone_for_a_while(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_outage_gives_static_suggestions_and_pauses_queries(monkeypatch: pytest.MonkeyPatch) -> None:
     store = FakeStore()
-    store.away = True
+    store.unavailable = True
     recommender = of(store)
     for title in ("Dune", "1984", "Emma"):
-        answer = await recommender.suggest([title], 3)
-        assert (answer.source, len(answer.books)) == ("static", 3)
-        assert title not in [book.title for book in answer.books]
-    assert len(store.asked) == 1
-    store.away = False
-    monkeypatch.setattr(recommender, "_closed_until", 0.0)
+        result = await recommender.suggest([title], 3)
+        assert (result.source, len(result.books)) == ("static", 3)
+        assert title not in [book.title for book in result.books]
+    assert len(store.queries) == 1
+    store.unavailable = False
+    monkeypatch.setattr(recommender, "_paused_until", 0.0)
     assert (await recommender.suggest(["Dune"], 3)).source == "vectors"
 
 
-async def test_basket_that_is_cached_is_served_while_the_store_is_away() -> None:
+async def test_a_cached_basket_is_served_during_an_outage() -> None:
     store = FakeStore()
     recommender = of(store)
     await recommender.suggest(["Dune"], 3)
-    store.away = True
+    store.unavailable = True
     assert (await recommender.suggest(["Dune"], 3)).source == "vectors"
-    assert len(store.asked) == 1
+    assert len(store.queries) == 1
 
 
-async def test_customers_get_what_they_got_before_for_as_long_as_the_store_is_away(
+async def test_expired_results_are_served_throughout_an_outage(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     store = FakeStore((Book("y", "Emma", "Jane Austen"), *NEAREST), bought=["Emma"])
     recommender = of(store)
     before = await recommender.suggest(["Dune"], 3, customer_hash=CUSTOMER)
     assert before == Suggestions(NEAREST, "vectors")
-    store.away = True
+    store.unavailable = True
     now = asyncio.get_running_loop().time()
     monkeypatch.setattr(asyncio.get_running_loop(), "time", lambda: now + 10 * module.NEAR_AGE_S_MAX)
     for _ in range(2):
         assert await recommender.suggest(["Dune"], 3, customer_hash=CUSTOMER) == before
-    assert (len(store.customers), len(store.asked)) == (2, 1)
+    assert (len(store.customers), len(store.queries)) == (2, 1)
 
 
 @pytest.mark.parametrize("books", [NEAREST, ()])
-async def test_answers_are_forgotten_with_new_vectors(books: tuple[Book, ...]) -> None:
+async def test_new_vectors_invalidate_the_caches(books: tuple[Book, ...]) -> None:
     store = FakeStore(books)
     recommender = of(store)
     await recommender.suggest(["Dune"], 3)
     store.books = (Book("y", "Y", "Somebody"),)
-    recommender.forget_answers()
+    recommender.invalidate_caches()
     assert (await recommender.suggest(["Dune"], 3)).books == store.books
 
 
-async def test_choice_among_forgotten_answers_is_not_kept() -> None:
+async def test_a_choice_in_flight_during_invalidation_is_not_cached() -> None:
     store, chooser = FakeStore(), FakeChooser()
     recommender = of(store, chooser=chooser)
-    chooser.may_answer.clear()
+    chooser.may_respond.clear()
     early = asyncio.create_task(recommender.suggest(["Dune"], 3))
-    await chooser.asked.acquire()
+    await chooser.called.acquire()
     store.books = (Book("y", "Y", "Somebody"),)
-    recommender.forget_answers()
-    chooser.may_answer.set()
+    recommender.invalidate_caches()
+    chooser.may_respond.set()
     assert await early == Suggestions(NEAREST, "ai")
     assert await recommender.suggest(["Dune"], 3) == Suggestions(store.books, "ai")
 
 
-async def test_choice_by_subjects_is_soon_replaced_when_the_store_is_back(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_choice_by_subject_is_replaced_soon_after_recovery(monkeypatch: pytest.MonkeyPatch) -> None:
     store = FakeStore()
-    store.away = True
+    store.unavailable = True
     recommender = of(store, chooser=FakeChooser())
     static = await recommender.suggest(["Dune"], 3)
-    store.away = False
+    store.unavailable = False
     assert await recommender.suggest(["Dune"], 3) == static
     now = asyncio.get_running_loop().time()
     monkeypatch.setattr(asyncio.get_running_loop(), "time", lambda: now + module.NEAR_AGE_S_MAX)
@@ -175,26 +175,26 @@ async def test_memory_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     recommender = of(store)
     for title in ("a", "b", "a", "c", "a", "b"):
         await recommender.suggest([title], 1)
-    assert [basket for basket, _ in store.asked] == [{"a"}, {"b"}, {"c"}, {"b"}]
+    assert [basket for basket, _ in store.queries] == [{"a"}, {"b"}, {"c"}, {"b"}]
 
 
-async def test_limit_of_zero_asks_nobody() -> None:
+async def test_a_limit_of_zero_makes_no_query() -> None:
     store = FakeStore()
     assert (await of(store).suggest(["Dune"], 0)).books == ()
-    assert store.asked == []
+    assert store.queries == []
 
 
-async def test_what_the_customer_bought_before_says_what_is_near_and_is_not_suggested_again() -> None:
+async def test_past_purchases_influence_suggestions_and_are_excluded() -> None:
     store = FakeStore((Book("y", "Emma", "Jane Austen"), *NEAREST), bought=["Emma", "Dune"])
     recommender = of(store)
-    answer = await recommender.suggest(["Dune"], 3, customer_hash=CUSTOMER)
-    assert answer.books == NEAREST
-    assert store.asked == [({"Dune"}, {"Emma", "Dune"})]
+    result = await recommender.suggest(["Dune"], 3, customer_hash=CUSTOMER)
+    assert result.books == NEAREST
+    assert store.queries == [({"Dune"}, {"Emma", "Dune"})]
     await recommender.suggest(["1984"], 3, customer_hash=CUSTOMER)
     assert store.customers == [CUSTOMER]
 
 
-async def test_what_was_bought_is_soon_known(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_purchase_history_is_reloaded_after_it_expires(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "BOUGHT_AGE_S_MAX", 0.0)
     store = FakeStore((Book("y", "Emma", "Jane Austen"), *NEAREST))
     recommender = of(store)
@@ -203,31 +203,31 @@ async def test_what_was_bought_is_soon_known(monkeypatch: pytest.MonkeyPatch) ->
     assert (await recommender.suggest(["Dune"], 3, customer_hash=CUSTOMER)).books == NEAREST
 
 
-async def test_customer_of_whom_nothing_can_be_asked_gets_suggestions_for_the_basket() -> None:
+async def test_a_failed_history_query_falls_back_to_the_basket() -> None:
     store = FakeStore()
-    store.away = True
-    answer = await of(store).suggest(["Dune"], 3, customer_hash=CUSTOMER)
-    assert (answer.source, len(answer.books)) == ("static", 3)
-    # After the first query had failed, there was no second one.
-    assert (len(store.customers), len(store.asked)) == (1, 0)
+    store.unavailable = True
+    result = await of(store).suggest(["Dune"], 3, customer_hash=CUSTOMER)
+    assert (result.source, len(result.books)) == ("static", 3)
+    # The first query failed, so the second was skipped.
+    assert (len(store.customers), len(store.queries)) == (1, 0)
 
 
 async def test_books_in_stock_are_suggested_before_those_that_are_sold_out() -> None:
     books = tuple(Book(title, title, title) for title in "abcd")
-    answer = await of(FakeStore(books), sold_out={"a", "c"}).suggest(["Dune"], 3)
-    assert [book.title for book in answer.books] == ["b", "d", "a"]
+    result = await of(FakeStore(books), sold_out={"a", "c"}).suggest(["Dune"], 3)
+    assert [book.title for book in result.books] == ["b", "d", "a"]
 
 
-async def test_static_suggestions_know_what_is_sold_out_and_bought() -> None:
+async def test_static_suggestions_respect_inventory_and_past_purchases() -> None:
     store = FakeStore(())
     usual = (await of(store).suggest(["Dune"], 2)).books
     store.titles_bought = frozenset({usual[1].title})
-    answer = await of(store, sold_out={usual[0].title}).suggest(["Dune"], 3, customer_hash=CUSTOMER)
-    assert answer.source == "static"
-    assert not {book.title for book in answer.books} & {book.title for book in usual}
+    result = await of(store, sold_out={usual[0].title}).suggest(["Dune"], 3, customer_hash=CUSTOMER)
+    assert result.source == "static"
+    assert not {book.title for book in result.books} & {book.title for book in usual}
 
 
-async def test_recommendations_know_no_customer() -> None:
+async def test_recommendations_use_no_customer_data() -> None:
     store = FakeStore()
     assert await of(store).recommend(["Dune"], 3) == Suggestions(NEAREST, "vectors")
     assert store.customers == []
@@ -241,17 +241,17 @@ TITLES = st.sampled_from([book.title for book in CATALOGUE[:12]] + ["no such boo
     bought=st.sets(TITLES),
     near=st.permutations(CATALOGUE[:12]),
     sold_out=st.sets(TITLES),
-    away=st.booleans(),
+    unavailable=st.booleans(),
 )
 def test_no_book_in_the_basket_or_bought_before_is_ever_suggested(
-    basket: list[str], bought: set[str], near: list[CatalogueBook], sold_out: set[str], away: bool
+    basket: list[str], bought: set[str], near: list[CatalogueBook], sold_out: set[str], unavailable: bool
 ) -> None:
     async def suggest() -> tuple[Suggestions, Suggestions]:
         # Unlike the real store, this one also returns the titles of the basket.
         store = FakeStore(tuple(book.book for book in near), bought)
         recommender = of(store, sold_out)
         await recommender.suggest(basket, 8, customer_hash=CUSTOMER)
-        store.away = away
+        store.unavailable = unavailable
         return await recommender.suggest(basket, 8, customer_hash=CUSTOMER), await recommender.recommend(basket, 8)
 
     suggested, recommended = asyncio.run(suggest())

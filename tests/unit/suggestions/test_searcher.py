@@ -1,4 +1,4 @@
-"""The search compares vectors if it can, and otherwise words. It always says which."""
+"""Search uses vectors when it can and full text otherwise, and reports which it used."""
 
 from collections.abc import Sequence
 
@@ -17,29 +17,29 @@ WORDED = (Book("worded", "Worded", "Somebody"),)
 
 class FakeStore(BookStore):
     def __init__(self) -> None:
-        self.away = False
+        self.unavailable = False
         self.has_vectors = True
 
     async def nearest_to_vector(
         self, vector: Sequence[float], limit: int, *, distance_max: float, timeout_s: float
     ) -> tuple[Book, ...]:
-        return self._answer(NEAR[:limit] if self.has_vectors else ())
+        return self._respond(NEAR[:limit] if self.has_vectors else ())
 
     async def by_name(self, text: str, limit: int, *, timeout_s: float) -> tuple[Book, ...]:
-        return self._answer((NAMED, *NEAR) if text in {"named", "9780451524935"} else ())
+        return self._respond((NAMED, *NEAR) if text in {"named", "9780451524935"} else ())
 
     async def by_words(
         self, text: str, limit: int, *, only_without_vector: bool = False, timeout_s: float
     ) -> tuple[Book, ...]:
-        return self._answer((WORDED if only_without_vector else (*WORDED, *NEAR))[:limit])
+        return self._respond((WORDED if only_without_vector else (*WORDED, *NEAR))[:limit])
 
     async def names_near(self, word: str, *, timeout_s: float) -> tuple[str, ...]:
         names = ("Leo Tolstoy, Louise Maude", "J.R.R. Tolkien", "Frankenstein")
         return tuple(name for name in names if word[:3] in name.lower())
 
-    def _answer(self, books: tuple[Book, ...]) -> tuple[Book, ...]:
-        if self.away:
-            raise StoreUnavailableError("away")
+    def _respond(self, books: tuple[Book, ...]) -> tuple[Book, ...]:
+        if self.unavailable:
+            raise StoreUnavailableError("simulated outage")
         return books
 
 
@@ -68,11 +68,11 @@ class Search:
     def __init__(self) -> None:
         self.store = FakeStore()
         self.encoder = FakeEncoder()
-        self.told: list[bool] = []
-        self.searcher = Searcher(self.store, self.encoder, self._hear)
+        self.reported: list[bool] = []
+        self.searcher = Searcher(self.store, self.encoder, self._record)
 
-    async def _hear(self, semantic: bool) -> None:
-        self.told.append(semantic)
+    async def _record(self, semantic: bool) -> None:
+        self.reported.append(semantic)
 
 
 @pytest.fixture
@@ -88,10 +88,10 @@ async def test_books_without_vector_are_found_by_words_beside_the_others(search:
     assert await search.searcher.search("whale", 5) == Found((*NEAR, *WORDED), "semantic")
     await search.searcher.set_vectors(True)
     assert await search.searcher.search("whale", 5) == Found(NEAR, "semantic")
-    assert search.told == [False, True]
+    assert search.reported == [False, True]
 
 
-async def test_by_words_while_the_encoder_has_no_time(search: Search) -> None:
+async def test_full_text_is_used_while_the_encoder_is_busy(search: Search) -> None:
     await search.searcher.set_vectors(True)
     search.encoder.busy = True
     assert await search.searcher.search("whale", 5) == Found((*WORDED, *NEAR), "full-text")
@@ -99,29 +99,29 @@ async def test_by_words_while_the_encoder_has_no_time(search: Search) -> None:
     assert await search.searcher.search("whale", 5) == Found(NEAR, "semantic")
 
 
-async def test_by_words_where_the_encoder_cannot_be_loaded(search: Search) -> None:
+async def test_full_text_is_used_if_the_encoder_cannot_be_loaded(search: Search) -> None:
     search.encoder.load_failure = EncoderError("no weights")
     search.encoder.busy = True
     await search.searcher.set_vectors(True)
-    assert search.told == [False]
+    assert search.reported == [False]
     assert (await search.searcher.search("whale", 5)).ranking == "full-text"
 
 
 @pytest.mark.parametrize("vectors", [False, True])
-async def test_without_its_store_nothing_can_be_said(search: Search, vectors: bool) -> None:
+async def test_search_fails_if_the_store_is_unavailable(search: Search, vectors: bool) -> None:
     await search.searcher.set_vectors(vectors)
-    search.store.away = True
+    search.store.unavailable = True
     with pytest.raises(StoreUnavailableError):
         await search.searcher.search("whale", 5)
 
 
-async def test_spaces_and_capitals_make_no_other_text(search: Search) -> None:
+async def test_whitespace_and_case_are_normalised(search: Search) -> None:
     await search.searcher.set_vectors(True)
     await search.searcher.search("  White\t WHALE ", 5)
     assert search.encoder.texts == ["white whale"]
 
 
-async def test_books_of_that_name_come_first_and_once(search: Search) -> None:
+async def test_name_matches_come_first_without_duplicates(search: Search) -> None:
     await search.searcher.set_vectors(True)
     assert await search.searcher.search("named", 5) == Found((NAMED, *NEAR), "semantic")
     assert await search.searcher.search("named", 1) == Found((NAMED,), "semantic")
@@ -139,7 +139,7 @@ async def test_books_of_that_name_come_first_and_once(search: Search) -> None:
         ("tolstoi's", "tolstoi's"),
     ],
 )
-async def test_a_misspelt_word_is_that_of_a_title_or_author(search: Search, typed: str, meant: str) -> None:
+async def test_misspelt_titles_and_authors_are_corrected(search: Search, typed: str, meant: str) -> None:
     await search.searcher.set_vectors(True)
     await search.searcher.search(typed, 5)
     assert search.encoder.texts == [meant]
@@ -149,7 +149,7 @@ async def test_a_misspelt_word_is_that_of_a_title_or_author(search: Search, type
     "typed",
     ["9780451524935", "978-0-451-52493-5", "978 0451 524935", "ISBN-13: 978-0451524935", "0451524934", "0-451-52493-4"],
 )
-async def test_an_isbn_finds_its_book_and_no_other_is_near(search: Search, typed: str) -> None:
+async def test_an_isbn_finds_only_exact_matches(search: Search, typed: str) -> None:
     await search.searcher.set_vectors(True)
     assert (await search.searcher.search(typed, 5)).books == (NAMED, *NEAR)
     assert (await search.searcher.search("978-0-451-52494-2", 5)).books == ()

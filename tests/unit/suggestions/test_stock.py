@@ -1,4 +1,4 @@
-"""The service knows which books are sold out, unless this information is too old."""
+"""StockWatcher reports sold-out books, unless its inventory data is too old."""
 
 import asyncio
 
@@ -13,19 +13,19 @@ from utils.rpc.errors import Unavailable
 
 
 class FakeDatabase(DatabaseClient):
-    """Has copies by title, as (all, reserved)."""
+    """Holds the inventory by title, as (total copies, reserved copies)."""
 
     def __init__(self, **copies: tuple[int, int]) -> None:
         self.copies = copies
         self.stale_ms: int | None = 5
-        self.away = False
+        self.unavailable = False
         self.reads = asyncio.Semaphore(0)
 
     async def read_all_stale(self, prefix: str, *, timeout_s: float) -> StaleEntries:
         assert prefix == "stock:"
         self.reads.release()
-        if self.away:
-            raise Unavailable("no node answers")
+        if self.unavailable:
+            raise Unavailable("no node responds")
         entries = (
             DatabaseEntry(stock_key(title), stock, 1, reserved) for title, (stock, reserved) in self.copies.items()
         )
@@ -39,13 +39,13 @@ async def test_books_without_a_free_copy_are_sold_out() -> None:
     assert stock.sold_out() == {"none", "reserved"}
 
 
-async def test_what_was_read_stays_while_the_database_is_away_until_it_is_too_old(
+async def test_cached_inventory_is_used_during_an_outage_until_it_expires(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     database = FakeDatabase(none=(0, 0))
     stock = StockWatcher(database)
     await stock.refresh()
-    database.away = True
+    database.unavailable = True
     await stock.refresh()
     assert stock.sold_out() == {"none"}
     now = asyncio.get_running_loop().time()
@@ -54,7 +54,7 @@ async def test_what_was_read_stays_while_the_database_is_away_until_it_is_too_ol
 
 
 @pytest.mark.parametrize("stale_ms", [None, int(module.AGE_S_MAX * 1_000)])
-async def test_a_node_that_is_far_behind_or_knows_not_how_far_says_nothing(stale_ms: int | None) -> None:
+async def test_a_read_with_large_or_unknown_staleness_is_ignored(stale_ms: int | None) -> None:
     database = FakeDatabase(none=(0, 0))
     database.stale_ms = stale_ms
     stock = StockWatcher(database)
@@ -62,7 +62,7 @@ async def test_a_node_that_is_far_behind_or_knows_not_how_far_says_nothing(stale
     assert stock.sold_out() == frozenset()
 
 
-async def test_a_node_that_is_behind_does_not_replace_what_a_better_one_said() -> None:
+async def test_a_staler_read_does_not_replace_a_fresher_one() -> None:
     database = FakeDatabase(none=(0, 0))
     stock = StockWatcher(database)
     await stock.refresh()
@@ -71,16 +71,16 @@ async def test_a_node_that_is_behind_does_not_replace_what_a_better_one_said() -
     assert stock.sold_out() == {"none"}
 
 
-async def test_it_reads_on_after_a_failure(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_polling_continues_after_a_failure(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "REFRESH_INTERVAL_S", 0)
     database = FakeDatabase(none=(0, 0))
-    database.away = True
+    database.unavailable = True
     stock = StockWatcher(database)
     running = asyncio.create_task(stock.run())
     async with asyncio.timeout(TIMEOUT_S):
         for _ in range(3):
             await database.reads.acquire()
-        database.away = False
+        database.unavailable = False
         while not stock.sold_out():
             await database.reads.acquire()
     running.cancel()

@@ -47,7 +47,7 @@ def test_cards_of_every_brand_pass(number: str, brand: str) -> None:
         "4111.1111.1111.1111",
     ],
 )
-def test_spaces_and_dashes_are_forgiven(number: str) -> None:
+def test_spaces_and_dashes_are_ignored(number: str) -> None:
     assert card_reasons(number) == []
     assert card_instrument(PaymentCard(number, "", "")) == PaymentInstrument(
         PaymentMethod.CARD, "test-approved", "1111"
@@ -68,7 +68,7 @@ def test_malformed_card_numbers_are_refused(number: str) -> None:
 @pytest.mark.parametrize(
     "number", ["0000000000000000", "000000000000", "1234567890123456", "0123 4567 8901 2345", "5" * 16]
 )
-def test_a_number_that_nobody_types_by_mistake_is_suspected_fraud(number: str) -> None:
+def test_a_made_up_number_is_suspected_fraud(number: str) -> None:
     [reason] = check_card(PaymentCard(number, "12/30", "123"), TODAY)
     assert (reason.code, reason.field) == ("fraud_card_number", "/creditCard/number")
     assert "fraud" in reason.message
@@ -80,7 +80,7 @@ def test_a_number_that_nobody_types_by_mistake_is_suspected_fraud(number: str) -
         ("4111 1111 1111 1111", "test-approved"), ("4000000000000002", "test-declined"), ("4539578763621486", "visa"),
     ],
 )  # fmt: skip
-def test_the_brand_tells_payment_of_a_test_card(number: str, brand: str) -> None:
+def test_the_brand_marks_test_cards(number: str, brand: str) -> None:
     assert card_instrument(PaymentCard(number, "", "")).brand == brand
 
 
@@ -155,16 +155,16 @@ def test_security_codes(number: str, cvv: str, codes: list[str]) -> None:
     assert card_reasons(number, cvv=cvv) == codes
 
 
-def test_all_errors_of_a_card_are_reported_at_once_without_its_numbers() -> None:
+def test_all_card_errors_are_reported_together_without_the_numbers() -> None:
     reasons = list(check_card(PaymentCard("4111111111111112", "01/20", "98765"), TODAY))
     assert [(reason.code, reason.field) for reason in reasons] == [
         ("card_number_invalid", "/creditCard/number"),
         ("card_expired", "/creditCard/expirationDate"),
         ("card_cvv_invalid", "/creditCard/cvv"),
     ]
-    told = "".join(reason.message for reason in reasons)
-    assert "4111" not in told
-    assert "98765" not in told
+    output = "".join(reason.message for reason in reasons)
+    assert "4111" not in output
+    assert "98765" not in output
 
 
 @pytest.mark.parametrize(

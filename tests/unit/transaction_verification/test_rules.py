@@ -1,4 +1,4 @@
-"""Events A and B: every error is found, and what honest people write passes."""
+"""Events A and B report every error in the items and the user data, and accept legitimate input."""
 
 import pycountry
 import pytest
@@ -40,7 +40,7 @@ def test_every_wrong_item_is_reported() -> None:
     ]
 
 
-def test_the_customer_reads_which_book_is_unknown() -> None:
+def test_the_message_names_the_unknown_book() -> None:
     [reason] = check_items([OrderItem("Nonesuch", 1)], ["Nonesuch"])
     assert "Nonesuch" in reason.message
 
@@ -49,7 +49,7 @@ def test_a_complete_user_passes() -> None:
     assert user_reasons() == []
 
 
-def test_all_missing_fields_are_reported_at_once() -> None:
+def test_all_missing_fields_are_reported_together() -> None:
     assert user_reasons(Customer(" ", ""), Address("", " ", "", "", ""), terms=False) == [
         ("name_missing", "/user/name"),
         ("contact_missing", "/user/contact"),

@@ -1,4 +1,4 @@
-"""Runs expire in virtual time."""
+"""Runs these tests in virtual time, so that expiry needs no real waiting."""
 
 from tests.unit.order_executor.virtual_time import VirtualTimeLoop
 

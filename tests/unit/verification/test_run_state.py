@@ -45,7 +45,7 @@ def test_any_delivery_orders_the_events_causally(data: st.DataObject) -> None:
             sender, events, clock = data.draw(st.sampled_from(flying))
             receiver = states[data.draw(st.sampled_from([service for service in SERVICES if service != sender]))]
             before = receiver.clock
-            receiver.hear(sender, events, clock)
+            receiver.merge_notification(sender, events, clock)
             assert receiver.clock == before.merge(clock)
             assert receiver.clock[receiver.service] == len(receiver.own_events), "receiving does not tick"
     assert tuple(event for event, _ in happened) == CAUSAL_ORDER[: len(happened)]
@@ -69,9 +69,9 @@ def test_an_event_happens_once_in_its_own_service_and_after_its_prerequisite(
 
 def test_a_later_notification_makes_up_for_a_lost_one() -> None:
     state = RunState(FD)
-    state.hear(TV, (Event.A, Event.B), VectorClock({TV: 2}))
+    state.merge_notification(TV, (Event.A, Event.B), VectorClock({TV: 2}))
     assert state.knows(Event.A)
-    state.hear(TV, (Event.A,), VectorClock({TV: 1}))
+    state.merge_notification(TV, (Event.A,), VectorClock({TV: 1}))
     assert state.knows(Event.B)
     assert state.clock == VectorClock({TV: 2})
 
@@ -100,6 +100,6 @@ def test_nothing_happens_after_a_stop_and_its_first_cause_stays() -> None:
 def test_impossible_notifications_change_nothing(sender: str, events: tuple[Event, ...], clock: dict[str, int]) -> None:
     state = RunState(FD)
     with pytest.raises(ImpossibleNotificationError):
-        state.hear(sender, events, VectorClock(clock))
+        state.merge_notification(sender, events, VectorClock(clock))
     assert state.clock == VectorClock()
     assert not any(state.knows(event) for event in Event)

@@ -1,4 +1,4 @@
-"""The table of runs keeps a limited number of early, begun and ended runs for a limited time."""
+"""RunTable limits the number and the age of pending runs, started runs and tombstones."""
 
 import asyncio
 from contextlib import ExitStack
@@ -38,11 +38,11 @@ def test_malformed_run_ids_are_refused(order_id: str, run: str) -> None:
 
 async def test_early_notifications_and_stops_take_effect_when_the_run_begins() -> None:
     runs = table()
-    early, early_and_stopped = runs.hear_of(run_id(1)), runs.hear_of(run_id(2))
-    assert early is not None
-    assert early_and_stopped is not None
-    early.hear(TRANSACTION_VERIFICATION, B, B_CLOCK)
-    early_and_stopped.stop("name_missing")
+    pending, pending_and_stopped = runs.get_or_create(run_id(1)), runs.get_or_create(run_id(2))
+    assert pending is not None
+    assert pending_and_stopped is not None
+    pending.merge_notification(TRANSACTION_VERIFICATION, B, B_CLOCK)
+    pending_and_stopped.stop("name_missing")
     with runs.begin(run_id(1), VectorClock({"orchestrator": 1}), 1) as run:
         await run.prerequisite(Event.D)
         assert run.clock == VectorClock({"orchestrator": 1, TRANSACTION_VERIFICATION: 2})
@@ -52,13 +52,13 @@ async def test_early_notifications_and_stops_take_effect_when_the_run_begins() -
     runs.close()
 
 
-async def test_early_active_and_ended_runs_are_bounded() -> None:
-    runs = table(early_max=2, begun_max=2, over_max=3)
+async def test_pending_started_and_evicted_runs_are_bounded() -> None:
+    runs = table(pending_max=2, started_max=2, tombstones_max=3)
     for number in (1, 2):
-        assert runs.hear_of(run_id(number))
+        assert runs.get_or_create(run_id(number))
     with pytest.raises(ResourceExhausted):
-        runs.hear_of(run_id(3))
-    assert runs.hear_of(run_id(2)), "one that is known is heard of again"
+        runs.get_or_create(run_id(3))
+    assert runs.get_or_create(run_id(2)), "a known run is still found when the table is full"
     with ExitStack() as active:
         active.enter_context(runs.begin(run_id(1), NOTHING, 1))
         with runs.begin(run_id(2), NOTHING, 1):
@@ -66,11 +66,11 @@ async def test_early_active_and_ended_runs_are_bounded() -> None:
         active.enter_context(runs.begin(run_id(3), NOTHING, 1))
         with pytest.raises(ResourceExhausted):
             active.enter_context(runs.begin(run_id(4), NOTHING, 1))
-    assert runs.hear_of(run_id(2)) is None, "the ended one made room"
+    assert runs.get_or_create(run_id(2)) is None, "the inactive run was evicted"
     for number in range(10):
-        runs.forget(run_id(number))
+        runs.evict(run_id(number))
     assert len(runs) == 3
-    assert runs.hear_of(run_id(9)) is None
+    assert runs.get_or_create(run_id(9)) is None
     runs.close()
 
 
@@ -78,9 +78,9 @@ async def test_runs_of_the_same_order_do_not_mix() -> None:
     runs = table()
     first, second = RunId("a" * 32, "1" * 16), RunId("a" * 32, "2" * 16)
     with runs.begin(first, NOTHING, 1) as one, runs.begin(second, NOTHING, 1) as other:
-        one.hear(TRANSACTION_VERIFICATION, B, B_CLOCK)
+        one.merge_notification(TRANSACTION_VERIFICATION, B, B_CLOCK)
         assert not other.knows(Event.B)
-        runs.forget(first)
+        runs.evict(first)
         assert not other.stopped.is_set()
     runs.close()
 
@@ -91,27 +91,27 @@ async def test_a_run_begins_once() -> None:
         pass
     with pytest.raises(AlreadyExists), runs.begin(run_id(1), NOTHING, 1):
         pass
-    runs.forget(run_id(1))
+    runs.evict(run_id(1))
     with pytest.raises(FailedPrecondition), runs.begin(run_id(1), NOTHING, 1):
         pass
     runs.close()
 
 
-async def test_late_messages_do_not_restart_a_run_that_is_over() -> None:
+async def test_late_messages_do_not_restart_an_evicted_run() -> None:
     runs = table()
     with runs.begin(run_id(1), NOTHING, 1) as run:
-        run.hear(TRANSACTION_VERIFICATION, B, B_CLOCK)
-    assert runs.forget(run_id(1)) == B_CLOCK
-    assert runs.hear_of(run_id(1)) is None
-    assert runs.forget(run_id(1)) == B_CLOCK, "forgetting again answers the same"
+        run.merge_notification(TRANSACTION_VERIFICATION, B, B_CLOCK)
+    assert runs.evict(run_id(1)) == B_CLOCK
+    assert runs.get_or_create(run_id(1)) is None
+    assert runs.evict(run_id(1)) == B_CLOCK, "eviction is idempotent"
     assert len(runs) == 1
     runs.close()
 
 
-async def test_forgetting_stops_a_run_that_is_active() -> None:
+async def test_eviction_stops_an_active_run() -> None:
     runs = table()
     with runs.begin(run_id(1), NOTHING, 1) as run:
-        runs.forget(run_id(1))
+        runs.evict(run_id(1))
         await run.prerequisite(Event.D)
         assert run.stop_cause == "forgotten"
     runs.close()
@@ -126,18 +126,18 @@ async def test_deadlines_are_bounded(deadline_s: float) -> None:
 async def test_runs_of_every_kind_expire(monkeypatch: pytest.MonkeyPatch) -> None:
     log = CapturingLogger()
     monkeypatch.setattr("utils.verification.runs.log", log)
-    runs = table(early_age_s_max=0.02, over_age_s_max=0.02, linger_s=0.01, sweep_interval_s=0.01)
-    runs.hear_of(run_id(1))
-    runs.forget(run_id(2))
+    runs = table(pending_age_s_max=0.02, tombstone_age_s_max=0.02, linger_s=0.01, sweep_interval_s=0.01)
+    runs.get_or_create(run_id(1))
+    runs.evict(run_id(2))
     with runs.begin(run_id(3), NOTHING, 0.01):
         pass
     await eventually_async(lambda: len(runs) == 0, "all runs expire")
     assert [call.kwargs["order_id"] for call in log.calls] == [run_id(3).order_id]
-    assert runs._sweeper is None, "an empty table costs nothing"
+    assert runs._sweeper is None, "an empty table schedules no sweep"
 
 
 async def test_an_active_run_does_not_expire() -> None:
-    runs = table(linger_s=0.0, sweep_interval_s=0.005, over_age_s_max=0.01)
+    runs = table(linger_s=0.0, sweep_interval_s=0.005, tombstone_age_s_max=0.01)
     with runs.begin(run_id(1), NOTHING, 0.001) as run:
         await asyncio.sleep(0.05)
         assert not run.stopped.is_set()

@@ -1,4 +1,4 @@
-"""The real client, at a fake service."""
+"""Connects the real generative AI client to a fake server."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -15,8 +15,8 @@ KEY = "AIza-not-a-real-key"
 
 @asynccontextmanager
 async def client(url: str, failures_max: int = FAILURES_MAX, **settings: Any) -> AsyncIterator[GenerativeAi]:
-    """Loaded; `settings` are fields of the configuration."""
-    # A slow machine is no time-out.
+    """Yields a loaded client. `settings` override fields of GenerativeAiConfig."""
+    # Use a long timeout, so that a slow machine does not fail the test.
     settings = {"ai_timeout_s": 30} | settings
     ai = open_generative_ai(GenerativeAiConfig(google_api_key=KEY, google_api_base_url=url, **settings))
     assert ai is not None

@@ -1,0 +1,77 @@
+"""An LRU cache with expiry, and a read-through cache on top of it."""
+
+import asyncio
+import math
+from collections import OrderedDict
+from collections.abc import Callable, Coroutine
+from typing import Any, Generic, TypeVar
+
+_K = TypeVar("_K")
+_V = TypeVar("_V")
+
+
+class LruCache(Generic[_K, _V]):
+    """Holds at most `entries_max` values, and evicts the least recently used."""
+
+    def __init__(self, entries_max: int) -> None:
+        self._entries_max = entries_max
+        # Each value is stored with its expiry time on the event loop's clock.
+        self._entries: OrderedDict[_K, tuple[_V, float]] = OrderedDict()
+
+    def get(self, key: _K, *, allow_expired: bool = False) -> _V | None:
+        entry = self._entries.get(key)
+        if entry is None or not (allow_expired or asyncio.get_running_loop().time() < entry[1]):
+            return None
+        self._entries.move_to_end(key)
+        return entry[0]
+
+    def put(self, key: _K, value: _V, expires_at: float) -> None:
+        self._entries[key] = (value, expires_at)
+        self._entries.move_to_end(key)
+        if len(self._entries) > self._entries_max:
+            self._entries.popitem(last=False)
+
+
+class ReadThroughCache(Generic[_K, _V]):
+    """Loads missing values on demand. Concurrent misses for a key share one load. Use it from a single event loop."""
+
+    def __init__(
+        self, load: Callable[[_K], Coroutine[Any, Any, _V]], *, entries_max: int, age_s_max: float = math.inf
+    ) -> None:
+        self._load = load
+        self._entries_max = entries_max
+        self._age_s_max = age_s_max
+        self.clear()
+
+    async def get(self, key: _K) -> _V:
+        """Returns the cached value, or loads it if it is missing or has expired.
+
+        If the load fails, returns the expired value, or raises the load's error if there is none.
+        """
+        value = self._entries.get(key)
+        if value is not None:
+            return value
+        if key not in self._loads:
+            self._loads[key] = asyncio.create_task(self._reload(key, self._entries, self._loads))
+        # Shield the load, so that cancelling this caller does not cancel it for the others.
+        return await asyncio.shield(self._loads[key])
+
+    def clear(self) -> None:
+        """Evicts all values. Loads in flight still return to their callers, but their results are not cached."""
+        self._entries: LruCache[_K, _V] = LruCache(self._entries_max)
+        self._loads: dict[_K, asyncio.Task[_V]] = {}
+
+    async def _reload(self, key: _K, entries: LruCache[_K, _V], loads: dict[_K, asyncio.Task[_V]]) -> _V:
+        """Takes `entries` and `loads` as arguments, because `clear` may replace the attributes during the load."""
+        started_at = asyncio.get_running_loop().time()
+        try:
+            value = await self._load(key)
+        except Exception:
+            expired = entries.get(key, allow_expired=True)
+            if expired is None:
+                raise
+            return expired
+        finally:
+            del loads[key]
+        entries.put(key, value, started_at + self._age_s_max)
+        return value
