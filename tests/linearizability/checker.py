@@ -1,10 +1,10 @@
-"""Whether a history is linearizable: Wing & Gong's search with Lowe's memory of where it has been.
+"""A linearizability checker: Wing and Gong's backtracking search, with Lowe's memoization.
 
 Wing and Gong, "Testing and verifying concurrent objects", JPDC 1993; Lowe, "Testing for linearizability", CCPE 2017.
 
-Operations are put in an order that respects which ended before which began, one at a time, each as the next one that
-the model allows. Where none fits, the last choice is taken back. Two ways to put the same operations in order that lead
-to the same state are one: the second is not followed. Objects are checked one by one (linearizability is local).
+The search appends one operation at a time to a sequential order that respects real time and that the model allows, and
+backtracks when none fits. It skips a (set of operations, state) pair that it has already visited. Linearizability is a
+local property, so each object is checked separately.
 """
 
 from collections.abc import Hashable, Iterator, Sequence
@@ -13,27 +13,27 @@ from typing import Any, Protocol
 
 from tests.linearizability.history import Operation
 
-# Far above what a history of some thousand operations needs, unless something is wrong with it.
+# Far more steps than a normal history of a few thousand operations needs.
 STEPS_MAX = 5_000_000
 
 
 class Model(Protocol):
-    """What one object does when it is used by one client at a time. States are immutable."""
+    """The sequential specification of one object. States are immutable."""
 
     @property
     def initial(self) -> Hashable: ...
 
     def step(self, state: Any, call: Any, result: Any) -> Hashable | None:
-        """The state after `call`, if it may have `result` in `state`; otherwise None. UNKNOWN is always possible."""
+        """Returns the state after `call`, or None if `result` is impossible in `state`. UNKNOWN is always possible."""
 
 
 class UndecidedError(Exception):
-    """The search was given up: the history is too concurrent to be judged, and proves nothing."""
+    """The search reached its step limit, so the history is neither accepted nor rejected."""
 
 
 @dataclass(frozen=True)
 class Violation:
-    """No order explains the history. Of the longest one: how many operations it explains, and which cannot follow."""
+    """A non-linearizable history: the length and final state of the longest valid order, and what cannot follow it."""
 
     explained: int
     state: Any
@@ -45,7 +45,10 @@ class Violation:
 
 
 class _Event:
-    """A call or a return in a doubly linked list, from which whatever has its place in the order is taken out."""
+    """A call or return event in a doubly linked list.
+
+    The search unlinks an operation's events when it linearizes it.
+    """
 
     __slots__ = ("answer", "following", "moment", "number", "operation", "previous")
 
@@ -53,7 +56,7 @@ class _Event:
         self.number = number
         self.operation = operation
         self.moment = moment
-        # Of a call: its return, if it has one. None for returns.
+        # For a call event, the matching return event, if any. None for a return event.
         self.answer = answer
         self.previous: _Event | None = None
         self.following: _Event | None = None
@@ -72,7 +75,7 @@ class _Event:
 
 
 class _Search:
-    """The operations that have no place in the order yet."""
+    """The operations that have not been linearized yet."""
 
     def __init__(self, operations: Sequence[Operation]) -> None:
         events: list[_Event] = []
@@ -91,14 +94,14 @@ class _Search:
 
     @property
     def is_over(self) -> bool:
-        """Those that nobody answered may be left out."""
+        """True once every completed operation is linearized. Operations without a response may be omitted."""
         return self._head.following is None
 
     def candidates(self, chosen: int) -> Iterator[_Event]:
-        """Which could come next: whatever was called before the first return.
+        """Yields the operations that could be linearized next: those called before the earliest remaining return.
 
-        Those that nobody answered come last: most of them had no effect, or not yet. Of those that are alike only the
-        first is tried, as nobody can tell which it was.
+        Operations without a response come last, because most of them had no effect. Of identical ones, only the first
+        is tried.
         """
         event = self._head.following
         while event is not None and event.answer is not None:
@@ -114,7 +117,7 @@ class _Search:
 
 
 def check(model: Model, operations: Sequence[Operation], *, steps_max: int = STEPS_MAX) -> Violation | None:
-    """None if the history is linearizable. Raises UndecidedError after `steps_max` steps."""
+    """Returns None if the history is linearizable. Raises UndecidedError after `steps_max` steps."""
     search = _Search(operations)
     state: Any = model.initial
     chosen = 0
@@ -129,7 +132,7 @@ def check(model: Model, operations: Sequence[Operation], *, steps_max: int = STE
         if event is not None:
             following = model.step(state, event.operation.call, event.operation.result)
             place = (chosen | 1 << event.number, following)
-            # Without an answer, to have had no effect and to be left out is the same.
+            # If an operation has no response and no effect, linearizing it is the same as omitting it.
             is_in_vain = event.answer is None and following == state
             if following is not None and place not in seen and not is_in_vain:
                 seen.add(place)

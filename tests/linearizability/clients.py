@@ -1,4 +1,4 @@
-"""Clients of one object, each of which waits for an answer before it asks again, and what they record."""
+"""Records the operations of clients that each have at most one request in flight."""
 
 import asyncio
 import random
@@ -8,13 +8,13 @@ from typing import Any
 from tests.linearizability.history import History
 from utils.rpc.errors import DeadlineExceeded, Unavailable
 
-# Shorter than a fault: some operations stay without an answer for ever.
+# Shorter than a fault, so that some operations time out with an unknown outcome.
 CALL_TIMEOUT_S = 1.0
 _THINKING_S = (0.01, 0.04)
 
 
 class Recorder:
-    """The operations of one object, until `is_over`."""
+    """Records the history of one object. Clients stop when `is_over` is set."""
 
     def __init__(self, choice: random.Random) -> None:
         self.history = History()
@@ -25,7 +25,7 @@ class Recorder:
         await asyncio.sleep(self.choice.uniform(*_THINKING_S))
 
     async def perform(self, client: str, call: Any, ask: Callable[[Any], Awaitable[Any]]) -> tuple[bool, Any]:
-        """Whether an answer came, and what it is."""
+        """Performs and records one operation. Returns (whether a response arrived, its result)."""
         called_at = self.history.call()
         try:
             result = await ask(call)

@@ -1,4 +1,4 @@
-"""One fault after the other, each healed before the next."""
+"""Injects faults one at a time, and repairs each before the next."""
 
 import asyncio
 import contextlib
@@ -12,9 +12,9 @@ from tests.linearizability.history import History
 from tests.linearizability.processes import ReplicatedProcesses
 from tests.linearizability.report import Report
 
-# Longer than any election timeout: whoever can elect another leader does.
+# Longer than any election timeout, so that a connected majority elects a new leader.
 _FAULT_S = 1.2
-# Whoever waits in vain asks again.
+# Longer than the call timeout, so that blocked clients retry before the next fault.
 _HEALTHY_S = 1.2 * CALL_TIMEOUT_S
 
 Fault = Callable[[ReplicatedProcesses, str], contextlib.AbstractAsyncContextManager[None]]
@@ -29,7 +29,7 @@ async def kill(processes: ReplicatedProcesses, victim: str) -> AsyncIterator[Non
 
 @contextlib.asynccontextmanager
 async def pause(processes: ReplicatedProcesses, victim: str) -> AsyncIterator[None]:
-    """Its clients and peers see it live, and hear nothing; it does not know that time has passed."""
+    """Pauses the process with SIGSTOP. Its connections stay open, but it does not respond."""
     processes.signal(victim, signal.SIGSTOP)
     yield
     processes.signal(victim, signal.SIGCONT)
@@ -39,7 +39,7 @@ async def pause(processes: ReplicatedProcesses, victim: str) -> AsyncIterator[No
 async def _cut(
     processes: ReplicatedProcesses, victim: str, *, peers: int = 2, hears: bool = False, is_heard: bool = False
 ) -> AsyncIterator[None]:
-    """From so many of its peers; clients still reach it."""
+    """Partitions the victim from `peers` of its peers, in one or both directions. Clients can still reach it."""
     others = [node_id for node_id in processes.node_ids if node_id != victim][:peers]
     if not is_heard:
         processes.network.cut([victim], others)
@@ -64,7 +64,7 @@ FAULTS: tuple[Fault, ...] = (
     _cut,
     partial(_cut, is_heard=True),
     partial(_cut, hears=True),
-    # The third node hears both.
+    # A partial partition: the third node stays connected to both others.
     partial(_cut, peers=1),
     kill_all,
 )
@@ -73,9 +73,9 @@ FAULTS: tuple[Fault, ...] = (
 async def inflict(
     processes: ReplicatedProcesses, choice: random.Random, histories: Sequence[History], *, answered_min: int = 0
 ) -> Report:
-    """Every fault, in an order that `choice` draws, always on the leader, while clients record in `histories`.
+    """Injects every fault into the current leader, in random order, while clients record `histories`.
 
-    The next fault waits for `answered_min` answers, or for ten times as long as usual. A busy machine needs longer.
+    After each fault, it waits for `answered_min` responses in each history, but at most ten times the usual interval.
     """
     first_term = (await processes.leader_status()).term
     answered = []

@@ -1,4 +1,4 @@
-"""What clients asked, when, and what they were told."""
+"""A history of client operations: each call, its result, and their order in real time."""
 
 import itertools
 from collections.abc import Iterator
@@ -11,16 +11,15 @@ class _Unknown:
         return "unknown"
 
 
-# The outcome of an operation that nobody answered: it may take effect at any time after its call, or never.
+# The result of an operation without a response. It may take effect at any time after its call, or never.
 UNKNOWN: Final = _Unknown()
 
 
 @dataclass(frozen=True)
 class Operation:
-    """`called_at` and `returned_at` are places in the one order in which the recorder saw calls and answers.
+    """`called_at` and `returned_at` are positions in the recorder's total order of calls and responses.
 
-    `returned_at`: None while nobody has answered, which may be for ever; then `result` is what others tell of it, or
-    UNKNOWN.
+    `returned_at` is None if no response arrived. `result` is then UNKNOWN, unless other operations reveal it.
     """
 
     client: str
@@ -32,20 +31,20 @@ class Operation:
 
 @dataclass
 class History:
-    """Of one object: the clients of one process record in it, so one counter orders everything."""
+    """The history of one object. All its clients run in one process, so a single counter orders their events."""
 
     operations: list[Operation] = field(default_factory=list)
     _moments: Iterator[int] = field(default_factory=itertools.count)
 
     def call(self) -> int:
-        """A call begins now: its moment."""
+        """Returns the logical timestamp of a call that starts now."""
         return next(self._moments)
 
     def answered(self, client: str, call: Any, called_at: int, result: Any) -> None:
         self.operations.append(Operation(client, call, called_at, next(self._moments), result))
 
     def unanswered(self, client: str, call: Any, called_at: int) -> None:
-        """Its client must not go on under the same name: it would do two things at once."""
+        """Records a call without a response. It stays pending, so its client must continue under a new name."""
         self.operations.append(Operation(client, call, called_at))
 
     @property

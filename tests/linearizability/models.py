@@ -1,4 +1,4 @@
-"""What the replicated register and the queue do when one client uses them at a time."""
+"""Sequential specifications of the replicated register and the order queue."""
 
 import dataclasses
 import itertools
@@ -8,25 +8,25 @@ from typing import Any
 
 from tests.linearizability.history import UNKNOWN, Operation
 
-# A register: its value and version. A version grows by one with each write.
+# A register's value and version. Each write increments the version.
 Register = tuple[str | None, int]
 
 
 @dataclass(frozen=True)
 class Read:
-    """Result: (value, version); (None, 0) for what was never written."""
+    """Returns (value, version), or (None, 0) if the register was never written."""
 
 
 @dataclass(frozen=True)
 class Write:
-    """Result: the version."""
+    """Writes the value, and returns the new version."""
 
     value: str
 
 
 @dataclass(frozen=True)
 class WriteAt:
-    """Only at that version. Result: the next version, or None if it was another."""
+    """A compare-and-set on the version. Returns the new version, or None on a version conflict."""
 
     value: str
     version: int
@@ -47,7 +47,8 @@ class RegisterModel:
 
 
 def without_unread_values(operations: Sequence[Operation]) -> list[Operation]:
-    """Writes that nobody answered and whose values nobody read are alike: what they wrote does not matter."""
+    """Gives the same value to all timed-out writes that were never read, so that the search treats them as identical.
+    """
     read = {one.result[0] for one in operations if isinstance(one.call, Read) and one.returned_at is not None}
     return [
         dataclasses.replace(operation, call=dataclasses.replace(operation.call, value="not read"))
@@ -61,7 +62,7 @@ def without_unread_values(operations: Sequence[Operation]) -> list[Operation]:
 
 @dataclass(frozen=True)
 class Enqueue:
-    """Result: the order's position. A second one changes nothing and tells the same."""
+    """Returns the order's position. Enqueueing the same order again changes nothing and returns the same position."""
 
     order: int
     quantity: int
@@ -69,7 +70,7 @@ class Enqueue:
 
 @dataclass(frozen=True)
 class Dequeue:
-    """Hands out the first orders but for those that are held. Result: the orders."""
+    """Returns up to `orders_max` pending orders by priority, skipping those in `held`."""
 
     held: tuple[int, ...]
     orders_max: int
@@ -77,14 +78,14 @@ class Dequeue:
 
 @dataclass(frozen=True)
 class Complete:
-    """Result: nothing."""
+    """Marks the order as completed, and returns nothing."""
 
     order: int
 
 
 @dataclass(frozen=True)
 class GetOrder:
-    """Result: "unknown", "pending" or "ended"."""
+    """Returns the order's state: "unknown", "pending" or "completed"."""
 
     order: int
 
@@ -98,7 +99,7 @@ class Waiting:
 
 @dataclass(frozen=True)
 class Queue:
-    """`waiting`: in the order of arrival. `last_position`: positions grow with arrival."""
+    """`waiting` is in arrival order. `last_position` is the position of the most recently enqueued order."""
 
     waiting: tuple[Waiting, ...] = ()
     ended: frozenset[int] = frozenset()
@@ -109,16 +110,15 @@ class Queue:
 
 
 class QueueModel:
-    """Priority: most books first, then arrival.
+    """A priority queue: orders with more books come first, and ties are broken by arrival.
 
-    An empty answer to Dequeue is always allowed: a poll whose leader changed is told to ask again, and says so by
-    handing out nothing.
+    Dequeue may always return nothing, because an empty response tells a poller to retry after a leader change.
     """
 
     initial = Queue()
 
     def __init__(self, positions: dict[int, int]) -> None:
-        """`positions`: of the orders that some answer has told. An Enqueue that none tells of has had no effect yet."""
+        """`positions` holds each position that any response reported. An order without one was never enqueued."""
         self._positions = positions
         in_order = [0, *sorted(positions.values())]
         self._position_before = dict(itertools.pairwise(in_order[::-1]))

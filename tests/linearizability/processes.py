@@ -1,4 +1,4 @@
-"""Three processes of a replicated service, with a network between them that can be cut, and faults for both."""
+"""Three processes of a replicated service, which tests can kill, pause and partition."""
 
 import asyncio
 import contextlib
@@ -17,7 +17,7 @@ from utils.pb.raft_pb2_grpc import RaftServiceStub
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 
-# Generous: reached only when something is broken.
+# This timeout is reached only when something is broken.
 WAIT_S_MAX = 100.0
 _STATUS_TIMEOUT_S = 0.5
 
@@ -25,12 +25,12 @@ _P = TypeVar("_P", bound="ReplicatedProcesses")
 
 
 class ReplicatedProcesses:
-    """Use `running`. `addresses`: where clients find the nodes. Clients are not behind the network that can be cut."""
+    """Start it with `running`. Clients connect to `addresses` directly, so partitions do not affect them."""
 
     def __init__(
         self, module: str, settings_of: Callable[[str, int, dict[str, str]], dict[str, str]], directory: Path
     ) -> None:
-        """`settings_of(node id, port, peers)`: the environment of a node."""
+        """`settings_of(node_id, port, peers)` returns a node's environment variables."""
         self.node_ids = ("node_1", "node_2", "node_3")
         ports = dict(zip(self.node_ids, reserve_ports(len(self.node_ids)), strict=True))
         self.addresses = {node_id: f"127.0.0.1:{port}" for node_id, port in ports.items()}
@@ -61,7 +61,7 @@ class ReplicatedProcesses:
         return (self._directory / f"{node_id}.log").read_text()
 
     async def leader(self) -> str:
-        """The id of the node that leads in the highest term, and is ready; waits for one."""
+        """Waits for a ready leader, and returns the id of the one with the highest term."""
         return (await self.leader_status()).node_id
 
     async def leader_status(self) -> GetRaftStatusResponse:
@@ -78,7 +78,7 @@ class ReplicatedProcesses:
         await self.network.close()
 
     async def status(self, node_id: str) -> GetRaftStatusResponse | None:
-        """None if it does not answer."""
+        """Returns None if the node does not respond."""
         channel = Channel(self.addresses[node_id])
         try:
             stub = RaftServiceStub(channel)
@@ -91,7 +91,7 @@ class ReplicatedProcesses:
 
 @contextlib.asynccontextmanager
 async def running(processes: _P) -> AsyncIterator[_P]:
-    """Starts all; entered once one leads."""
+    """Starts all nodes and waits for a leader. Kills them on exit."""
     await processes.network.start()
     try:
         for node_id in processes.node_ids:

@@ -1,4 +1,4 @@
-"""The queue: clients enqueue and ask, an executor takes orders and ends them."""
+"""The queue workload: shoppers enqueue and look up orders, and an executor dequeues and completes them."""
 
 import asyncio
 import contextlib
@@ -24,7 +24,7 @@ SHOPPERS = 3
 _ORDERS_AT_ONCE = 3
 _HELD_MAX = 6
 _QUANTITY_MAX = 5
-# At each fault.
+# The minimum numbers of responses and of dequeued orders per fault.
 _ANSWERED_MIN = 30
 _HANDED_OUT_MIN = 5
 
@@ -54,7 +54,7 @@ async def run(directory: Path, *, seed: int) -> Report:
 
 
 class QueueUsers:
-    """`positions`: of the orders, as any answer has told them."""
+    """The queue's clients. `positions` collects each order's position from all responses."""
 
     def __init__(self, recorder: Recorder, addresses: Sequence[str]) -> None:
         self.positions: dict[int, int] = {}
@@ -63,7 +63,7 @@ class QueueUsers:
         self._orders: list[int] = []
 
     async def shop(self, number: int) -> None:
-        """Enqueues orders, some of them twice, and asks what became of others."""
+        """Enqueues orders, some of them twice, and looks up the state of recent ones."""
         choice, lives = self._recorder.choice, 0
         async with _client(self._addresses, self.positions) as client:
             while not self._recorder.is_over:
@@ -79,7 +79,7 @@ class QueueUsers:
                 await self._recorder.think()
 
     async def execute(self) -> None:
-        """Takes orders, and ends some of those that it holds. There is one of its kind, as there is one leader."""
+        """Dequeues orders and completes some of them. Like the real system, the test has one active executor."""
         choice, lives = self._recorder.choice, 0
         held: list[int] = []
         async with _client(self._addresses, self.positions) as client:
@@ -97,14 +97,14 @@ class QueueUsers:
 
 
 class QueueClient:
-    """`positions`: learns where the orders are."""
+    """Runs the model's operations over gRPC, and records each order's position in `positions`."""
 
     def __init__(self, channel: ClusterChannel, positions: dict[int, int]) -> None:
         self._stub = OrderQueueServiceStub(channel)
         self._positions = positions
 
     async def ask(self, call: Enqueue | GetOrder | Dequeue | Complete) -> int | str | tuple[int, ...] | None:
-        """The result, as the model knows it. Raises Unavailable and DeadlineExceeded."""
+        """Performs the call, and returns its result in the model's format. Raises Unavailable or DeadlineExceeded."""
         match call:
             case Enqueue(order, quantity):
                 enqueued = await self._stub.Enqueue(enqueue_request(order, quantity), timeout=CALL_TIMEOUT_S)

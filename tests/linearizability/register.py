@@ -1,4 +1,4 @@
-"""Registers: keys of the database, each read and written by some clients at once."""
+"""The register workload: concurrent clients read and write a few database keys."""
 
 import asyncio
 import random
@@ -19,7 +19,7 @@ from utils.rpc.errors import FailedPrecondition, NotFound
 
 KEYS = ("note:1", "note:2", "note:3")
 CLIENTS_PER_KEY = 4
-# Of every key, at each fault.
+# The minimum number of responses per key and fault.
 _ANSWERED_MIN = 20
 
 
@@ -34,7 +34,7 @@ def _settings(node_id: str, port: int, peers: dict[str, str]) -> dict[str, str]:
         "DB_PORT": str(port),
         "DB_PEERS": ",".join(f"{peer}={address}" for peer, address in peers.items()),
         "ORDER_EXECUTOR": "127.0.0.1:1",
-        # Nodes that were away catch up by snapshots, too.
+        # Compact often, so that restarted nodes also catch up from snapshots.
         "SNAPSHOT_ENTRIES": "200",
     }
 
@@ -60,7 +60,7 @@ async def run(directory: Path, *, seed: int) -> Report:
 
 
 class RegisterClient:
-    """`identity`: what its writes are recognised by; another one after each write that nobody answered."""
+    """`identity` is the client id that deduplicates writes. After a timeout, the workload uses a new client."""
 
     def __init__(self, channel: ClusterChannel, key: str, identity: str) -> None:
         self.identity = identity
@@ -69,7 +69,7 @@ class RegisterClient:
         self._sequence = 0
 
     async def ask(self, call: Read | Write | WriteAt) -> tuple[str | None, int] | int | None:
-        """The result, as the model knows it. Raises Unavailable and DeadlineExceeded."""
+        """Performs the call, and returns its result in the model's format. Raises Unavailable or DeadlineExceeded."""
         match call:
             case Read():
                 return await self.read(pb.CONSISTENCY_LINEARIZABLE)
@@ -123,6 +123,6 @@ async def _use(key: str, number: int, recorder: Recorder, processes: ReplicatedP
 
 
 def _turned(addresses: Sequence[str], by: int) -> tuple[str, ...]:
-    """So that clients do not all ask the same node first."""
+    """Rotates the addresses, so that clients do not all contact the same node first."""
     by %= len(addresses)
     return (*addresses[by:], *addresses[:by])

@@ -1,4 +1,4 @@
-"""What a run has shown, and whether that is enough."""
+"""The statistics of a run, and the check that it had enough activity to be meaningful."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -8,15 +8,15 @@ from tests.linearizability.history import History
 
 @dataclass(frozen=True)
 class Report:
-    """`terms`: how many the cluster has gone through."""
+    """`terms` is the number of new Raft terms during the run."""
 
     histories: Sequence[History]
-    # Of each fault, until the next one: in the history in which they were fewest.
+    # For each fault, the number of responses before the next fault, in the history with the fewest.
     answered: Sequence[int]
     terms: int
 
     def require(self, *, answered_min: int) -> None:
-        """A history of little traffic, or without elections, is linearizable and proves nothing."""
+        """Fails if the run had too little traffic or too few elections, because it would be trivially linearizable."""
         for number, answered in enumerate(self.answered, start=1):
             assert answered >= answered_min, f"{answered} operations were answered at fault {number}: too few"
         assert self.terms * 2 >= len(self.answered), (

@@ -1,4 +1,4 @@
-"""Histories whose judgement is known."""
+"""Tests the linearizability checker on histories with a known verdict."""
 
 import itertools
 from collections.abc import Sequence
@@ -24,7 +24,7 @@ from tests.linearizability.models import (
 
 
 def history(*lines: tuple[int, int | None, Any, Any]) -> list[Operation]:
-    """(called at, returned at, call, result)."""
+    """Builds a history from (called_at, returned_at, call, result) tuples."""
     return [
         Operation(f"client {number}", call, called_at, returned_at, result)
         for number, (called_at, returned_at, call, result) in enumerate(lines)
@@ -57,7 +57,7 @@ FIRST, SECOND = (0, 1, Enqueue(1, 5), 10), (2, 3, Enqueue(2, 7), 20)
 AS_LARGE = (2, 3, Enqueue(2, 5), 20)
 ENDED = (4, 5, Complete(2), None)
 LOST_ORDER, TOLD = (0, None, Enqueue(3, 9), UNKNOWN), (4, 5, Dequeue((), 2), (3,))
-# With the positions that some answer has told.
+# Each case has the verdict, the positions that responses reported, and the operations.
 QUEUES = {
     "the larger order first": (True, POSITIONS, FIRST, SECOND, (4, 5, Dequeue((), 2), (2, 1))),
     "an order less than there are": (False, POSITIONS, FIRST, SECOND, (4, 5, Dequeue((), 2), (2,))),
@@ -115,7 +115,7 @@ def test_many_unanswered_writes_do_not_make_the_search_explode() -> None:
 
 
 def test_unanswered_writes_that_took_effect_unseen_do_not_make_the_search_explode() -> None:
-    """Every second version is that of a write that nobody answered and nobody read; the last answer is wrong."""
+    """Every other version comes from a timed-out write that was never read. The last read returns a wrong version."""
     recorded = History()
     for number in range(40):
         recorded.unanswered(f"lost {number}", Write(f"lost {number}"), recorded.call())

@@ -1,4 +1,4 @@
-"""What real processes answered while they were killed, paused and cut off from each other."""
+"""Checks the linearizability of real processes while they are killed, paused and partitioned."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -27,7 +27,7 @@ async def test_what_clients_are_told_is_linearizable(tmp_path: Path, run: Callab
 
 
 async def test_reads_that_may_be_stale_are_not_linearizable_and_the_checker_sees_it(tmp_path: Path) -> None:
-    """What a node that is cut off tells, if it is asked for whatever it has."""
+    """A negative control: a stale read from a partitioned leader must be reported as a violation."""
     history = History()
 
     async def record(client: register.RegisterClient, call: Read | Write) -> None:

@@ -1,4 +1,4 @@
-"""What proves too little is no success."""
+"""A run with too little activity must fail, even if its history is linearizable."""
 
 import contextlib
 import random
@@ -29,7 +29,7 @@ def test_what_proves_nothing_is_said(answered: list[int], terms: int, why: str) 
 
 
 class _Calm(ReplicatedProcesses):
-    """Nothing happens to them."""
+    """A stub cluster without processes, whose leader and term never change."""
 
     def __init__(self) -> None:
         pass

@@ -1,4 +1,4 @@
-"""A cluster of whole nodes in virtual time, as in the simulation. Only the test causes faults."""
+"""A cluster of complete RaftNodes in virtual time, as in the simulation, but with faults scripted by the test."""
 
 import asyncio
 import random
@@ -48,7 +48,7 @@ class Stage:
         return [other for other in self.nodes if other is not node]
 
     def ask(self, node: SimulatedNode, what: Callable[[RaftNode], Coroutine[Any, Any, Any]]) -> "asyncio.Task[Any]":
-        """Calls the node in its own process."""
+        """Runs `what(raft_node)` as a task in the node's simulated process."""
         assert node.raft is not None
         assert node.process is not None
         return node.process.context.run(self.loop.create_task, what(node.raft))
@@ -62,17 +62,17 @@ class Stage:
         self._network.separate([node.node_id], [other.node_id for other in self.others(node)])
 
     def mute(self, node: SimulatedNode) -> None:
-        """The node hears others, but they do not hear it."""
+        """Creates a one-way partition: the node receives messages, but those that it sends are lost."""
         for other in self.others(node):
             self._network.break_link(node.node_id, other.node_id)
 
     def deafen(self, node: SimulatedNode) -> None:
-        """Others hear the node, but it does not hear them."""
+        """Creates a one-way partition: the node's messages arrive, but it receives none."""
         for other in self.others(node):
             self._network.break_link(other.node_id, node.node_id)
 
     def clog(self, node: SimulatedNode) -> None:
-        """Holds the messages of the node back until `heal`."""
+        """Holds back the node's outgoing messages until `heal`."""
         for other in self.others(node):
             self._network.clog(node.node_id, other.node_id)
 
@@ -80,7 +80,7 @@ class Stage:
         self._network.heal()
 
     def all_agree(self) -> None:
-        """All nodes must come to the same state."""
+        """Checks that all nodes converge to the same state."""
         last = self.invariants.committed_index
         for node in self.nodes:
             self.run_while(lambda node=node: node.raft is None or node.raft.status.last_applied < last)

@@ -1,4 +1,4 @@
-"""Several real cores on a table. The test says whose time passes, which messages arrive, and who is down."""
+"""A cluster of RaftCores without I/O. The test controls each node's clock, message delivery and crashes."""
 
 from collections.abc import Callable, Mapping
 
@@ -9,11 +9,11 @@ from utils.raft.core.replication import CoreLimits
 
 
 class Node(Bench):
-    """A core and its disk, which holds everything at once."""
+    """A core with an in-memory disk on which writes are immediately durable."""
 
     def __init__(self, node_id: str, voters: str, terms: tuple[int, ...], term: int, limits: CoreLimits) -> None:
         """The node is in `term`, and its log has entries with these `terms`."""
-        # The longest timeout, because the tests decide who campaigns.
+        # Use the maximum election timeout, so that the test decides which node campaigns.
         timeout, log = 2 * ELECTION_TICKS, entries_of(*terms)
         super().__init__(node_id=node_id, voters=tuple(voters), term=term, log=log, timeout=timeout, limits=limits)
         self.is_down = False
@@ -55,7 +55,7 @@ class Table:
             node_id: Node(node_id, "".join(logs), terms, term, limits or CoreLimits())
             for node_id, terms in logs.items()
         }
-        # The messages on their way, in the order of sending.
+        # The messages in flight, oldest first.
         self.post: list[RaftMessage] = []
         self._cut_off: set[str] = set()
 
@@ -72,14 +72,14 @@ class Table:
             self[node_id].restart()
 
     def cut_off(self, *node_ids: str) -> None:
-        """These nodes reach nobody, and nobody reaches them. Messages on their way are lost."""
+        """Partitions each of these nodes from all others. Their messages in flight are lost."""
         self._cut_off = set(node_ids)
 
     def heal(self) -> None:
         self._cut_off = set()
 
     def step(self, sender: str, recipient: str, body: Body) -> None:
-        """Delivers a message that the test has made or kept."""
+        """Delivers a message that the test has built or saved."""
         self[recipient].core.step(RaftMessage(sender, recipient, body))
         self._work(recipient)
 
@@ -100,7 +100,7 @@ class Table:
         self.deliver()
 
     def deliver(self, takes: Callable[[RaftMessage], bool] = lambda _: True) -> None:
-        """Delivers all messages, and those that follow from them. Messages that `takes` refuses are lost."""
+        """Delivers messages until none is in flight. Drops those for which `takes` returns False."""
         while self.post:
             message = self.post.pop(0)
             ends = {message.sender, message.recipient}
@@ -110,17 +110,20 @@ class Table:
             self._work(message.recipient)
 
     def time_out(self, node_id: str) -> None:
-        """No node hears a leader any more, and this one campaigns first. Its requests are on their way."""
+        """Expires the election timeout of `node_id`, after the others' minimum timeout.
+
+        Its pre-votes stay in flight.
+        """
         others = [other for other in self.nodes if other != node_id and not self[other].leads()]
         self.tick(*others, ticks=ELECTION_TICKS)
         self.tick(node_id, ticks=2 * ELECTION_TICKS)
 
     def elect(self, node_id: str, *, without: str = "") -> None:
-        """Elects the node. The nodes in `without` do not hear of it, and what the leader sends first is lost."""
+        """Elects the node without involving the nodes in `without`. The new leader's first messages are dropped."""
         self.time_out(node_id)
         self._let_it_win(node_id, without)
         if not self[node_id].leads():
-            # The node first had to learn of a later term.
+            # The first attempt failed because the node's term was stale.
             self.tick(node_id, ticks=2 * ELECTION_TICKS)
             self._let_it_win(node_id, without)
         assert self[node_id].leads(), f"{node_id} is not elected"

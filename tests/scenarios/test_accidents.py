@@ -1,4 +1,4 @@
-"""What has gone wrong in other implementations of Raft, each as a scenario between real cores."""
+"""Known bugs of other Raft implementations, each replayed as a scenario on real cores."""
 
 from tests.scenarios.table import Table
 from tests.unit.raft.core.support import ELECTION_TICKS, HEARTBEAT_TICKS
@@ -14,7 +14,7 @@ from utils.raft.core.replication import CoreLimits
 
 
 def _c_lacks_what_is_compacted() -> Table:
-    """Of six entries c has the first, and a's log none: it needs the snapshot, in four chunks."""
+    """Leader a has compacted all six entries, and c has only the first. So c needs a four-chunk snapshot."""
     table = _three(limits=CoreLimits(bytes_per_chunk=4))
     table.cut_off("c")
     for _ in range(5):
@@ -26,7 +26,7 @@ def _c_lacks_what_is_compacted() -> Table:
 
 
 def _three(*, limits: CoreLimits | None = None) -> Table:
-    """a leads; all have and know its no-op."""
+    """Returns three nodes led by a. All have its no-op and know that it is committed."""
     table = Table({"a": (), "b": (), "c": ()}, limits=limits)
     table.elect("a")
     table.heartbeat("a")
@@ -42,7 +42,7 @@ def test_votes_of_an_older_term_that_arrive_late_elect_nobody_5_2() -> None:
         message = table.post.pop(0)
         table.step(message.sender, message.recipient, message.body)
     table.deliver(lambda message: not isinstance(message.body, RequestVoteResponse))
-    # Two votes of term 1 are on the way, and one of term 2 comes.
+    # Two votes for term 1 are delayed until a campaigns in term 2.
     table.tick("a", ticks=2 * ELECTION_TICKS)
     for peer in "bc":
         table.step(peer, "a", PreVoteResponse(2, granted=True))
@@ -61,7 +61,7 @@ def test_a_stale_append_entries_truncates_nothing_figure_2() -> None:
     early = next(message for message in table.post if message.recipient == "b")
     table.propose("a", b"second")
     table.deliver(lambda message: message.recipient == "b")
-    # b has acknowledged both, and knows neither as committed; the request for the first comes again.
+    # b has acknowledged both entries, but has not learned that they are committed. The first request is redelivered.
     acknowledged = list(table["b"].log)
     assert (len(acknowledged), table["b"].core.commit_index) == (3, 1)
     table.step("a", "b", early.body)
@@ -70,7 +70,7 @@ def test_a_stale_append_entries_truncates_nothing_figure_2() -> None:
 
 def test_a_follower_commits_no_further_than_the_leader_has_verified_figure_2_rule_5() -> None:
     table = _three()
-    # Of a's entry only c hears; a loses it with its disk's last write, and c is away while b leads.
+    # Only c receives a's entry. a crashes before the entry is durable, and c is down while b is elected.
     table.propose("a", b"of a deposed leader")
     table.deliver(lambda message: message.recipient == "c")
     table.crash("a", "c")
@@ -81,7 +81,7 @@ def test_a_follower_commits_no_further_than_the_leader_has_verified_figure_2_rul
     table.heartbeat("b")
     table.heartbeat("b")
     assert table["b"].core.commit_index == 3
-    # c is back with another entry at index 2; a heartbeat of b proves only index 1, and says that 3 is committed.
+    # c restarts with a conflicting entry at index 2. b's heartbeat verifies only index 1, but has commit index 3.
     table.restart("c")
     table.step("b", "c", AppendEntriesRequest(2, 1, 1, (), 3))
     assert table["c"].core.commit_index == 1
@@ -116,7 +116,7 @@ def test_an_old_answer_takes_no_match_index_back_5_3() -> None:
 def test_a_new_leader_serves_no_read_before_its_first_own_commit_8() -> None:
     table = _three()
     table.propose("a", b"written")
-    # It is committed, and b does not know it.
+    # The entry is committed, but b does not learn of the commit.
     table.deliver(lambda message: message.recipient != "c")
     assert table["a"].core.commit_index == 2
     assert table["b"].core.commit_index == 1
@@ -124,7 +124,7 @@ def test_a_new_leader_serves_no_read_before_its_first_own_commit_8() -> None:
     table.elect("b")
     read_id = table["b"].core.request_read()
     table._work("b")
-    # c confirms that b leads, and has not got its no-op yet.
+    # c confirms b's leadership, but does not have b's no-op yet.
     confirmation = AppendEntriesResponse(2, success=False, rejected_index=2, conflict_index=2, read_id=read_id)
     table.step("c", "b", confirmation)
     assert table["b"].confirmed_reads == []
@@ -139,7 +139,7 @@ def test_entries_that_come_while_a_snapshot_is_on_its_way_are_not_undone_by_it_7
     for number in range(7):
         table.propose("a", b"%d" % number)
     table.deliver(lambda message: message.recipient == "c")
-    # c has acknowledged them all, and a snapshot comes of what it does not yet know as committed.
+    # c has acknowledged all entries. It now receives a snapshot that ends beyond its commit index.
     log, base = list(table["c"].log), table["c"].base
     assert (len(log), table["c"].core.commit_index) == (8, 1)
     table.step("a", "c", InstallSnapshotRequest(1, 6, 1, b"", 0, b"state after 6", done=True))
@@ -151,7 +151,7 @@ def test_entries_are_appended_while_a_snapshot_is_sent_and_all_of_them_arrive_7(
     table = _c_lacks_what_is_compacted()
     table.tick("a", ticks=HEARTBEAT_TICKS)
     for number in range(20):
-        # One message at a time, and a proposal after each.
+        # Deliver one message at a time, with a proposal after each.
         if table.post:
             message = table.post.pop(0)
             table.step(message.sender, message.recipient, message.body)
@@ -186,7 +186,7 @@ def test_a_snapshot_of_which_a_part_was_lost_arrives_in_the_end_7() -> None:
 
 def test_a_follower_slower_than_compaction_gets_there_in_the_end_7() -> None:
     table = _c_lacks_what_is_compacted()
-    # At each step of c the leader commits more with b, and takes another snapshot.
+    # For every three messages to or from c, the leader commits another entry with b and compacts its log again.
     for _ in range(200):
         table.tick("a")
         to_c = [message for message in table.post if "c" in (message.sender, message.recipient)]
@@ -220,7 +220,7 @@ def test_a_node_that_comes_back_from_a_partition_disrupts_no_term_d_9_6() -> Non
 
 
 def test_a_node_that_comes_back_with_a_higher_term_is_heard_and_wins_nothing_5_4_1() -> None:
-    """Without pre-vote, of an older program: its term deposes the leader once; its short log wins no vote."""
+    """A node that raised its term without pre-vote deposes the leader once, but its short log wins no votes."""
     table = _three()
     table.cut_off("c")
     table.propose("a", b"missed by c")

@@ -1,4 +1,4 @@
-"""What callers are told by whole nodes is true, whatever happens to those: the accidents of the runtime."""
+"""Scenarios on complete nodes, which check that callers get correct outcomes under faults."""
 
 from collections.abc import Iterator
 
@@ -27,7 +27,7 @@ def test_a_waiter_is_told_what_became_of_its_own_command_and_not_of_that_at_its_
     stage.run_while(lambda: not all(other.done() for other in others))
     stage.heal()
     stage.run_while(lambda: not doomed.done())
-    # The new leader's no-op has the index that the doomed command had.
+    # The new leader's no-op took the index of the old leader's command.
     assert isinstance(doomed.exception(), ProposalDroppedError)
     stage.all_agree()
 
@@ -103,7 +103,7 @@ def test_a_read_at_a_leader_that_slept_while_another_took_over_is_not_answered()
     new = stage.leader(other_than=old)
     written = stage.propose(new)
     stage.run_while(lambda: not written.done())
-    # The first thing that it does when it goes on, before it hears anything: it still believes to lead.
+    # The old leader handles the read before any queued message, while it still believes that it is the leader.
     assert old.raft is not None
     assert old.raft.status.role is RaftRole.LEADER
     read = stage.ask(old, lambda raft: raft.read_barrier(timeout_s=1_000.0))

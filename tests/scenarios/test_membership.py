@@ -1,4 +1,4 @@
-"""Accidents of changing membership, played with real cores (dissertation, chapter 4)."""
+"""Known hazards of membership changes, replayed on real cores (dissertation, chapter 4)."""
 
 import pytest
 
@@ -10,13 +10,13 @@ from utils.raft.errors import MembershipBusyError
 
 
 def _change(table: Table, leader: str, change: Change) -> None:
-    """What the leader then sends is on the way."""
+    """Starts a membership change, and leaves the leader's messages in flight."""
     table[leader].core.change_membership(change)
     table._work(leader)
 
 
 def _led_by_a(*node_ids: str) -> Table:
-    """a leads, and everybody has what it has committed."""
+    """Returns a cluster led by a, in which every node has all committed entries."""
     table = Table(dict.fromkeys(node_ids, (1,)), term=1)
     table.elect("a")
     for _ in range(3):
@@ -25,12 +25,12 @@ def _led_by_a(*node_ids: str) -> Table:
 
 
 def test_two_leaders_with_a_change_each_in_flight_have_no_majorities_apart_4_1() -> None:
-    """a removes d, and b, elected without knowing, removes a: a and c would be a majority for one, b and d for one."""
+    """Leader a removes d. Then b is elected and removes a. {a, c} and {b, d} must not both act as majorities."""
     table = _led_by_a("a", "b", "c", "d")
     _change(table, "a", Remove("d"))
     table.crash("a")
     table.elect("b")
-    # The condition of 2015: without an entry of its own term b would remove a with the help of d alone.
+    # Ongaro's 2015 correction: b must first commit in its own term, or b and d alone could commit a's removal.
     with pytest.raises(MembershipBusyError):
         table["b"].core.change_membership(Remove("a"))
     table.heartbeat("b")
@@ -38,7 +38,7 @@ def test_two_leaders_with_a_change_each_in_flight_have_no_majorities_apart_4_1()
     _change(table, "b", Remove("a"))
     table.deliver(lambda message: "c" not in {message.sender, message.recipient})
     assert table["b"].core.commit_index == table["b"].core.last_index
-    # By its own configuration c is all that a needs; but c has b's entry, which a lacks.
+    # In a's configuration, c's vote would elect a. But c refuses, because it has b's entry and a does not.
     table.restart("a")
     table.time_out("a")
     table.deliver(lambda message: {message.sender, message.recipient} == {"a", "c"})
@@ -56,7 +56,7 @@ def test_a_learner_votes_when_it_is_a_voter_by_a_configuration_that_it_has_not_s
     table.deliver(lambda message: message.recipient != "d")
     assert table["a"].core.commit_index == table["a"].core.last_index
     assert set(table["d"].core.configuration.learners) == {"d"}
-    # The learner's is the vote that is missing to a majority of three.
+    # b needs d's vote for a majority of three, although d still considers itself a learner.
     table.crash("a")
     table.elect("b")
     assert table["d"].hard_state.voted_for == "b"
@@ -70,7 +70,7 @@ def test_the_others_go_on_at_once_when_a_leader_removes_itself_4_2_2() -> None:
     assert not table["a"].leads()
     [leader] = [node for node in table.nodes.values() if node.leads()]
     assert (leader.node_id in {"b", "c"}, leader.core.current_term) == (True, term + 1)
-    # No time has passed: nobody had to miss a leader.
+    # No tick has passed, so the election did not wait for a timeout.
 
 
 def test_a_removed_node_that_comes_back_with_a_high_term_disturbs_nobody_4_2_3() -> None:
@@ -86,7 +86,7 @@ def test_a_removed_node_that_comes_back_with_a_high_term_disturbs_nobody_4_2_3()
     table.heal()
     table.tick("c", ticks=100)
     table.deliver()
-    # Of an older program it would not ask first.
+    # The removed node requests votes without a pre-vote, as an implementation without pre-vote would.
     for peer in "ab":
         table.step("c", peer, RequestVoteRequest(8, 9, 8))
     table.deliver()

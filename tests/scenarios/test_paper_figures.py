@@ -1,4 +1,4 @@
-"""Figures 7 and 8 of the Raft paper (extended version), played with real cores."""
+"""Figures 7 and 8 of the Raft paper (extended version), replayed on real cores."""
 
 import pytest
 
@@ -35,7 +35,7 @@ def test_a_leader_brings_a_log_that_misses_or_has_extra_entries_to_its_own_5_3_f
 
 
 def _figure_8_c() -> Table:
-    """a leads in term 4; its entry 2, of term 2, is now on a majority; nothing of term 4 has left it."""
+    """Sets up figure 8 (c): a is the leader in term 4, has an entry of term 2, and has replicated nothing of term 4."""
     table = Table({"a": (1, 2), "b": (1, 2), "c": (1,), "d": (1,), "e": (1,)}, term=2)
     # (b) e is elected in term 3 by c and d, appends an entry at index 2 and crashes.
     table.crash("a")
@@ -60,7 +60,7 @@ def test_an_entry_of_an_older_term_on_a_majority_may_still_be_overwritten_5_4_2_
     table.tick("a", ticks=HEARTBEAT_TICKS)
     table.deliver(_carries_no_entry_of_term_4)
     assert [table[node_id].terms[:2] for node_id in "abc"] == [(1, 2)] * 3
-    # Entry 2 is on three of five disks, and nobody may call it committed.
+    # Entry 2 is on three of five disks, but no node may consider it committed.
     assert all(not node.committed for node in table.nodes.values())
     table.crash("a")
     table.restart("e")
@@ -78,7 +78,7 @@ def test_once_an_entry_of_its_own_term_is_on_a_majority_all_before_it_is_committ
     assert [entry.term for entry in table["a"].committed] == [1, 2, 4]
     table.crash("a")
     table.restart("d", "e")
-    # e cannot win: a majority holds what it lacks. However often it tries.
+    # e can never win, because a majority has entries that it lacks.
     table.time_out("e")
     for _ in range(3):
         table.deliver()

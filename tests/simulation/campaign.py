@@ -1,4 +1,4 @@
-"""Plays many seeds on all cores, and prints the progress and every failure."""
+"""Runs many seeds on all cores, and prints the progress and every failure."""
 
 import collections
 import dataclasses
@@ -15,10 +15,10 @@ import structlog
 from tests.simulation.simulation import Report, Simulation, SimulationFailed
 
 _SEEDS_PER_TASK = 5
-# Garbage collection is off in these processes. Their memory is freed when they end, which costs less.
+# Workers run without garbage collection. Replacing a worker after a few tasks frees its memory more cheaply.
 _TASKS_PER_PROCESS = 8
 _PROGRESS_EVERY_S = 10.0
-# Seeds in which too little happens do not count. So a run may play this many for each one that it needs.
+# Seeds with too little activity do not count, so a run may try up to this many seeds for each one required.
 _SEEDS_PLAYED_PER_COUNTED_MAX = 2
 
 
@@ -49,7 +49,7 @@ class Findings:
 
 
 def run(first_seed: int, seeds: int) -> Findings:
-    """Plays seeds from `first_seed` on until `seeds` of them count."""
+    """Runs consecutive seeds from `first_seed` until `seeds` of them have had enough activity to count."""
     findings = Findings()
     began = shown = time.monotonic()
     cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
@@ -69,7 +69,7 @@ def run(first_seed: int, seeds: int) -> Findings:
 
 
 def silence_logs() -> None:
-    """The nodes log as in production, but only a broken invariant is worth reading here."""
+    """Suppresses the nodes' production logs, which would drown out invariant violations."""
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(50))
 
 

@@ -1,4 +1,4 @@
-"""A log as one hash for each entry. Each hash stands for all entries up to there."""
+"""Represents a log as a hash chain: each entry's hash covers the whole log up to that entry."""
 
 from collections.abc import Iterable
 
@@ -18,12 +18,12 @@ class HashChain:
         return self.base_index + len(self._hashes) - 1
 
     def begin_at(self, base_index: int, base_hash: int) -> None:
-        """A snapshot replaces the whole log, which now begins after `base_index`."""
+        """Empties the log, which now starts after `base_index`, as when a snapshot is installed."""
         self.base_index = base_index
         self._hashes = [base_hash]
 
     def put(self, entries: Iterable[LogEntry]) -> None:
-        """Appends consecutive entries. They replace everything from the index of the first one on."""
+        """Appends consecutive entries, overwriting the log from their first index on."""
         for entry in entries:
             assert self.base_index < entry.index <= self.last_index + 1, f"entry {entry.index} leaves a gap"
             position = entry.index - self.base_index
@@ -35,5 +35,5 @@ class HashChain:
         return self._hashes[index - self.base_index] if self.base_index <= index <= self.last_index else None
 
     def holds(self, index: int, prefix: int) -> bool:
-        """Returns whether the log has this hash there. What a snapshot covers was compared when the snapshot came."""
+        """Returns True if the log has hash `prefix` at `index`, or a snapshot (checked on arrival) covers `index`."""
         return index < self.base_index or self.at(index) == prefix

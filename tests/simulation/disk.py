@@ -1,7 +1,7 @@
-"""A disk that holds every byte of its files, and loses what was not synced when the power fails.
+"""An in-memory file system that can lose unsynced data in a power failure.
 
-It does what file systems do. Each write that was not synced survives whole, in part, or not at all, independently of
-the others. Changes of names survive in their order, up to any one of them.
+Each unsynced write survives completely, partly or not at all, independently of the others. Of the unsynced directory
+changes (create, rename, remove), a random prefix survives.
 """
 
 import errno
@@ -17,7 +17,7 @@ _Change = Callable[[bytearray], None]
 
 
 class _Inode:
-    """The bytes of a file, as programs see them and as the disk has them."""
+    """A file's contents: `seen` is what reads return (the page cache), and `durable` is what has been synced."""
 
     def __init__(self) -> None:
         self.seen = bytearray()
@@ -46,16 +46,16 @@ class _Inode:
 
 
 class SimulatedFiles:
-    """A `utils.raft.io.files.Files`. Outlives the processes that use it."""
+    """Implements `utils.raft.io.files.Files`. The contents survive the simulated process."""
 
     def __init__(self) -> None:
         self._seen: dict[str, _Inode] = {}
         self._durable: dict[str, _Inode] = {}
-        # Changes of names. A rename is a single change.
+        # Unsynced directory changes. A rename is one atomic change.
         self._unsynced: list[dict[str, _Inode | None]] = []
         self._is_locked = False
         self.is_full = False
-        # The point where the power fails next, and the one where the disk reports an error.
+        # The crash points at which to inject a power failure and an I/O error.
         self.cuts_at: str | None = None
         self.fails_at: str | None = None
         self.cuts: Counter[str] = Counter()
@@ -100,7 +100,7 @@ class SimulatedFiles:
         self._unsynced.clear()
 
     def kill(self) -> None:
-        """The process that used the files has died, but the machine runs on."""
+        """Simulates a process crash: the lock is released, and the page cache survives."""
         self._is_locked = False
 
     def cut_power(self, rng: random.Random) -> None:
@@ -126,7 +126,7 @@ class SimulatedFiles:
         return {name: inode.seen for name, inode in self._seen.items()}
 
     def point(self, label: str) -> None:
-        """The disk is about to do what `label` says. Raises PowerCut or OSError if a fault was planned here."""
+        """Marks a crash point. Raises PowerCut or OSError if a fault is scheduled for `label`."""
         if self.cuts_at == label:
             self.cuts[label] += 1
             raise PowerCut(label)
@@ -151,7 +151,7 @@ class SimulatedFile:
         self._inode.write(data, position)
 
     def truncate(self, size: int) -> None:
-        """Writes zeros from `size` on. The storage treats them like the end of the file."""
+        """Fills the file with zeros from `size` on, which the storage treats as the end of the file."""
         self._inode.write(bytes(len(self._inode.seen) - size), size)
 
     def sync(self) -> None:
@@ -161,7 +161,7 @@ class SimulatedFile:
     sync_data = sync
 
     def close(self) -> None:
-        """Does not sync."""
+        """Closing a file does not sync it."""
 
 
 class _Lock(SimulatedFile):
@@ -187,5 +187,5 @@ def _rename(names: dict[str, _Inode], change: dict[str, _Inode | None]) -> None:
 
 
 def _kind(path: Path) -> str:
-    """log or snapshot"""
+    """Returns "log" or "snapshot", from the file's name."""
     return path.name.partition("-")[0]

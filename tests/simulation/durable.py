@@ -1,4 +1,4 @@
-"""Checks that the real storage reads back everything that it called durable, after any crash."""
+"""Checks that after any crash the real storage recovers every write that it acknowledged."""
 
 import dataclasses
 from collections.abc import Callable, Sequence
@@ -28,14 +28,14 @@ class _Log:
 
 
 class Witness:
-    """Knows what the disk of one node must hold."""
+    """A model of what one node's disk must contain."""
 
     def __init__(self, node_id: str, prefix: Callable[[int], int]) -> None:
         """`prefix(index)` returns the hash of the committed log up to `index`."""
         self._node_id = node_id
         self._prefix = prefix
         self._promised = _Log(HardState(), LogBase())
-        # The log after a write that has not returned yet. After a crash the disk may hold it, or not.
+        # The log including the write in progress. After a crash, that write may or may not have survived.
         self._attempted: _Log | None = None
         self._snapshot_index = 0
         self.chain = HashChain()
@@ -63,7 +63,7 @@ class Witness:
         self._snapshot_index = max(self._snapshot_index, snapshot.last_included_index)
 
     def recovered(self, state: StoredState) -> None:
-        """The disk must hold what was promised, or what was attempted, and nothing else."""
+        """Checks that the recovered state is the acknowledged one, with or without the write that was in progress."""
         snapshot_index = state.snapshot.last_included_index
         require(snapshot_index >= self._snapshot_index, "a durable snapshot stays", f"{self._node_id}: it is gone")
         self._snapshot_index = snapshot_index
@@ -75,7 +75,7 @@ class Witness:
         self._begin_chain()
 
     def _kept(self, log: _Log, snapshot: RaftSnapshot) -> tuple[LogEntry, ...]:
-        """A log that contradicts the snapshot does not count. The snapshot was to replace it."""
+        """Returns the entries expected after the snapshot: none if the log conflicts with the snapshot."""
         index = snapshot.last_included_index
         contradicts = any(e.index == index and e.term != snapshot.last_included_term for e in log.entries)
         return () if contradicts else log.after(index)
@@ -87,7 +87,7 @@ class Witness:
 
 
 class WitnessedStorage:
-    """Passes each call on to a real storage, and tells the witness about it."""
+    """Forwards each call to a real storage, and records it in the witness."""
 
     def __init__(self, storage: Storage, witness: Witness) -> None:
         self._storage = storage

@@ -1,4 +1,4 @@
-"""The faults: power cuts at every point of a disk's work, restarts, pauses, partitions, bad networks and bad disks."""
+"""Injects random faults: power failures, restarts, pauses, partitions, unreliable networks and failing disks."""
 
 from collections.abc import Callable, Sequence
 
@@ -11,7 +11,7 @@ _LONGEST_BETWEEN_FAULTS_US = 1_500_000
 _LONGEST_FAULT_US = 1_500_000
 _LONGEST_WEATHER_US = 3_000_000
 
-# The points where the power may fail on purpose: each change on the disk (disk.py), and before and after all of them.
+# Where a power failure can be injected: at each disk operation (disk.py), and before and after each storage call.
 CRASH_POINTS = (
     BEFORE_WORK,
     AFTER_WORK,
@@ -57,7 +57,7 @@ class Faults:
         self._soon(_LONGEST_BETWEEN_FAULTS_US, self._strike)
 
     def end(self) -> None:
-        """Ends all faults for good."""
+        """Repairs all faults and injects no more."""
         self._is_over = True
         self._network.heal()
         self._network.loss = self._network.duplication = 0.0
@@ -78,7 +78,7 @@ class Faults:
         self._world.loop.schedule(self._rng.randint(1, longest_us), action, *args)
 
     def _went_down(self, node: SimulatedNode) -> None:
-        """Starts the node again later."""
+        """Schedules the node's restart."""
         self._soon(1_000 if self._is_over else _LONGEST_FAULT_US, self._revive, node)
 
     def _revive(self, node: SimulatedNode) -> None:
@@ -91,12 +91,12 @@ class Faults:
             node.resume()
 
     def _victim(self) -> SimulatedNode:
-        """Chooses a leader more often than other nodes."""
+        """Chooses a node for a fault, with a bias towards leaders."""
         leaders = [node for node in self._nodes if node.leads]
         return self._rng.choice(leaders if leaders and self._rng.random() < 0.5 else self._nodes)
 
     def _change_weather(self) -> None:
-        """Messages may be delayed by more than an election timeout, so that old ones keep arriving."""
+        """Draws new loss rates and delays. Messages can outlive an election, so stale ones keep arriving."""
         if self._is_over:
             return
         self._network.loss = self._rng.choice((0.0, 0.01, 0.1, 0.3))
@@ -119,7 +119,7 @@ class Faults:
                 node.cut_power()
 
     def _cut_power_at_a_point(self) -> None:
-        """The power fails when the node reaches that point."""
+        """Schedules a power failure for when a node reaches a random crash point."""
         self._victim().files.cuts_at = self._rng.choice(CRASH_POINTS)
 
     def _kill_one(self) -> None:
@@ -147,7 +147,7 @@ class Faults:
             spares[0].start()
 
     def _remove_a_node(self) -> None:
-        """Removes any voter, but keeps three. The removed node runs on, and must not disrupt the others."""
+        """Removes a random voter if more than three exist. The removed node keeps running, and must disrupt nothing."""
         for leader in [node for node in self._nodes if node.leads]:
             assert leader.core is not None
             voters = list(leader.core.configuration.voters)
@@ -155,14 +155,14 @@ class Faults:
                 leader.change_membership(Remove(self._rng.choice(voters)), done=lambda: None)
 
     def _replace_a_node(self) -> None:
-        """Only once in a run. If several disks were lost, a majority could be gone."""
+        """Wipes one node's disk, at most once per run: losing several disks could lose a majority."""
         if not self._is_any_replaced:
             self._is_any_replaced = True
             self._rng.choice([node for node in self._nodes if not node.is_spare]).lose_disk()
             self._world.happened["lost disks"] += 1
 
     def _suspect_a_leader(self) -> None:
-        """The followers suspect a leader without a reason."""
+        """Makes the followers falsely suspect that their leader is down."""
         for node in self._nodes:
             if node.raft is not None and node.core is not None and node.core.leader_id is not None:
                 node.raft._owner.tell(lambda core: core.suspect(core.leader_id or ""))
@@ -183,7 +183,7 @@ class Faults:
     # The network
 
     def _partition(self) -> None:
-        """Separates the nodes into two sides. Sometimes one node still hears both."""
+        """Partitions the nodes into two groups. Sometimes one node stays connected to both."""
         nodes = [node.node_id for node in self._nodes]
         self._rng.shuffle(nodes)
         cut = self._rng.randint(1, len(nodes) - 1)
@@ -192,13 +192,13 @@ class Faults:
         self._soon(_LONGEST_FAULT_US, self._network.heal)
 
     def _break_links(self) -> None:
-        """Breaks links in one direction only."""
+        """Creates one-way partitions on random links."""
         for sender, recipient in self._some_links():
             self._network.break_link(sender, recipient)
         self._soon(_LONGEST_FAULT_US, self._network.heal)
 
     def _clog_links(self) -> None:
-        """Messages on these links wait, and then arrive all at once."""
+        """Holds back the messages on random links, and later delivers them in a burst."""
         for sender, recipient in self._some_links():
             self._network.clog(sender, recipient)
         self._soon(_LONGEST_FAULT_US, self._network.heal)

@@ -1,7 +1,6 @@
-"""What must hold after every step, whatever the faults are (paper, figure 3).
+"""The invariants that must hold after every step, under any faults.
 
-Besides the promises of Raft, it checks those of the runtime: disks keep what they have taken, and callers are told the
-truth.
+They cover Raft's safety properties (paper, figure 3), durability, and the correctness of the outcomes that callers get.
 """
 
 from collections import Counter
@@ -13,12 +12,12 @@ from utils.raft.core.core import RaftCore
 from utils.raft.core.messages import EntryKind, LogEntry, RaftMessage, RequestVoteRequest, RequestVoteResponse
 from utils.raft.core.ready import HardState, RaftRole
 
-# How often the whole state is compared, in entries. The digest is compared after every entry.
+# The full state is compared once per this many entries. The digest is compared after every entry.
 _STATE_EVERY = 64
 
 
 class InvariantViolated(AssertionError):
-    """A promise was broken."""
+    """A safety property does not hold."""
 
 
 def require(holds: bool, promise: str, detail: object) -> None:
@@ -27,13 +26,13 @@ def require(holds: bool, promise: str, detail: object) -> None:
 
 
 class Invariants:
-    """Watches all nodes from outside, and remembers what they have forgotten."""
+    """Observes all nodes, and keeps the history that they lose through crashes and compaction."""
 
     def __init__(self, durable_logs: Callable[[], Mapping[str, Iterable[HashChain]]]) -> None:
-        """`durable_logs()` returns what the disks of each node hold, by node id."""
+        """`durable_logs()` returns the durable logs of each node, by node id."""
         self._durable_logs = durable_logs
         self._leaders: dict[int, str] = {}
-        # By voter and term. Votes from lost disks may still be on their way.
+        # Keyed by (voter, term). Votes cast before a disk was lost are kept apart, because they may still be in flight.
         self._votes: dict[tuple[str, int], str] = {}
         self._votes_of_lost_disks: set[tuple[str, int, str]] = set()
         self._prefixes: dict[tuple[int, int], int] = {}
@@ -65,7 +64,7 @@ class Invariants:
     # The logs
 
     def entries_taken(self, log: HashChain, entries: Iterable[LogEntry]) -> None:
-        """Log Matching: entries with the same index and term have the same log before them."""
+        """Checks Log Matching: entries with the same index and term are preceded by the same entries."""
         for entry in entries:
             prefix = log.at(entry.index)
             assert prefix is not None
@@ -73,7 +72,7 @@ class Invariants:
             require(known == prefix, "log matching", f"two logs differ at or before {entry.index} of term {entry.term}")
 
     def elected(self, node_id: str, term: int, log: HashChain, voters: Collection[str]) -> None:
-        """Election Safety and Leader Completeness. The leader must have the votes of a majority in its term."""
+        """Checks Election Safety, Leader Completeness, and that a majority voted for the leader in its term."""
         leader = self._leaders.setdefault(term, node_id)
         require(leader == node_id, "election safety", f"{leader} and {node_id} both lead in term {term}")
         votes = sum(
@@ -89,10 +88,10 @@ class Invariants:
                 return
 
     def committed(self, log: HashChain, previous_index: int, voters_before: Collection[str], core: RaftCore) -> None:
-        """Commit indexes never decrease, all nodes agree, and a majority of the disks holds what is committed.
+        """Checks that the commit index never decreases, all nodes agree, and committed entries are on a majority.
 
-        `voters_before` are the voters at the last check. In one round the node may count a response by them, and then
-        append another configuration.
+        `voters_before` are the voters at the previous check. Within one round, a node may commit under that
+        configuration and then append a new one.
         """
         index = core.commit_index
         require(index >= previous_index, "commit never regresses", f"{previous_index} to {index}")
@@ -100,7 +99,7 @@ class Invariants:
             term = core._state.log.term_at(index)
             detail = f"{index} is of term {term}, not {core.current_term}"
             require(term == core.current_term, "commit by counting only in the own term", detail)
-        # Entries before an installed snapshot were compared together with it.
+        # Entries that an installed snapshot covers were checked when it was installed.
         for position in range(max(previous_index + 1, log.base_index), index + 1):
             prefix = log.at(position)
             assert prefix is not None
@@ -122,7 +121,7 @@ class Invariants:
             self._note_commit(entry)
 
     def message_sent(self, message: RaftMessage, durable: HardState) -> None:
-        """A node votes once in a term, and its vote is durable before it leaves."""
+        """Checks that a node votes once per term, and that the vote is durable before it is sent."""
         match message.body:
             case RequestVoteRequest(term=term):
                 candidate = message.sender
@@ -137,10 +136,10 @@ class Invariants:
         require(is_durable, "durable vote", f"{message.sender} says it voted in {term}, its disk: {durable}")
 
     def disk_lost(self, node_id: str) -> None:
-        """From now on, the node with this name may vote again in a term in which it has voted.
+        """Allows the replacement of `node_id` to vote again in terms in which the old node voted.
 
-        It does so only after it was removed, and then its old votes elect nobody (utils/raft/README.md, replacing a
-        node that lost its disk). Otherwise `elected` would see two leaders. Until then its old votes count.
+        The replacement votes only after the old node's removal, when the old votes can no longer elect a leader (see
+        utils/raft/README.md). `elected` would detect a second leader. Until the removal, the old votes still count.
         """
         for term in [term for voter, term in self._votes if voter == node_id]:
             self._votes_of_lost_disks.add((node_id, term, self._votes.pop((node_id, term))))
@@ -148,7 +147,7 @@ class Invariants:
     # The state machines
 
     def applied(self, node_id: str, index: int, machine: SimulatedMachine) -> None:
-        """State Machine Safety. It compares the digest of everything applied so far, and sometimes the whole state."""
+        """Checks State Machine Safety by the digest of all applied commands, and periodically by the full state."""
         if index == 0:
             known = machine.digest in self._digests.values()
             require(known, "state machine safety", f"{node_id} got a snapshot of a state that nobody was in")
@@ -163,10 +162,10 @@ class Invariants:
         state = machine.state
         require(self._states.setdefault(index, state) == state, "state machine safety", f"{node_id}'s state at {index}")
 
-    # What callers are told
+    # The outcomes that callers get
 
     def told_result(self, number: int, result: Applied, committed_before: int) -> None:
-        """The command is committed once and at that index, after everything that was committed when it was proposed."""
+        """Checks that the command was committed at the reported index, after all commits that preceded its proposal."""
         index = self._index_of_command.get(number)
         detail = f"command {number} is at {index}, its caller was told {result.index}"
         require(index == result.index, "a result is true", detail)
@@ -175,14 +174,14 @@ class Invariants:
         self.outcomes["result"] += 1
 
     def told_never(self, number: int, outcome: str) -> None:
-        """The command must never be applied."""
+        """Checks that a command reported as refused or dropped is never committed."""
         detail = f"command {number} was {outcome}, and is committed"
         require(number not in self._index_of_command, "dropped means never applied", detail)
         self._never.add(number)
         self.outcomes[outcome] += 1
 
     def read_done(self, node_id: str, last_applied: int, committed_before: int) -> None:
-        """Linearizable: a read sees everything that was committed on any node when it began."""
+        """Checks linearizability: a read sees every entry that was committed on any node before the read began."""
         detail = f"{node_id} reads at {last_applied}; {committed_before} was committed before"
         require(last_applied >= committed_before, "linearizable read", detail)
         self.outcomes["read"] += 1

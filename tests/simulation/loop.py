@@ -1,8 +1,8 @@
-"""An event loop in virtual time. Code runs as on asyncio's own loop, but always in the same order.
+"""A deterministic asyncio event loop in virtual time.
 
-Each callback belongs to the process in whose context it was scheduled, or to the world around the processes. After a
-process is killed, none of its callbacks runs. While it is stopped, they wait. Its clock may be fast or slow. Executors
-do the work of the disk: each call happens at once, after a delay.
+Each callback belongs to the simulated process that scheduled it, or to the simulator. A killed process's callbacks are
+dropped, and a paused process's callbacks wait. Each process's clock may run fast or slow. Executor calls model disk
+I/O: each runs atomically after a delay.
 """
 
 import asyncio
@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Callable, Coroutine, Generator
 from typing import Any, NoReturn, cast
 
-# The points before and after each call to the disk.
+# The crash points before and after each storage call.
 BEFORE_WORK = "before persisting"
 AFTER_WORK = "persisted, nothing sent"
 
@@ -22,15 +22,15 @@ _PROCESS: contextvars.ContextVar["Process | None"] = contextvars.ContextVar("pro
 
 
 class PowerCut(BaseException):
-    """The power fails in the middle of a disk's work."""
+    """A simulated power failure during a disk operation."""
 
 
 class ProcessEnded(BaseException):
-    """`end_process` raises it in a simulation, because it must not return."""
+    """Raised by the simulated `end_process`, which must not return."""
 
 
 class Process:
-    """One run of a node, from its start to its end."""
+    """One incarnation of a node, from its start until it exits or crashes."""
 
     def __init__(
         self,
@@ -42,9 +42,9 @@ class Process:
         ended: Callable[[int, BaseException], None],
         join: Callable[[], Coroutine[Any, Any, None]],
     ) -> None:
-        """`point(label)` may raise PowerCut, and then `power_failed()` is called.
+        """`point(label)` marks a crash point. If it raises PowerCut, `power_failed()` is called.
 
-        `ended(status, error)` is called if the process ends itself. `join()` returns once the node is a learner.
+        `ended(status, error)` is called if the process exits on its own. `join()` returns once the node is a learner.
         """
         self.clock_rate = clock_rate
         self.disk_delay_us = disk_delay_us
@@ -55,7 +55,7 @@ class Process:
         self.is_alive = True
         self.is_stopped = False
         self.backlog: list[Handle] = []
-        # When the single thread of each executor has finished its work.
+        # The virtual time at which each executor's single thread becomes idle.
         self.executors_free_at: dict[Any, int] = {}
         self.context = contextvars.copy_context()
         self.context.run(_PROCESS.set, self)
@@ -88,14 +88,14 @@ class SimulatedLoop:
 
     def __init__(self) -> None:
         self.now_us = 0
-        # The error of a task that found a broken invariant. It ends the run.
+        # Set by a task that detects an invariant violation. It aborts the run.
         self.failure: BaseException | None = None
         self._ready: deque[Handle] = deque()
         self._agenda: list[tuple[int, int, Handle]] = []
         self._order = itertools.count()
 
     def run_until(self, end_us: int) -> None:
-        """Runs everything that is due until then. Raises what a callback raises, and `failure`."""
+        """Runs all callbacks due by `end_us`. Raises any callback's exception, or `failure` once it is set."""
         asyncio._set_running_loop(self._as_loop)
         try:
             while True:
@@ -112,16 +112,16 @@ class SimulatedLoop:
             asyncio._set_running_loop(None)
 
     def schedule(self, delay_us: int, action: Callable[..., Any], *args: Any) -> None:
-        """Calls `action` outside of all processes, after a delay in the world's time."""
+        """Calls `action` outside any simulated process, after a delay in global virtual time."""
         self._put(self.now_us + delay_us, Handle(action, args, _WORLD, 0.0))
 
     def resume(self, process: Process) -> None:
-        """Runs all callbacks that have waited."""
+        """Resumes a paused process, and schedules the callbacks that accumulated during the pause."""
         process.is_stopped = False
         self._ready.extend(process.backlog)
         process.backlog.clear()
 
-    # What asyncio and the code under test call
+    # The methods that asyncio and the code under test call
 
     def time(self) -> float:
         process = _PROCESS.get()
@@ -177,7 +177,7 @@ class SimulatedLoop:
         return False
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
-        """Ignores tasks that died with their process, and futures that nobody waits for."""
+        """Ignores the errors of tasks in killed processes and of futures that are never awaited."""
 
     def _put(self, when_us: int, handle: Handle) -> None:
         heapq.heappush(self._agenda, (when_us, next(self._order), handle))
@@ -192,13 +192,13 @@ class SimulatedLoop:
             if process.is_stopped:
                 process.backlog.append(handle)
                 return
-        # What has ended is the process, and not the simulation.
+        # ProcessEnded stops only the simulated process, not the simulation.
         with contextlib.suppress(ProcessEnded):
             handle.context.run(handle.callback, *handle.args)
 
 
 def end_process(status: int, what: str, error: BaseException) -> NoReturn:
-    """In place of `utils.raft.io.failure.end_process`."""
+    """Replaces `utils.raft.io.failure.end_process` in the simulation."""
     process = _PROCESS.get()
     assert process is not None, what
     process.ended(status, error)
@@ -206,7 +206,7 @@ def end_process(status: int, what: str, error: BaseException) -> NoReturn:
 
 
 async def join_cluster(*_: Any) -> None:
-    """In place of `utils.raft.io.joining.join_cluster`."""
+    """Replaces `utils.raft.io.joining.join_cluster` in the simulation."""
     process = _PROCESS.get()
     assert process is not None
     await process.join()
@@ -219,11 +219,11 @@ def _work(process: Process, future: asyncio.Future[Any], func: Callable[..., Any
         process.point(AFTER_WORK)
     except PowerCut:
         process.power_failed()
-    except Exception as error:  # noqa: BLE001 it is for whoever waits
+    except Exception as error:  # noqa: BLE001 passed on through the future
         if not future.done():
             future.set_exception(error)
     else:
-        # The caller may have been cancelled, but the disk has done the work.
+        # The disk operation completes even if its caller was cancelled.
         if not future.done():
             future.set_result(result)
 

@@ -28,7 +28,7 @@ _encoder = msgspec.msgpack.Encoder()
 
 
 class Command(msgspec.Struct, frozen=True, array_like=True):
-    """`number` is unique. `machine` says which of the four machines the command is for."""
+    """`number` is a unique id. `machine` selects one of the four state machines."""
 
     number: int
     machine: str
@@ -58,7 +58,7 @@ def decode(data: bytes) -> Command:
 
 
 class SimulatedMachine:
-    """Its digest stands for all commands that it has applied, and for all their results."""
+    """Combines the four state machines, and keeps a digest of all applied commands and their results."""
 
     def __init__(self, rng: random.Random, applied: Callable[[int, "SimulatedMachine"], None]) -> None:
         """Calls `applied(index, self)` after each command, and with index 0 after a snapshot was restored."""
@@ -78,13 +78,13 @@ class SimulatedMachine:
         return Applied(index, self.digest)
 
     def snapshot(self) -> bytes:
-        """Snapshots of the same state have different bytes on each node, so that chunks of two of them never fit."""
+        """Adds random padding, so that mixing chunks from two nodes' snapshots of the same state fails the checksum."""
         state = self.state
         body = state + self._rng.randbytes(self._rng.randint(0, _FILLER_BYTES_MAX))
         return len(state).to_bytes(4, "little") + body + zlib.crc32(body).to_bytes(4, "little")
 
     def restore(self, snapshot: bytes) -> None:
-        """Raises AssertionError if the snapshot was changed on its way."""
+        """Raises AssertionError if the snapshot is corrupt."""
         length, body = int.from_bytes(snapshot[:4], "little"), snapshot[4:-4]
         whole = zlib.crc32(body).to_bytes(4, "little") == snapshot[-4:]
         assert whole, "a snapshot was put together from what does not match"
@@ -113,7 +113,7 @@ class SimulatedMachine:
 
 
 class Commands:
-    """Makes random commands of clients. They use few orders, books and keys, so that they get in each other's way."""
+    """Generates random client commands. They use few orders, books and keys, so that they often conflict."""
 
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
@@ -131,7 +131,7 @@ class Commands:
         elif kind < 0.7:
             command = Command(self._number, "decisions", decisions.encode(self._for_decisions()))
         else:
-            # Sometimes a client repeats its last request, with the same request id.
+            # Sometimes a client retries its last request, with the same request id.
             if self._last_for_database is None or self._rng.random() < 0.9:
                 self._last_for_database = self._for_database()
             command = Command(self._number, "database", encode_for_database(self._last_for_database))
@@ -161,7 +161,7 @@ class Commands:
         return queue.MarkRecorded(self._number)
 
     def _for_decisions(self) -> list[decisions.Command]:
-        """The positions of orders follow the order of their ids."""
+        """Returns a random decision log command. An order's queue position equals its id."""
         position = self._rng.randrange(_ORDERS)
         order_id = f"{position:032x}"
         kind = self._rng.random()

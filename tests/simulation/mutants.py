@@ -1,4 +1,4 @@
-"""All bugs that are planted in Raft."""
+"""All mutants of the Raft implementation."""
 
 from tests.simulation import (
     mutants_elections,

@@ -1,4 +1,4 @@
-"""Small wrong changes to how a cluster changes its members. See mutation.py."""
+"""Mutants of membership changes. See mutation.py."""
 
 from collections.abc import Callable, Collection
 
@@ -23,7 +23,7 @@ _SCENARIOS = "tests/scenarios/test_membership.py::test_"
 
 @mutant(killer=f"{_MEMBERSHIP}a_configuration_is_in_force_as_soon_as_a_leader_has_appended_it_4_1")
 def obeys_a_configuration_only_once_it_is_committed(patch: pytest.MonkeyPatch) -> None:
-    """Whoever has not heard of the commit counts other majorities (dissertation, 4.1)."""
+    """A node that has not learned of the commit uses the old configuration's majorities (dissertation, 4.1)."""
 
     def configuration(log: RaftLog) -> Configuration:
         first, *later = log._configurations._history
@@ -34,13 +34,13 @@ def obeys_a_configuration_only_once_it_is_committed(patch: pytest.MonkeyPatch) -
 
 @mutant(killer=f"{_MEMBERSHIP}a_configuration_that_is_truncated_falls_back_to_the_one_before_4_1")
 def keeps_a_configuration_that_was_truncated(patch: pytest.MonkeyPatch) -> None:
-    """A node counts majorities of a configuration that never came about."""
+    """A node keeps using a configuration that was never committed."""
     patch.setattr(Configurations, "truncated_from", lambda *_: None)
 
 
 @mutant(killer=f"{_MEMBERSHIP}a_snapshot_of_the_leader_brings_its_configuration")
 def forgets_the_configuration_of_a_snapshot(patch: pytest.MonkeyPatch) -> None:
-    """A node that was caught up by a snapshot counts majorities of the first configuration."""
+    """A node that installs a snapshot falls back to the initial configuration."""
 
     def first(log: RaftLog, snapshot: RaftSnapshot) -> Configurations:
         return Configurations(snapshot.last_included_index, log._bootstrap)
@@ -50,13 +50,13 @@ def forgets_the_configuration_of_a_snapshot(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_SCENARIOS}two_leaders_with_a_change_each_in_flight_have_no_majorities_apart_4_1")
 def changes_members_before_it_has_committed_in_its_term(patch: pytest.MonkeyPatch) -> None:
-    """Two leaders, with a change each in flight, have majorities that share nobody (Ongaro's correction of 2015)."""
+    """Two leaders can each have an uncommitted change, with disjoint majorities (Ongaro's 2015 correction)."""
     patch.setattr(LeaderState, "has_committed", True)
 
 
 @mutant(killer=f"{_MEMBERSHIP}a_leader_changes_nothing_while_another_change_is_not_committed_4_1")
 def changes_members_while_another_change_is_in_flight(patch: pytest.MonkeyPatch) -> None:
-    """Configurations that differ by two servers have majorities that share nobody (dissertation, 4.1)."""
+    """Configurations that differ by two servers can have disjoint majorities (dissertation, 4.1)."""
 
     def change_membership(leader_state: LeaderState, change: Change) -> int:
         if not leader_state.has_committed:
@@ -70,7 +70,7 @@ def changes_members_while_another_change_is_in_flight(patch: pytest.MonkeyPatch)
 
 
 def _let_count(patch: pytest.MonkeyPatch, counted: Callable[[Replication, Configuration], Collection[str]]) -> None:
-    """What these hold counts to the voters' majority."""
+    """Patches the leader to count the nodes that `counted` returns towards the majority that commits an entry."""
 
     def committed_index(replication: Replication) -> int:
         configuration = replication._log.configuration
@@ -82,37 +82,37 @@ def _let_count(patch: pytest.MonkeyPatch, counted: Callable[[Replication, Config
 
 @mutant(killer=f"{_MEMBERSHIP}entries_are_committed_by_a_majority_of_the_newest_configuration_4_1[learner]")
 def counts_what_learners_hold(patch: pytest.MonkeyPatch) -> None:
-    """An entry that less than a majority of the voters holds is told as committed (dissertation, 4.2.1)."""
+    """An entry is committed although only a minority of the voters has it (dissertation, 4.2.1)."""
     _let_count(patch, lambda _, configuration: configuration.members)
 
 
 @mutant(killer=f"{_MEMBERSHIP}entries_are_committed_by_a_majority_of_the_newest_configuration_4_1[itself]")
 def counts_a_leader_that_removes_itself(patch: pytest.MonkeyPatch) -> None:
-    """Its removal is committed without a majority of those who stay (dissertation, 4.2.2)."""
+    """The leader's removal is committed without a majority of the remaining voters (dissertation, 4.2.2)."""
     _let_count(patch, lambda replication, configuration: {*configuration.voters, replication._node_id})
 
 
 @mutant(killer=f"{_REMOVAL}a_leader_steps_down_once_its_own_removal_is_committed_4_2_2")
 def leads_on_after_its_own_removal(patch: pytest.MonkeyPatch) -> None:
-    """Who is no member decides what is committed, for ever (dissertation, 4.2.2)."""
+    """A removed leader never steps down (dissertation, 4.2.2)."""
     patch.setattr(RaftCore, "_step_down_if_removed", lambda *_: None)
 
 
 @mutant(killer=f"{_LEARNERS}a_learner_is_not_promoted_before_it_has_the_log_4_2_1")
 def promotes_learners_that_lag(patch: pytest.MonkeyPatch) -> None:
-    """A majority needs a voter that has nothing yet: no command is committed until it has all (dissertation, 4.2.1)."""
+    """Commits can stall until the newly promoted voter has received the whole log (dissertation, 4.2.1)."""
     patch.setattr(Replication, "has_caught_up", lambda *_: True)
 
 
 @mutant(killer=f"{_REMOVAL}a_server_starts_no_election_once_its_log_says_that_it_was_removed_4_2_2")
 def campaigns_without_being_a_voter(patch: pytest.MonkeyPatch) -> None:
-    """Learners and removed servers disturb the cluster with their terms (dissertation, 4.2.3)."""
+    """Learners and removed servers start elections and disrupt the cluster (dissertation, 4.2.3)."""
     patch.setattr(NodeState, "is_voter", True)
 
 
 @mutant(killer=f"{_SCENARIOS}a_learner_votes_when_it_is_a_voter_by_a_configuration_that_it_has_not_seen_4_2_2")
 def gives_no_vote_while_it_is_a_learner(patch: pytest.MonkeyPatch) -> None:
-    """By a newer configuration, which it has not heard of, a majority needs it (dissertation, 4.2.2)."""
+    """An election fails if it needs the vote of a node that has not learned of its promotion (dissertation, 4.2.2)."""
     answer = Campaign.answer_vote
 
     def answer_vote(campaign: Campaign, sender: str, request: RequestVoteRequest) -> None:
@@ -126,5 +126,5 @@ def gives_no_vote_while_it_is_a_learner(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_REMOVAL}a_removed_server_with_a_higher_term_deposes_nobody_4_2_3")
 def believes_what_strangers_answer(patch: pytest.MonkeyPatch) -> None:
-    """A removed server deposes the leader with the term in its answers (dissertation, 4.2.3)."""
+    """A removed server deposes the leader by responding with a higher term (dissertation, 4.2.3)."""
     patch.setattr(RaftCore, "_was_asked", lambda *_: True)

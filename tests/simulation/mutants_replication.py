@@ -1,4 +1,4 @@
-"""Small wrong changes to replication, commitment, compaction and snapshots. See mutation.py."""
+"""Mutants of replication, commitment, compaction and snapshots. See mutation.py."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -36,7 +36,7 @@ _COMPACTION = "tests/unit/raft/core/test_compaction.py::test_"
 
 @mutant(killer=f"{_FOLLOWER}a_follower_answers_only_after_entries_and_term_are_durable_figure_2")
 def acknowledges_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
-    """What a majority has acknowledged is lost with the power."""
+    """A power failure can lose entries that a majority has acknowledged."""
     take_ready = RaftCore.ready
     acknowledgements = (AppendEntriesResponse, InstallSnapshotResponse)
 
@@ -53,7 +53,7 @@ def acknowledges_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_LEADER}the_leaders_own_disk_counts_only_once_it_has_the_entry_d_10_2_1")
 def counts_its_own_entries_before_they_are_durable(patch: pytest.MonkeyPatch) -> None:
-    """A commit that less than a majority of disks holds."""
+    """An entry can be committed before it is durable on a majority."""
     append = LeaderState.append
 
     def append_and_count(leader_state: LeaderState, kind: EntryKind, data: Sequence[bytes]) -> range:
@@ -66,13 +66,13 @@ def counts_its_own_entries_before_they_are_durable(patch: pytest.MonkeyPatch) ->
 
 @mutant(killer=f"{_LEADER}an_entry_is_committed_once_a_majority_holds_it_5_3")
 def commits_all_that_its_log_holds(patch: pytest.MonkeyPatch) -> None:
-    """len(log) is counted, and not what a majority has: thousands of random seeds have missed it."""
+    """The leader commits its whole log without waiting for a majority. Thousands of random seeds missed this bug."""
     patch.setattr(Replication, "committed_index", lambda self: self._log.last_index)
 
 
 @mutant(killer=f"{_LEADER}an_entry_of_an_older_term_is_not_committed_by_counting_5_4_2_figure_8")
 def commits_entries_of_older_terms_by_counting(patch: pytest.MonkeyPatch) -> None:
-    """Figure 8 of the paper: a committed entry is overwritten."""
+    """A committed entry can be overwritten, as in figure 8 of the paper."""
 
     def committed_index(self: Replication) -> int:
         matches = sorted((self.match_index(voter) for voter in self._voters), reverse=True)
@@ -83,7 +83,7 @@ def commits_entries_of_older_terms_by_counting(patch: pytest.MonkeyPatch) -> Non
 
 @mutant(killer=f"{_LEADER}an_entry_is_committed_once_a_majority_holds_it_5_3")
 def commits_what_the_fastest_follower_has(patch: pytest.MonkeyPatch) -> None:
-    """An entry on two of five disks is told as committed."""
+    """An entry is committed when only two of five nodes have it."""
 
     def committed_index(self: Replication) -> int:
         index = sorted((self.match_index(voter) for voter in self._voters), reverse=True)[1]
@@ -94,7 +94,7 @@ def commits_what_the_fastest_follower_has(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ACCIDENTS}a_follower_commits_no_further_than_the_leader_has_verified_figure_2_rule_5")
 def commits_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> None:
-    """A follower commits the entries of a deposed leader that lie behind the verified ones."""
+    """A follower commits a deposed leader's entries that follow the prefix that AppendEntries verified."""
     append = Follower._append
 
     def eager(follower: Follower, request: AppendEntriesRequest) -> AppendEntriesResponse:
@@ -108,7 +108,7 @@ def commits_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_FOLLOWER}only_what_the_request_verified_is_acknowledged_figure_2")
 def acknowledges_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> None:
-    """The leader counts entries that are another's."""
+    """The leader counts another leader's entries in a follower's log as replicas of its own."""
     append = Follower._append
 
     def boastful(follower: Follower, request: AppendEntriesRequest) -> AppendEntriesResponse:
@@ -122,7 +122,7 @@ def acknowledges_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> N
 
 @mutant(killer=f"{_ACCIDENTS}a_stale_append_entries_truncates_nothing_figure_2")
 def truncates_without_a_conflict(patch: pytest.MonkeyPatch) -> None:
-    """A late message takes acknowledged entries away."""
+    """A delayed AppendEntries deletes acknowledged entries."""
 
     def first_conflict(_: RaftLog, entries: tuple[LogEntry, ...]) -> int | None:
         return entries[0].index if entries else None
@@ -132,7 +132,7 @@ def truncates_without_a_conflict(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_FOLLOWER}a_follower_without_the_entry_before_refuses_and_says_where_to_look_5_3")
 def accepts_entries_without_looking_at_the_one_before(patch: pytest.MonkeyPatch) -> None:
-    """Two logs with the same last entry, and different ones before it."""
+    """Log Matching is violated: two logs share an entry but differ before it."""
     append = Follower._append
 
     def credulous(follower: Follower, request: AppendEntriesRequest) -> AppendEntriesResponse:
@@ -146,7 +146,7 @@ def accepts_entries_without_looking_at_the_one_before(patch: pytest.MonkeyPatch)
 
 @mutant(killer=f"{_LEADER}an_entry_is_committed_once_a_majority_holds_it_5_3")
 def takes_what_was_sent_for_what_matches(patch: pytest.MonkeyPatch) -> None:
-    """Entries count as held by followers that never got them."""
+    """The leader counts sent entries as replicated, although they may never arrive."""
     sent_entries = Progress.sent_entries
 
     def optimistic(progress: Progress, last_index: int) -> None:
@@ -158,7 +158,7 @@ def takes_what_was_sent_for_what_matches(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ACCIDENTS}an_old_answer_takes_no_match_index_back_5_3")
 def lets_match_indexes_go_back(patch: pytest.MonkeyPatch) -> None:
-    """An old answer, delivered late, un-proves what was proven: a commit may hang, or an entry be sent for ever."""
+    """A delayed response lowers the match index, so a commit may stall or an entry be resent indefinitely."""
     accepted = Progress.accepted
 
     def forgetful(progress: Progress, match_index: int, base_index: int) -> None:
@@ -170,7 +170,7 @@ def lets_match_indexes_go_back(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_FOLLOWER}a_follower_refuses_a_leader_of_an_older_term_and_tells_it_the_current_one_5_1")
 def obeys_leaders_of_older_terms(patch: pytest.MonkeyPatch) -> None:
-    """A deposed leader goes on writing."""
+    """A deposed leader can still append to followers' logs."""
     answer = Follower.append_entries
 
     def obedient(self: Follower, sender: str, request: AppendEntriesRequest) -> None:
@@ -186,7 +186,7 @@ def obeys_leaders_of_older_terms(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ACCIDENTS}answers_of_an_older_term_count_for_nothing_5_1")
 def counts_answers_of_older_terms(patch: pytest.MonkeyPatch) -> None:
-    """What a follower held in another term is taken for what it holds in this one."""
+    """An acknowledgement from an earlier term counts for a different entry in the current term."""
     step = RaftCore._step_in_its_term
 
     def credulous(core: RaftCore, sender: str, body: Any) -> None:
@@ -200,19 +200,19 @@ def counts_answers_of_older_terms(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ACCIDENTS}what_the_network_lost_arrives_in_the_end_5_3")
 def never_sends_again_what_was_lost(patch: pytest.MonkeyPatch) -> None:
-    """A follower that missed one message stays behind for ever."""
+    """A follower that missed one message never catches up."""
     patch.setattr(Progress, "rejected", lambda *_: None)
 
 
 @mutant(killer=f"{_LEADER}a_follower_that_does_not_answer_is_not_flooded")
 def sends_without_bound(patch: pytest.MonkeyPatch) -> None:
-    """A follower that is away fills the memory of the leader."""
+    """Without flow control, messages to an unavailable follower fill the leader's memory."""
     patch.setattr(Progress, "wants_entries", lambda progress, last_index, _: progress.next_index <= last_index)
 
 
 @mutant(killer=f"{_LEADER}a_new_leader_appends_a_no_op_8")
 def forgets_to_append_a_no_op(patch: pytest.MonkeyPatch) -> None:
-    """What earlier leaders left is not committed before the next proposal, and reads wait as long."""
+    """Entries of earlier terms stay uncommitted, and reads block, until the next proposal."""
     original = LeaderState.append
 
     def append(leader_state: LeaderState, kind: EntryKind, data: Sequence[bytes]) -> range:
@@ -223,7 +223,7 @@ def forgets_to_append_a_no_op(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ACCIDENTS}entries_that_come_while_a_snapshot_is_on_its_way_are_not_undone_by_it_7")
 def restarts_its_log_at_every_snapshot(patch: pytest.MonkeyPatch) -> None:
-    """Also when the log goes on from it: acknowledged entries are lost (figure 13, rule 6)."""
+    """A follower discards a log that matches the snapshot, and loses acknowledged entries (figure 13, rule 6)."""
 
     def install(follower: Follower, request: InstallSnapshotRequest) -> InstallSnapshotResponse:
         log, assembly, index = follower._state.log, follower._assembly, request.last_included_index
@@ -239,7 +239,7 @@ def restarts_its_log_at_every_snapshot(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_RECEIVER}a_snapshot_takes_the_place_of_entries_that_contradict_it_figure_13")
 def keeps_entries_that_contradict_a_snapshot(patch: pytest.MonkeyPatch) -> None:
-    """Entries of a deposed leader follow the snapshot of another."""
+    """A deposed leader's entries remain in the log after a conflicting snapshot is installed."""
 
     def replace_by(log: RaftLog, snapshot: RaftSnapshot) -> None:
         index = snapshot.last_included_index
@@ -253,7 +253,7 @@ def keeps_entries_that_contradict_a_snapshot(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_RECEIVER}an_older_snapshot_does_not_take_the_state_back_figure_13")
 def goes_back_to_an_older_snapshot(patch: pytest.MonkeyPatch) -> None:
-    """The state machine forgets what it has applied."""
+    """A delayed snapshot rolls the state machine back."""
 
     def install(follower: Follower, request: InstallSnapshotRequest) -> InstallSnapshotResponse:
         log, assembly, index = follower._state.log, follower._assembly, request.last_included_index
@@ -269,7 +269,7 @@ def goes_back_to_an_older_snapshot(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_RECEIVER}the_chunks_of_two_leaders_are_not_mixed_figure_13")
 def puts_chunks_of_two_snapshots_together(patch: pytest.MonkeyPatch) -> None:
-    """A state that nobody was ever in."""
+    """A follower installs a corrupt snapshot, mixed from the chunks of two leaders."""
 
     def take(assembly: SnapshotAssembly, chunk: InstallSnapshotRequest) -> RaftSnapshot | None:
         assembly._identity = (chunk.term, chunk.last_included_index, chunk.last_included_term)
@@ -281,7 +281,7 @@ def puts_chunks_of_two_snapshots_together(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_RECEIVER}chunks_are_put_together_in_order_figure_13")
 def takes_chunks_in_any_order(patch: pytest.MonkeyPatch) -> None:
-    """A state that nobody was ever in."""
+    """A follower installs a corrupt snapshot, with duplicated or reordered chunks."""
 
     def take(assembly: SnapshotAssembly, chunk: InstallSnapshotRequest) -> RaftSnapshot | None:
         return original(assembly, msgspec.structs.replace(chunk, offset=len(assembly._data)))
@@ -292,7 +292,7 @@ def takes_chunks_in_any_order(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_SENDER}a_snapshot_that_was_sent_is_not_taken_for_installed_5_3")
 def takes_a_sent_snapshot_for_an_installed_one(patch: pytest.MonkeyPatch) -> None:
-    """Entries count as held by a follower that has not got them."""
+    """The leader counts a snapshot's entries as replicated before the follower has installed it."""
 
     def sent_chunk(progress: Progress) -> None:
         original(progress)
@@ -304,7 +304,7 @@ def takes_a_sent_snapshot_for_an_installed_one(patch: pytest.MonkeyPatch) -> Non
 
 @mutant(killer=f"{_COMPACTION}a_log_counts_only_if_it_goes_on_from_the_snapshot_figure_13[deposed]")
 def keeps_the_log_that_a_snapshot_made_obsolete(patch: pytest.MonkeyPatch) -> None:
-    """After a power cut between the two, entries of a deposed leader follow the snapshot."""
+    """A power failure while a snapshot is installed leaves a deposed leader's entries after the snapshot."""
 
     def continues_from(snapshot: RaftSnapshot, base: LogBase, entries: Sequence[LogEntry]) -> bool:
         return base.index + len(entries) >= snapshot.last_included_index
@@ -315,13 +315,13 @@ def keeps_the_log_that_a_snapshot_made_obsolete(patch: pytest.MonkeyPatch) -> No
 
 @mutant(killer=f"{_ACCIDENTS}a_snapshot_of_which_a_part_was_lost_arrives_in_the_end_7")
 def never_repeats_a_lost_chunk(patch: pytest.MonkeyPatch) -> None:
-    """One lost message, and a follower never gets its snapshot."""
+    """After one lost chunk, a follower never receives the rest of its snapshot."""
     patch.setattr(Progress, "repeat_chunk", lambda _: None)
 
 
 @mutant(killer=f"{_COMPACTION}a_compacted_log_goes_on_from_its_base_7")
 def forgets_the_term_of_the_last_entry_it_compacted(patch: pytest.MonkeyPatch) -> None:
-    """Whoever has just compacted loses elections, or wins those that it should lose."""
+    """After compaction a node reports the wrong last log term, so the wrong candidate can win an election."""
 
     def compact(log: RaftLog, index: int) -> None:
         original(log, index)
@@ -333,5 +333,5 @@ def forgets_the_term_of_the_last_entry_it_compacted(patch: pytest.MonkeyPatch) -
 
 @mutant(killer=f"{_SENDER}the_log_waits_for_whoever_gets_a_snapshot")
 def compacts_away_what_a_follower_waits_for(patch: pytest.MonkeyPatch) -> None:
-    """A follower slower than compaction is sent one snapshot after the other, for ever."""
+    """A follower that is slower than compaction receives one snapshot after another and never catches up."""
     patch.setattr(Replication, "compactable_index", lambda _, index: index)

@@ -1,4 +1,4 @@
-"""Plants one bug at a time, and runs the test that must kill it by an assertion. Without the bug, the test passes."""
+"""Mutation testing: applies one mutant at a time, and checks that its designated test then fails an assertion."""
 
 import contextlib
 import dataclasses
@@ -12,16 +12,16 @@ from typing import Any
 import pytest
 
 _ROOT = Path(__file__).parents[2]
-# The known accidents, and one test for each important sentence of the paper.
+# Regression scenarios for known Raft bugs, and one unit test for each important rule of the paper.
 SCENARIOS = ("tests/scenarios", "tests/unit/raft/core")
 _TIMEOUT_S = 60
 
 
 @dataclasses.dataclass(frozen=True)
 class Mutant:
-    """`plant` makes one small wrong change until the test ends. Its docstring says what the change would break.
+    """`plant` patches one small bug into the code for the duration of a test. Its docstring describes the effect.
 
-    `killer` is the test that must fail then, as pytest names it from the project's root.
+    `killer` is the pytest node id, relative to the project root, of the test that must then fail.
     """
 
     plant: Callable[[pytest.MonkeyPatch], None]
@@ -42,7 +42,7 @@ def mutant(*, killer: str) -> Callable[[Callable[[pytest.MonkeyPatch], None]], M
 
 
 def bugs_in(*modules: ModuleType) -> tuple[Mutant, ...]:
-    """Returns the planted bugs of these modules, in the order of the source."""
+    """Returns the mutants defined in these modules, in source order."""
     return tuple(value for module in modules for value in vars(module).values() if isinstance(value, Mutant))
 
 
@@ -55,12 +55,12 @@ class Kill:
 
 @dataclasses.dataclass(eq=False)
 class Tally:
-    """A plugin of pytest that counts the tests and keeps the last failure."""
+    """A pytest plugin that counts test results and keeps the last failure."""
 
     passed: int = 0
     failed: int = 0
     error: BaseException | None = None
-    # Both forms that planted bugs may use: with parameters and without.
+    # The collected test ids, both with and without parameters, because a mutant's killer may use either form.
     collected: frozenset[str] = frozenset()
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
@@ -79,7 +79,7 @@ class Tally:
 
 
 class _Planting:
-    """A plugin that runs all killers without a bug, and then the killer of each bug with it."""
+    """A pytest plugin that runs all killer tests on unmodified code, and then each one with its mutant applied."""
 
     def __init__(self, bugs: Sequence[Mutant]) -> None:
         self._bugs = bugs
@@ -91,7 +91,7 @@ class _Planting:
         self._play(session.items, lambda _: None)
         for bug in self._bugs if not self.clean.failed else ():
             self._tally = Tally()
-            # A killer without parameters stands for all of them.
+            # A killer id without parameters selects every parametrization of the test.
             killers = [item for item in session.items if f"{item.nodeid}[".startswith(f"{bug.killer}[")]
             self._play(killers, bug.plant)
             kill = _kill(bug, self._tally)
@@ -102,7 +102,7 @@ class _Planting:
         return True
 
     def _play(self, killers: Sequence[pytest.Item], plant: Callable[[pytest.MonkeyPatch], None]) -> None:
-        """The bug is there from the first fixture of a test to the last one."""
+        """Runs each test with the mutant applied, including during fixture setup and teardown."""
         for killer in killers:
             with pytest.MonkeyPatch.context() as patch:
                 plant(patch)
@@ -116,7 +116,7 @@ class _Planting:
 
 
 def run_scenarios() -> Tally:
-    """All directed scenarios."""
+    """Runs all hand-written scenarios and core unit tests."""
     tally = _run(SCENARIOS)
     print(f"{tally.passed} scenarios passed, {tally.failed} failed", flush=True)
     return tally
@@ -124,7 +124,7 @@ def run_scenarios() -> Tally:
 
 def _kill(bug: Mutant, tally: Tally) -> Kill:
     error = tally.error
-    # pytest.raises fails with these words. A timeout has the same type, but does not count.
+    # A failed pytest.raises kills the mutant. A timeout raises the same exception type, but does not count as a kill.
     did_not_raise = isinstance(error, pytest.fail.Exception) and str(error).startswith("DID NOT RAISE")
     how = " ".join(f"{type(error).__name__}: {error}".split())
     return Kill(
@@ -133,14 +133,14 @@ def _kill(bug: Mutant, tally: Tally) -> Kill:
 
 
 def plant_all(planted: Sequence[Mutant], names: Sequence[str] = ()) -> list[Kill]:
-    """Plants all bugs, or those with these names. Prints and returns what became of each."""
+    """Tests all mutants, or only the named ones. Prints and returns whether each was killed."""
     unknown = set(names) - {bug.name for bug in planted}
     assert not unknown, f"there is no planted bug called {', '.join(sorted(unknown))}"
     bugs = [bug for bug in planted if not names or bug.name in names]
     missing = missing_killers(bugs)
     assert not missing, f"these tests are missing, renamed perhaps: {', '.join(missing)}"
     planting = _Planting(bugs)
-    # This hides only what the tests print.
+    # Capture only the tests' own output, so that the verdicts are still printed.
     _run(sorted({bug.killer for bug in bugs}), planting, options=("--capture=sys",))
     assert not planting.clean.failed, f"without any bug: {planting.clean.error}"
     assert len(planting.kills) == len(bugs), "pytest broke off"
@@ -150,7 +150,7 @@ def plant_all(planted: Sequence[Mutant], names: Sequence[str] = ()) -> list[Kill
 
 
 def missing_killers(planted: Sequence[Mutant]) -> list[str]:
-    """Returns the killers that do not exist."""
+    """Returns the ids of killer tests that do not exist."""
     killers = {bug.killer for bug in planted}
     files = sorted(file for file in {killer.partition("::")[0] for killer in killers} if (_ROOT / file).exists())
     return sorted(killers - (_run(files, options=("--collect-only",)).collected if files else set()))

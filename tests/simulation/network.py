@@ -1,4 +1,4 @@
-"""A network that loses, doubles, delays, reorders and holds up messages, and whose links break one way or both."""
+"""A simulated network that drops, duplicates, delays and reorders messages, with one-way and two-way partitions."""
 
 import random
 import zlib
@@ -20,7 +20,7 @@ class SimulatedNetwork:
         self._loop = loop
         self._deliver = deliver
         self._broken_links: set[tuple[str, str]] = set()
-        # Links that hold messages back, with these messages.
+        # The messages held back on each clogged link.
         self._clogged: dict[tuple[str, str], list[RaftMessage]] = {}
         self.loss = self.duplication = 0.0
         self.delay_us_max = 1_000
@@ -28,12 +28,12 @@ class SimulatedNetwork:
         self.trace = 0
 
     def send(self, message: RaftMessage) -> None:
-        """Raises ValueError for a message that a real node would refuse. No node ever sends one."""
+        """Raises ValueError for a message that a real node would reject as invalid, which indicates a bug."""
         check_message(message)
         copies = 2 if self.duplication and self._rng.random() < self.duplication else 1
         for _ in range(copies):
             if self._rng.random() >= self.loss:
-                # Most messages are quick. A few are so late that an election happens meanwhile.
+                # A few messages are delayed long enough for an election to happen in between.
                 late = 20 if self._rng.random() < 0.02 else 1
                 self._loop.schedule(int(self._rng.random() * self.delay_us_max * late) + 100, self._arrive, message)
 
@@ -50,7 +50,7 @@ class SimulatedNetwork:
         self._clogged.setdefault((sender, recipient), [])
 
     def heal(self) -> None:
-        """All messages that were held back arrive now."""
+        """Restores all links, and delivers the messages that were held back."""
         self._broken_links.clear()
         clogged, self._clogged = self._clogged, {}
         for messages in clogged.values():
@@ -69,20 +69,20 @@ class SimulatedNetwork:
 
 
 class SimulatedTransport:
-    """The end of one node: a `utils.raft.io.transport.Transport`."""
+    """One node's `utils.raft.io.transport.Transport` on the simulated network."""
 
     def __init__(self, send: Callable[[RaftMessage], None]) -> None:
         self._send = send
 
     def start(self, addresses: Addresses) -> None:
-        """The network finds nodes by their ids."""
+        """The simulated network routes by node id, so it needs no addresses."""
 
     def send(self, messages: Sequence[RaftMessage]) -> None:
         for message in messages:
             self._send(message)
 
     def heard(self, peer: str) -> None:
-        """There is no connection that could hang."""
+        """The simulated network has no connections that could hang."""
 
     def keep(self, peers: Collection[str]) -> None:
         """There are no connections to close."""

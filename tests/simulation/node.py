@@ -39,7 +39,7 @@ from utils.raft.io.storage import FileStorage, StoredState
 
 ELECTION_TIMEOUT_MS = 400
 HEARTBEAT_INTERVAL_MS = 120
-# Small, so that the nodes reach every limit.
+# The limits are small, so that simulated runs reach all of them.
 LIMITS = CoreLimits(
     entries_per_message=8, bytes_per_message=600, messages_in_flight=3, committed_per_ready=10, bytes_per_chunk=700
 )
@@ -50,24 +50,24 @@ _DIRECTORY = Path("/raft")
 
 @dataclasses.dataclass(frozen=True)
 class World:
-    """What all nodes of a run share."""
+    """The state that all nodes of one simulation run share."""
 
     rng: random.Random
     loop: SimulatedLoop
     invariants: Invariants
     commands: Commands
-    # The nodes that found the cluster.
+    # The initial voters.
     node_ids: Sequence[str]
     snapshot_entries: int
     snapshot_log_bytes: int
     nodes: "dict[str, SimulatedNode]" = dataclasses.field(default_factory=dict)
-    # Counts what happened, by name.
+    # Event counts, by event name.
     happened: Counter[str] = dataclasses.field(default_factory=Counter)
 
 
 @dataclasses.dataclass
 class _Admission:
-    """How far a node with an empty disk has got with joining. A node that loses its disk again begins anew."""
+    """The progress of a node with an empty disk towards joining. It is reset if the node loses its disk again."""
 
     was_removed: bool
     was_added: bool = False
@@ -80,22 +80,22 @@ class _Admission:
 
 
 class SimulatedNode:
-    """Runs, is stopped as by SIGSTOP, or is down."""
+    """A node that is running, paused (as by SIGSTOP) or down."""
 
     def __init__(self, node_id: str, world: World) -> None:
         self.node_id = node_id
         self.files = SimulatedFiles()
         self.witness = Witness(node_id, world.invariants.prefix)
-        # What the lost disk of this node held.
+        # The log that was on this node's disk when the disk was lost.
         self._lost = HashChain()
         self.sync_us_max = 1_000
         # A spare node may join later.
         self.is_spare = node_id not in world.node_ids
-        # The node did not found the cluster, or has lost its disk since.
+        # True if the node must join: it is not an initial voter, or it has lost its disk.
         self._joins = self.is_spare
         self._admission = _Admission(was_removed=True)
         self.network: SimulatedNetwork | None = None
-        # Called when the process has ended, for whatever reason.
+        # Called whenever the node's process exits or crashes.
         self.went_down: Callable[[SimulatedNode], None] = lambda _: None
         self.process: Process | None = None
         self.machine: SimulatedMachine | None = None
@@ -112,7 +112,7 @@ class SimulatedNode:
 
     @property
     def durable_logs(self) -> tuple[HashChain, HashChain]:
-        """What its disk holds, and what its lost disk held. Entries that were acknowledged there still count."""
+        """The logs on the current disk and on a lost one. Entries acknowledged before the loss still count."""
         return self.witness.chain, self._lost
 
     @property
@@ -160,7 +160,7 @@ class SimulatedNode:
         self._spawn(self._start(self.raft))
 
     def kill(self) -> None:
-        """Ends the process alone. The kernel still has what was written, and may lose it later."""
+        """Kills the process. Unsynced writes stay in the page cache, and a later power failure may lose them."""
         self._forget_process()
         self.files.kill()
 
@@ -169,7 +169,7 @@ class SimulatedNode:
         self.files.cut_power(self._world.rng)
 
     def lose_disk(self) -> None:
-        """Another machine with an empty disk takes over its name. It joins after the old node is removed."""
+        """Replaces the node with one of the same id and an empty disk, which joins after the old one is removed."""
         if self.process is not None:
             self._forget_process()
         self._lost = self.witness.chain
@@ -180,7 +180,7 @@ class SimulatedNode:
         self._admission = _Admission(was_removed=False)
 
     def shut_down(self) -> None:
-        """Stops as on SIGTERM."""
+        """Shuts down gracefully, as on SIGTERM."""
         assert self.raft is not None
         self._spawn(self._stop(self.raft))
 
@@ -189,7 +189,7 @@ class SimulatedNode:
         self.process.is_stopped = True
 
     def resume(self) -> None:
-        """Everything that has come meanwhile arrives at once, and new requests of clients come even before it."""
+        """Resumes a paused node. It gets new client requests first, and then the messages that were queued for it."""
         assert self.process is not None
         self.process.is_stopped = False
         if self.leads:
@@ -206,7 +206,7 @@ class SimulatedNode:
         else:
             process.context.run(raft.receive, [message])
 
-    # Requests of clients
+    # Client requests
 
     def propose(self) -> None:
         assert self.raft is not None
@@ -275,9 +275,9 @@ class SimulatedNode:
             done()
 
     async def _join(self) -> None:
-        """Does what `join_cluster` does, without a network: asks leaders until one has added this node.
+        """Simulates `join_cluster`: asks each leader to add this node as a learner until one succeeds.
 
-        If the node has lost its disk, it first does what an operator does: it asks them to remove the old node.
+        If the node has lost its disk, this first removes the old node, as an operator would.
         """
         admission = self._admission
         while not admission.was_added:
@@ -295,7 +295,7 @@ class SimulatedNode:
         try:
             await raft.start()
         except (OSError, StorageFullError):
-            # The process ends, and is started again later.
+            # The process exits, and the fault injector restarts it later.
             self.cut_power()
             return
         core = raft._owner.core
@@ -313,7 +313,7 @@ class SimulatedNode:
             self._observe(core, taken)
             return taken
 
-        setattr(core, "ready", ready)  # noqa: B010 a method is replaced
+        setattr(core, "ready", ready)  # noqa: B010 wraps a method
         self._world.happened["starts"] += 1
 
     async def _stop(self, raft: RaftNode) -> None:
@@ -341,7 +341,7 @@ class SimulatedNode:
     async def _guarded(self, work: Coroutine[Any, Any, None]) -> None:
         try:
             await work
-        except Exception as error:  # noqa: BLE001 it must not get lost in a task
+        except Exception as error:  # noqa: BLE001 a task would swallow it
             self._world.loop.failure = error
 
     def _send(self, message: RaftMessage) -> None:
@@ -367,7 +367,7 @@ class SimulatedNode:
             self._led_term = core.current_term
             invariants.elected(self.node_id, core.current_term, self._log, core.configuration.voters)
 
-    # Damage
+    # Disk corruption
 
     def _storage(self, files: SimulatedFiles) -> FileStorage:
         return FileStorage(
@@ -380,7 +380,7 @@ class SimulatedNode:
         )
 
     def _try_damage(self) -> None:
-        """Flips a bit on a copy of the disk. The storage must refuse it, or read the same as before."""
+        """Flips a bit on a copy of the disk. The storage must detect the corruption, or recover the same state."""
         if self._world.rng.random() >= 0.1:
             return
         clean, damaged = self.files.copy(), self.files.copy()
@@ -405,7 +405,7 @@ def _read(storage: FileStorage) -> StoredState:
 
 
 def _bytes_checked(name: str, contents: dict[str, bytearray]) -> int:
-    """Returns how many bytes of a file are before the last record. Damage there does not look like a torn write."""
+    """Returns the length of the file's prefix in which corruption cannot be mistaken for a torn last write."""
     logs = sorted(other for other in contents if other.startswith("log-") and other.endswith(".raft"))
     if name.endswith(".new") or not name.endswith(".raft"):
         return 0

@@ -1,7 +1,7 @@
-"""A cluster of nodes in virtual time. The same seed always gives the same trace.
+"""Deterministic simulation of a Raft cluster in virtual time. The same seed always gives the same trace.
 
-In the safety phase there are faults of every kind, while clients propose and read. Then everything is healed and
-restarted. In the liveness phase the nodes must elect a leader, commit new commands, and all come to the same state.
+The safety phase injects faults while clients propose and read. Then all faults are repaired. In the liveness phase, the
+nodes must elect a leader, commit new commands and converge to the same state.
 """
 
 import contextlib
@@ -26,7 +26,7 @@ from utils.raft.io import (
     writer as writer_module,
 )
 
-# The safety phase gets longer if too little has happened by then for the run to count.
+# The safety phase is extended, up to the maximum, until the run has had enough activity to count.
 SAFETY_PHASE_US = 5_500_000
 SAFETY_PHASE_US_MAX = 15_000_000
 LIVENESS_PHASE_US = 3_000_000
@@ -39,7 +39,7 @@ RESTARTS_MIN = 1
 
 
 class SimulationFailed(AssertionError):
-    """Carries the seed and the command that plays it again."""
+    """A failed run. The message has the seed and the command that replays it."""
 
     def __init__(self, seed: int, time_us: int, why: BaseException) -> None:
         super().__init__(
@@ -51,7 +51,7 @@ class SimulationFailed(AssertionError):
 
 @dataclasses.dataclass(frozen=True)
 class Report:
-    """What happened in the safety phase. The trace and the time are those of the whole run."""
+    """Statistics of the safety phase. `trace` and `simulated_s` cover the whole run."""
 
     seed: int
     nodes: int
@@ -65,7 +65,7 @@ class Report:
 
     @property
     def counts(self) -> bool:
-        """Returns whether enough has happened for the run to prove anything."""
+        """True if the run had enough commits, elections and restarts to be a meaningful test."""
         return (
             self.commands_committed >= COMMITTED_MIN
             and self.elections >= ELECTIONS_MIN
@@ -112,7 +112,7 @@ class Simulation:
                 self._is_healed = True
                 self._faults.end()
                 self._live()
-        # Whatever stops a run, a broken invariant or a crash of the core, must name the seed.
+        # Every failure must report the seed, whether it is an invariant violation or a crash of the core.
         except Exception as error:
             raise SimulationFailed(self._seed, self._loop.now_us, error) from error
         return dataclasses.replace(report, trace=self._network.trace, simulated_s=self._loop.now_us / 1e6)
@@ -129,7 +129,7 @@ class Simulation:
         )
 
     def _live(self) -> None:
-        """While clients continue, new commands must be committed, and every member must catch up."""
+        """Checks liveness under load: new commands must commit, and every member must catch up."""
         self._let_in_who_joins()
         outcomes = self.invariants.outcomes
         before = outcomes["result"], outcomes["read"]
@@ -152,7 +152,7 @@ class Simulation:
             self._run_for(LIVENESS_PHASE_US // 10)
 
     def _hand_over(self) -> None:
-        """Without faults, a transfer of leadership must end before an election timeout does."""
+        """Checks that, without faults, a leadership transfer completes within an election timeout."""
         leader = self._leader()
         assert leader.core is not None
         voters = [node_id for node_id in leader.core.configuration.voters if node_id != leader.node_id]
@@ -172,7 +172,7 @@ class Simulation:
         return [self.nodes[node_id] for node_id in core.configuration.members]
 
     def _converge(self) -> None:
-        """Without clients, all nodes must come to the same state."""
+        """Stops the clients, and checks that all members converge to the same state."""
         self._is_quiet = True
         self._run_for(LIVENESS_PHASE_US // 4)
         for node in self._members():
@@ -185,19 +185,19 @@ class Simulation:
     def _request_for_ever(self) -> None:
         if not self._is_quiet:
             self._request()
-            # Once enough has happened, the time is better spent on other seeds.
+            # Once the run has enough commits, send fewer requests to save CPU time for other seeds.
             many = self._is_healed or self.invariants.commands_committed > 2 * COMMITTED_MIN
             longest = _LONGEST_BETWEEN_REQUESTS_US * (5 if many else 1)
             self._loop.schedule(self._rng.randint(1, longest), self._request_for_ever)
 
     def _request(self) -> None:
-        """Asks a node that believes it leads. That may be a deposed leader."""
+        """Sends a request to a node that believes it is the leader, although it may have been deposed."""
         leaders = [node for node in self.nodes.values() if node.leads]
         if not leaders:
             return
         node = self._rng.choice(leaders)
         choice = self._rng.random()
-        # A healed cluster gets few requests, so each time it gets one of every kind that must succeed.
+        # The liveness phase has few requests, so each step both reads and proposes.
         if choice < 0.2 or self._is_healed:
             node.read()
         if choice >= 0.26 or self._is_healed:
@@ -217,7 +217,7 @@ class Simulation:
 
 @contextlib.contextmanager
 def without_garbage_collection() -> Iterator[None]:
-    """Garbage collection costs a quarter of the time. It also ends coroutines of killed processes at random times."""
+    """Disables garbage collection, which takes a quarter of the time and finalizes coroutines nondeterministically."""
     was_enabled = gc.isenabled()
     gc.disable()
     try:
@@ -229,7 +229,7 @@ def without_garbage_collection() -> Iterator[None]:
 
 @contextlib.contextmanager
 def processes_that_can_end() -> Iterator[None]:
-    """`end_process` ends only the simulated process, and `join_cluster` needs no real network."""
+    """Patches `end_process` to stop only the simulated process, and `join_cluster` to need no real network."""
     with contextlib.ExitStack() as stack:
         for module in (applier_module, node_module, owner_module, writer_module):
             stack.enter_context(mock.patch.object(module, "end_process", end_process))

@@ -1,4 +1,4 @@
-"""The storage through power cuts: at every point of every step, whatever becomes of what was not synced."""
+"""Crash recovery of the storage: a power failure at every crash point of every operation, with random data loss."""
 
 import random
 from collections.abc import Callable
@@ -19,7 +19,7 @@ _DISKS_PER_POINT = 40
 
 
 class CountedFiles(SimulatedFiles):
-    """The power fails at the point of this number, counted from when it was set."""
+    """A disk whose power fails after `points_left` more crash points."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -43,7 +43,7 @@ def _storage(files: SimulatedFiles, witness: Witness) -> WitnessedStorage:
 
 
 def _recover(files: SimulatedFiles, witness: Witness) -> StoredState:
-    """What the witness agrees with; a power cut is never taken for damage."""
+    """Opens the storage, which the witness checks. A power failure must never be reported as corruption."""
     try:
         return _storage(files, witness).open()
     except LogDamagedError as error:
@@ -85,7 +85,7 @@ def _compact(storage: Storage) -> None:
 
 
 def _install(storage: Storage) -> None:
-    """A leader's snapshot that contradicts the log."""
+    """Installs a leader's snapshot that conflicts with the log."""
     storage.save_snapshot(RaftSnapshot(4, 2, b"", b"state of another four"))
     storage.begin_log(LogBase(4, 2), HardState(2), [])
     storage.append(None, [_entry(5, 2)])
@@ -104,7 +104,7 @@ _STEPS: tuple[Callable[[Storage], None], ...] = (
 
 
 def _crash_at(point: int, step: Callable[[Storage], None], rng: random.Random) -> bool:
-    """Whether the step came so far. The witness judges what is read after it, and once more after a restart."""
+    """Cuts the power at the given crash point and checks recovery. Returns False if `step` finished before it."""
     files, witness = CountedFiles(), Witness("n", lambda _: 0)
     storage = _storage(files, witness)
     storage.open()
@@ -118,7 +118,7 @@ def _crash_at(point: int, step: Callable[[Storage], None], rng: random.Random) -
     files.points_left = None
     files.cut_power(rng)
     _recover(files, witness)
-    # What it did to read is not undone by the next cut, wherever that comes.
+    # Repairs made during recovery must survive a second power failure.
     files.cut_power(rng)
     state = _recover(files, witness)
     assert is_cut or state.hard_state.current_term >= 1
@@ -136,7 +136,7 @@ def test_what_was_promised_is_there_after_a_power_cut_at_any_point(step: Callabl
 
 
 def test_a_log_that_was_begun_and_read_by_a_process_outlives_the_next_power_cut() -> None:
-    """The process dies between giving the new file its name and making the name durable; the next one relies on it."""
+    """The process is killed after renaming a new log file but before the directory sync. Its successor must sync."""
     for disk in range(_DISKS_PER_POINT):
         for point in range(30):
             files, witness = CountedFiles(), Witness("n", lambda _: 0)

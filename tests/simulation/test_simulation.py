@@ -1,4 +1,4 @@
-"""The slice of the simulation that every run of the suite plays."""
+"""The short simulation that runs with every test suite."""
 
 import subprocess
 import sys
@@ -12,12 +12,12 @@ from tests.simulation.simulation import Report, Simulation, SimulationFailed
 
 FIRST_SEED = 100
 SEEDS_THAT_COUNT = 25
-# Some events are rare: one seed in twenty has a proposal that is dropped.
+# Some events are rare: only one seed in twenty has a dropped proposal.
 SEEDS_PLAYED_MAX = 200
 
 
 def test_the_promises_hold_whatever_fails() -> None:
-    """Plays seeds until enough of them prove something, and everything that is to happen has happened."""
+    """Runs seeds until enough of them count, and every required kind of event has occurred."""
     counted: list[Report] = []
     for seed in range(FIRST_SEED, FIRST_SEED + SEEDS_PLAYED_MAX):
         report = Simulation(seed).run()
@@ -29,7 +29,7 @@ def test_the_promises_hold_whatever_fails() -> None:
 
 
 def _missed(reports: list[Report]) -> list[str]:
-    """What has to happen in some run, and has not."""
+    """Returns the required kinds of event that occurred in none of the runs."""
     events = ("snapshots installed", "transfers", "damages refused", "failed syncs", "lost disks", "membership: Remove")
     answers = ("result", "read", "dropped", "unknown", "refused")
     missed = [event for event in events if not any(report.happened.get(event) for report in reports)]
@@ -43,7 +43,7 @@ def test_the_same_seed_leaves_the_same_trace() -> None:
     first = Simulation(7).run()
     assert Simulation(7).run() == first
     assert Simulation(8).run().trace != first.trace
-    # Also in another process, where Python's hashes of strings are others.
+    # The trace must also be the same in another process, where string hashes differ.
     code = "from tests.simulation.simulation import Simulation; print(Simulation(7).run().trace)"
     other = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True)
     assert int(other.stdout.split()[-1]) == first.trace
@@ -64,6 +64,6 @@ def test_a_leader_that_is_told_to_stop_hands_over_first() -> None:
     stage = Stage()
     old = stage.leader()
     old.shut_down()
-    # Nobody finds out by itself so soon.
+    # This is shorter than an election timeout, so only a leadership transfer can produce a leader in time.
     soon_s = ELECTION_TIMEOUT_MS / 2_000
     stage.run_while(lambda: not any(other.leads for other in stage.others(old)), seconds_max=soon_s)

@@ -1,7 +1,7 @@
-"""The members of a cluster, which change by one server at a time (dissertation, chapter 4).
+"""Cluster membership, changed one server at a time (dissertation, chapter 4).
 
-Two consecutive configurations differ by one voter, so any majority of one shares a server with any majority of the
-other. The cluster therefore stays safe while some nodes still use the older configuration.
+Consecutive configurations differ by at most one voter, so their majorities always overlap. The cluster therefore stays
+safe while some nodes still use the older configuration.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -35,14 +35,14 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
 
 
 class AddLearner(msgspec.Struct, frozen=True, tag=True):
-    """Adds a new node, or gives an existing learner another address."""
+    """Adds a node as a learner, or updates an existing learner's address."""
 
     node_id: str
     address: str
 
 
 class Promote(msgspec.Struct, frozen=True, tag=True):
-    """Makes a learner a voter."""
+    """Promotes a learner to a voter."""
 
     node_id: str
 
@@ -54,7 +54,7 @@ class Remove(msgspec.Struct, frozen=True, tag=True):
 
 
 class Move(msgspec.Struct, frozen=True, tag=True):
-    """Gives a member another address."""
+    """Updates a member's address."""
 
     node_id: str
     address: str
@@ -114,10 +114,10 @@ def changed(configuration: Configuration, change: Change) -> Configuration:
 
 
 class Configurations:
-    """The configurations in a log. The newest is in force once it is appended, committed or not (dissertation, 4.1)."""
+    """The configurations in a log. The latest takes effect when appended, not when committed (dissertation, 4.1)."""
 
     def __init__(self, index: int, configuration: Configuration) -> None:
-        """`configuration` is the one in force at `index`, which is committed."""
+        """`configuration` is in effect at `index`, which must be committed."""
         self._history = [(index, configuration)]
 
     @property
@@ -129,7 +129,7 @@ class Configurations:
         return self._history[-1][0]
 
     def appended(self, entries: Iterable[LogEntry], commit_index: int) -> None:
-        """Adds the configurations among `entries`, and forgets those that no truncation can bring back."""
+        """Records the configurations among `entries`, and drops old ones that no truncation can restore."""
         for entry in entries:
             if entry.kind is not _CONFIGURATION:
                 continue
@@ -138,7 +138,7 @@ class Configurations:
             self._history.append((entry.index, configuration_of(entry.data)))
 
     def truncated_from(self, index: int) -> None:
-        """Returns to the configuration before `index`."""
+        """Reverts to the last configuration before `index`."""
         while self._history[-1][0] >= index:
             del self._history[-1]
 

@@ -1,8 +1,7 @@
-"""The consensus core: messages, ticks and proposals go in, a Ready comes out.
+"""The consensus core: a deterministic state machine that turns messages, ticks and proposals into a Ready.
 
-It uses no disk, network, clock, thread or randomness of its own.
-
-"Paper" means Ongaro and Ousterhout 2014 (extended version), and "dissertation" Ongaro 2014.
+It does no I/O and has no clock, threads or random source of its own. In comments, "paper" means Ongaro and Ousterhout
+2014 (extended version), and "dissertation" means Ongaro 2014.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -39,7 +38,7 @@ _NOTHING = Ready()
 
 
 class RaftCore:
-    """One node's part in the protocol. One task owns it, and handles each Ready by the rules in ready.py."""
+    """One node's Raft state. A single task, the owner, drives it and handles each Ready as ready.py describes."""
 
     def __init__(
         self,
@@ -55,12 +54,12 @@ class RaftCore:
         heartbeat_ticks: int,
         limits: CoreLimits,
     ) -> None:
-        """Starts as a follower with the state that the disk holds.
+        """Starts as a follower, from the state that was read from disk.
 
-        `voters` maps the founders of a new cluster to their addresses. It counts until the log or the snapshot brings a
-        configuration, and is empty for a node that joins a cluster. `snapshot` covers `base`, and the state machine
-        holds its data already. `entries` follow `base`. `random_ticks(low, high)` returns a random number from low to
-        high, both included. `election_ticks` is the shortest election timeout, and the longest is twice that.
+        `voters` maps the initial voters to their addresses. It applies until the log or snapshot has a configuration,
+        and is empty for a joining node. `snapshot` covers `base`, and the state machine has already restored it.
+        `entries` follow `base`. `random_ticks(low, high)` returns a random integer in that inclusive range. Election
+        timeouts range from `election_ticks` to twice that.
         """
         log = RaftLog(snapshot, base, entries, Configuration(dict(voters)))
         self._state = NodeState(node_id, hard_state, log, ElectionTimer(election_ticks, random_ticks))
@@ -99,53 +98,53 @@ class RaftCore:
         return self._state.log.last_index
 
     def latest_terms(self, count: int) -> list[int]:
-        """Returns the terms of the last entries that are still in the log, the newest at the end."""
+        """Returns the terms of the last `count` entries that are still in the log, oldest first."""
         log = self._state.log
         terms = (log.term_at(index) for index in range(max(1, log.last_index + 1 - count), log.last_index + 1))
         return [term for term in terms if term]
 
     @property
     def configuration(self) -> Configuration:
-        """The newest configuration that this node has, committed or not."""
+        """The latest configuration in this node's log, committed or not."""
         return self._state.log.configuration
 
     @property
     def configuration_index(self) -> int:
-        """The index of the entry that brought the configuration, or 0 for the founders' configuration."""
+        """The log index of the latest configuration, or 0 for the initial configuration."""
         return self._state.log.configuration_index
 
     @property
     def replication(self) -> Replication | None:
-        """What a leader knows about the other members. Callers must not change it."""
+        """The leader's replication state, or None on other nodes. Callers must not modify it."""
         return self._state.leader_state.replication if self._state.leader_state is not None else None
 
     @property
     def is_ready(self) -> bool:
-        """This node leads, has applied an entry of its own term, and is not about to give leadership up."""
+        """True if this node is the leader, has applied an entry of its term, and is not about to step down."""
         log, leader_state = self._state.log, self._state.leader_state
         has_applied = log.term_at(log.applied_index) == self.current_term
         return leader_state is not None and has_applied and not leader_state.is_leaving
 
     @property
     def is_handing_over(self) -> bool:
-        """This node leads, and waits for another voter to take over."""
+        """True while this node is the leader and a leadership transfer is in progress."""
         return self._state.leader_state is not None and self._state.leader_state.is_handing_over
 
     @property
     def has_more_committed(self) -> bool:
-        """The next Ready has entries to apply, even without new input."""
+        """True if the next Ready has entries to apply, even without new input."""
         return self._state.log.has_more_committed
 
     @property
     def quiet_ticks(self) -> int:
-        """After so many ticks, and not earlier, time alone gives this node something to do."""
+        """The number of ticks until the next heartbeat or election timeout. Earlier ticks cause no work."""
         leader_state = self._state.leader_state
         return self._state.timer.ticks_left if leader_state is None else leader_state.ticks_to_heartbeat
 
     def is_stranger(self, sender: str) -> bool:
-        """`sender` is not a member, and this node hears a leader, which would know.
+        """Returns True if `sender` is not a member and this node has recently heard from a different leader.
 
-        Without a leader, a node listens to everybody: its own configuration may be old or missing (dissertation, 4.1).
+        Without a leader, a node accepts any sender, because its configuration may be stale (dissertation, section 4.1).
         """
         state = self._state
         return state.hears_leader and sender != state.leader_id and sender not in self.configuration.members
@@ -153,7 +152,7 @@ class RaftCore:
     # Input
 
     def tick(self) -> None:
-        """One unit of time has passed."""
+        """Advances the logical clock by one tick."""
         timer = self._state.timer
         timer.tick()
         if self._state.leader_state is not None:
@@ -162,14 +161,14 @@ class RaftCore:
             self._become_leader()
 
     def step(self, message: RaftMessage) -> None:
-        """Handles a message. Late, repeated and misdirected messages and those of strangers do no harm."""
+        """Handles a message. Delayed, duplicated and misaddressed messages, and those of non-members, are harmless."""
         state, sender, body = self._state, message.sender, message.body
         if message.recipient != state.node_id or sender == state.node_id:
             return
         if isinstance(body, Response) and not self._was_asked(sender):
             return
         match body:
-            # These two are about a term that no node has entered yet, so they do not change this node's term.
+            # Pre-vote requests and grants carry a future term, so they must not update this node's term.
             case PreVoteRequest():
                 self._campaign.answer_pre_vote(sender, body)
                 return
@@ -181,8 +180,8 @@ class RaftCore:
                 self.is_stranger(sender)
             ):
                 return
-            # A node that hears a leader ignores candidates and their terms (dissertation, section 4.2.3), unless the
-            # leader itself asked for the election.
+            # A node with a current leader ignores RequestVote and its term (dissertation, section 4.2.3), unless the
+            # election is part of a leadership transfer.
             case RequestVoteRequest() if state.hears_leader and not body.leadership_transfer:
                 return
         if body.term > state.current_term:
@@ -190,9 +189,9 @@ class RaftCore:
         self._step_in_its_term(sender, body)
 
     def suspect(self, peer: str) -> None:
-        """`peer` is probably down. If it leads, this node asks for pre-votes soon, and grants them at once.
+        """Hints that `peer` is down. If it is the leader, this node grants pre-votes and shortens its election timeout.
 
-        This is only a hint. Nodes that hear the leader refuse the pre-vote, and its next heartbeat ends the suspicion.
+        A wrong hint is harmless: other nodes refuse the pre-vote, and the leader's next heartbeat resets the timer.
         """
         if self.role is RaftRole.FOLLOWER and peer == self.leader_id:
             self._state.timer.hasten()
@@ -200,8 +199,8 @@ class RaftCore:
     def propose(self, commands: Sequence[bytes]) -> range:
         """Appends commands to the log in `current_term`, and returns their indexes.
 
-        A command is committed when `Ready.committed` holds an entry with its index AND its term. Raises NotLeaderError,
-        and appends nothing, if this node does not lead or is about to give leadership up.
+        A command is committed when `Ready.committed` holds an entry with both its index and its term. Raises
+        NotLeaderError, and appends nothing, if this node is not the leader or is about to step down.
         """
         leader_state = self._leader_state()
         if leader_state.is_leaving:
@@ -209,7 +208,7 @@ class RaftCore:
         return leader_state.append(EntryKind.COMMAND, commands)
 
     def request_read(self) -> int:
-        """Asks the cluster whether this node still leads. Returns the id by which a Ready will confirm the read.
+        """Starts a ReadIndex read, and returns the id that a later Ready lists in `confirmed_reads`.
 
         A new leader confirms reads only after it has committed an entry of its own term. Raises NotLeaderError.
         """
@@ -219,24 +218,24 @@ class RaftCore:
         return self._last_read_id
 
     def transfer_leadership(self, to: str | None = None) -> str:
-        """Begins to hand leadership to the voter `to`, or to the most caught-up one, and returns its id.
+        """Starts a leadership transfer to the voter `to` (default: the most up-to-date one), and returns its id.
 
-        Either this node stops leading, or it reports TransferGivenUp after the longest election timeout. Raises
-        NotLeaderError, and TransferFailedError if there is no such voter.
+        Either this node steps down, or it reports TransferGivenUp after the maximum election timeout. Raises
+        NotLeaderError, or TransferFailedError if there is no such voter.
         """
         return self._leader_state().hand_over(to, 2 * self._election_ticks)
 
     def change_membership(self, change: Change) -> int:
-        """Appends the configuration after `change`, which is in force at once. Returns the index of its entry.
+        """Appends the configuration that results from `change`, and returns its index. It takes effect immediately.
 
-        The change is complete when that entry is committed in this term. If `change` changes nothing, the index is that
-        of the newest configuration. Raises NotLeaderError and MembershipRefusedError. Raises MembershipBusyError if the
-        last change, or the first entry of this term, is not committed yet.
+        The change is complete when that entry commits in this term. A no-op change returns the latest configuration's
+        index. Raises NotLeaderError or MembershipRefusedError, or MembershipBusyError while the previous change or the
+        first entry of this term is uncommitted.
         """
         return self._leader_state().change_membership(change)
 
     def persisted(self, last_index: int, last_term: int) -> None:
-        """This node's disk holds the entries of a Ready, up to the one with this index and term."""
+        """Reports that the local log is durable up to the entry with this index and term."""
         # Entries of an older term do not count for commitment, and may have been replaced in the meantime.
         leader_state = self._state.leader_state
         if leader_state is not None and last_term == leader_state.term:
@@ -244,11 +243,11 @@ class RaftCore:
             self._step_down_if_removed(leader_state)
 
     def compact(self, index: int) -> None:
-        """A durable snapshot covers the log up to `index`, so the log may remove these entries."""
+        """Discards the log up to `index`, which a durable snapshot must cover."""
         self._state.log.compact(index if self.replication is None else self.replication.compactable_index(index))
 
     def bring_snapshot(self, snapshot: RaftSnapshot) -> None:
-        """Hands over the newest durable snapshot, after a Ready with `needs_snapshot`."""
+        """Supplies the latest durable snapshot, in response to a Ready with `needs_snapshot`."""
         if self.replication is not None:
             self.replication.bring_snapshot(snapshot)
 
@@ -295,7 +294,7 @@ class RaftCore:
         return self._state.leader_state
 
     def _was_asked(self, sender: str) -> bool:
-        """Responses count only from members, and from removed nodes that this leader still sends to."""
+        """Returns True if responses from `sender` count: it is a member, or a removed node still being notified."""
         is_sent_to = self.replication is not None and self.replication.sends_to(sender)
         return is_sent_to or sender in self.configuration.members
 
@@ -333,7 +332,7 @@ class RaftCore:
                 state.become_follower(state.current_term, None, "a majority did not answer")
 
     def _step_down_if_removed(self, leader_state: LeaderState) -> None:
-        """A removed leader leads until its removal is committed, then another voter campaigns (dissertation, 4.2.2)."""
+        """Steps down once this leader's removal is committed, and tells a voter to campaign (dissertation, 4.2.2)."""
         state = self._state
         if not leader_state.is_removing_itself or self.configuration_index > self.commit_index:
             return

@@ -1,4 +1,4 @@
-"""How a node becomes leader, and how it answers other candidates (paper, 5.2 and 5.4.1; dissertation, 9.6)."""
+"""Leader election: pre-vote, candidacy and voting (paper, sections 5.2 and 5.4.1; dissertation, section 9.6)."""
 
 from collections.abc import Collection
 
@@ -16,7 +16,7 @@ from utils.raft.core.state import NodeState
 
 
 def grants_vote(hard_state: HardState, candidate: str, request: RequestVoteRequest, log: RaftLog) -> bool:
-    """`hard_state` must have reached the term of the request."""
+    """The caller must already have advanced `hard_state` to the request's term, if that is higher."""
     return (
         request.term == hard_state.current_term
         and hard_state.voted_for in (None, candidate)
@@ -25,7 +25,7 @@ def grants_vote(hard_state: HardState, candidate: str, request: RequestVoteReque
 
 
 def grants_pre_vote(hard_state: HardState, request: PreVoteRequest, log: RaftLog) -> bool:
-    """A pre-vote promises nothing, so a node may grant it to several candidates."""
+    """A pre-vote is not binding, so a node may grant one to several candidates."""
     return request.term > hard_state.current_term and log.is_candidate_up_to_date(
         request.last_log_index, request.last_log_term
     )
@@ -49,17 +49,14 @@ class VoteTally:
 
 
 class Campaign:
-    """The methods that return a bool return True if this node has won the election of its current term."""
+    """Runs this node's elections and casts its votes. Methods that return a bool return True if the node has won."""
 
     def __init__(self, state: NodeState) -> None:
         self._state = state
         self._tally = VoteTally(state.voters)
 
     def start(self) -> bool:
-        """Asks for pre-votes first, so that a node that cannot win does not raise the term (dissertation, 9.6).
-
-        Only voters start elections.
-        """
+        """Starts a pre-vote if this node is a voter. A node that cannot win keeps its term (dissertation, 9.6)."""
         state = self._state
         if not state.is_voter:
             return False
@@ -70,8 +67,8 @@ class Campaign:
         state.send_to_voters(PreVoteRequest(state.current_term + 1, state.log.last_index, state.log.last_term))
         return False
 
-    # A node answers every candidate. This node may be a voter, or the candidate a member, by a configuration that this
-    # node has not received yet (dissertation, section 4.2.2).
+    # A node responds to every candidate, because a configuration that it has not received yet may make this node a
+    # voter or the candidate a member (dissertation, section 4.2.2).
 
     def answer_pre_vote(self, sender: str, request: PreVoteRequest) -> None:
         state = self._state
@@ -86,7 +83,7 @@ class Campaign:
 
     def answer_vote(self, sender: str, request: RequestVoteRequest) -> None:
         state = self._state
-        # A node without a configuration has an empty log. It may have voted in this term before it lost its disk.
+        # A node without a configuration must not vote: it may have voted in this term and then lost its disk.
         granted = bool(state.voters) and grants_vote(state.hard_state, sender, request, state.log)
         if granted:
             state.hard_state = HardState(state.current_term, sender)
@@ -101,7 +98,7 @@ class Campaign:
         return self._tally.is_won
 
     def take_over(self, sender: str, request: TimeoutNowRequest) -> bool:
-        """Starts an election without pre-votes, because the leader asked for it (dissertation, section 3.10)."""
+        """Handles TimeoutNow: starts an election without a pre-vote (dissertation, section 3.10)."""
         state = self._state
         is_leader = request.term == state.current_term and state.leader_id == sender
         if not is_leader or state.role is not RaftRole.FOLLOWER or not state.is_voter:

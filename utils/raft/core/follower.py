@@ -13,7 +13,7 @@ from utils.raft.core.state import NodeState
 
 
 class SnapshotAssembly:
-    """Puts the chunks of a snapshot together. Chunks from different leaders never mix, since their bytes may differ."""
+    """Reassembles a snapshot from chunks. It never mixes chunks of different leaders, whose bytes may differ."""
 
     def __init__(self) -> None:
         self._identity = (0, 0, 0)
@@ -21,7 +21,7 @@ class SnapshotAssembly:
 
     @property
     def offset(self) -> int:
-        """How many bytes have been received so far."""
+        """The number of bytes received so far."""
         return len(self._data)
 
     def clear(self) -> None:
@@ -54,7 +54,7 @@ class Follower:
     def append_entries(self, sender: str, request: AppendEntriesRequest) -> None:
         state = self._state
         if request.term < state.current_term:
-            # The sender learns from the term in the response that it no longer leads.
+            # The higher term in the response makes the deposed leader step down.
             state.send(sender, AppendEntriesResponse(state.current_term, success=False))
             return
         self._hear(sender, request.term)
@@ -69,7 +69,7 @@ class Follower:
         state.send(sender, self._install(request))
 
     def take_snapshot(self) -> RaftSnapshot | None:
-        """Returns the last installed snapshot, once."""
+        """Returns the snapshot installed since the last call, if any."""
         snapshot, self._installed = self._installed, None
         return snapshot
 
@@ -79,7 +79,7 @@ class Follower:
         if state.role is not RaftRole.FOLLOWER or state.leader_id != leader:
             state.become_follower(term, leader, "heard of a leader")
         if state.hard_state.voted_for is None:
-            # Nobody needs this vote any more. A node that lost its disk may already have given it (io/joining.py).
+            # Record a vote for the leader, so that a node that lost its disk cannot vote twice in this term.
             state.hard_state = HardState(term, leader)
         state.timer.restart()
 
@@ -88,8 +88,8 @@ class Follower:
         prev_log_index, prev_log_term, entries = request.prev_log_index, request.prev_log_term, request.entries
         last_index = prev_log_index + len(entries)
         if prev_log_index < log.commit_index:
-            # The request is late or repeated. The leader's log holds everything that is committed here (leader
-            # completeness), so the comparison starts after that.
+            # The request is delayed or duplicated. By Leader Completeness, the leader has every entry that is committed
+            # here, so the consistency check starts at the commit index.
             entries = entries[log.commit_index - prev_log_index :]
             prev_log_index, prev_log_term = log.commit_index, log.commit_term
             last_index = max(last_index, log.commit_index)
@@ -105,7 +105,7 @@ class Follower:
                 probe_id=request.probe_id,
             )
         self._merge(entries)
-        # The log is verified only up to `last_index`. Later entries may be another leader's (figure 2, rule 5).
+        # Commit only up to `last_index`: later entries may come from another leader (figure 2, rule 5).
         log.commit_to(min(request.leader_commit, last_index))
         return AppendEntriesResponse(
             term=request.term,
@@ -116,7 +116,10 @@ class Follower:
         )
 
     def _merge(self, entries: tuple[LogEntry, ...]) -> None:
-        """Truncates the log only at a real conflict: a late message must not remove entries that were acknowledged."""
+        """Appends new entries.
+
+        Truncates only on a conflict, so a delayed request cannot remove acknowledged entries.
+        """
         log = self._state.log
         new_index = log.first_conflict(entries)
         if new_index is None:
@@ -130,8 +133,8 @@ class Follower:
         log, index, term = self._state.log, request.last_included_index, request.last_included_term
         is_done = index <= log.commit_index or log.term_at(index) == term
         if is_done:
-            # The log already holds all that the snapshot covers. Later entries may be acknowledged, so they must stay
-            # (figure 13, rule 6).
+            # The log already has every entry that the snapshot covers. Keep the later entries, because this node may
+            # have acknowledged them (figure 13, rule 6).
             self._assembly.clear()
             log.commit_to(index)
         elif (snapshot := self._assembly.take(request)) is not None:

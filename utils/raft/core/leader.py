@@ -1,4 +1,4 @@
-"""What a leader keeps for one term besides its log: replication, waiting reads, and a transfer of leadership."""
+"""A leader's volatile state for one term: replication progress, pending reads and any leadership transfer."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -21,10 +21,10 @@ from utils.raft.errors import MembershipBusyError, MembershipRefusedError, NotLe
 
 @dataclass
 class Transfer:
-    """A transfer of leadership (dissertation, section 3.10).
+    """A leadership transfer (dissertation, section 3.10).
 
-    The leader takes no more proposals, waits until `target` has its whole log, and tells it to start an election at
-    once. If `target` does not take over in time, the leader continues to lead.
+    The leader refuses proposals, waits until `target` has its whole log, and sends it TimeoutNow. If `target` does not
+    take over in time, the leader aborts the transfer.
     """
 
     target: str
@@ -32,7 +32,7 @@ class Transfer:
     is_told: bool = False
 
     def tick(self) -> bool:
-        """Returns whether the time is over."""
+        """Returns True if the transfer has timed out."""
         self.ticks_left -= 1
         return self.ticks_left <= 0
 
@@ -41,7 +41,7 @@ class LeaderState:
     def __init__(
         self, node_id: str, *, term: int, log: RaftLog, heartbeat_ticks: int, election_ticks: int, limits: CoreLimits
     ) -> None:
-        """Create it before the leader appends its first entry."""
+        """Must be created before the leader appends the first entry of its term."""
         self.term = term
         self._node_id = node_id
         self._log = log
@@ -52,14 +52,14 @@ class LeaderState:
         self._transfer: Transfer | None = None
 
     def tick(self) -> str | None:
-        """Returns the node that leadership was being handed to if the transfer has timed out, else None."""
+        """Returns the target of a leadership transfer that has just timed out, otherwise None."""
         self.replication.tick()
         self._ticks_since_heartbeat += 1
         if self._ticks_since_heartbeat >= self._heartbeat_ticks:
             self._ticks_since_heartbeat = 0
             self.replication.make_heartbeat_due()
             if self._transfer is not None:
-                # The TimeoutNow may be lost, so it is sent again.
+                # Resend TimeoutNow with each heartbeat, in case it was lost.
                 self._transfer.is_told = False
         if self._transfer is None or not self._transfer.tick():
             return None
@@ -76,17 +76,17 @@ class LeaderState:
 
     @property
     def is_leaving(self) -> bool:
-        """The leader takes no more proposals, because another node will lead soon."""
+        """True if the leader refuses proposals because it is about to step down."""
         return self.is_handing_over or self.is_removing_itself
 
     @property
     def has_committed(self) -> bool:
-        """The leader has committed an entry of its own term. Only then it knows which entries are committed."""
+        """True once an entry of this term is committed. Only then is the leader's commit index up to date."""
         return self._log.commit_term == self.term
 
     @property
     def is_removing_itself(self) -> bool:
-        """The leader leads without counting itself until its removal is committed (dissertation, section 4.2.2)."""
+        """True if the leader's own removal is in its log. It then counts in no majority (dissertation, 4.2.2)."""
         return self._node_id not in self._log.configuration.voters
 
     def append(self, kind: EntryKind, data: Sequence[bytes]) -> range:
@@ -99,8 +99,8 @@ class LeaderState:
         """See RaftCore.change_membership."""
         if self.is_leaving:
             raise NotLeaderError(None, None)
-        # Without these two conditions, two leaders could each have a change in flight, and majorities that share no
-        # server. Ongaro added the first one in 2015.
+        # Without these two checks, two leaders could each have an uncommitted change, with disjoint majorities. The
+        # first check is Ongaro's 2015 correction to the dissertation.
         if not self.has_committed:
             raise MembershipBusyError("the leader has not committed an entry of its term yet")
         if self._log.configuration_index > self._log.commit_index:
@@ -115,7 +115,7 @@ class LeaderState:
         return self._log.configuration_index
 
     def persisted(self, index: int) -> None:
-        """The leader's own disk holds the entries of its term up to `index`."""
+        """Records that the leader's own log is durable up to `index`, an entry of its term."""
         self.replication.persisted(index)
         self._log.commit_to(self.replication.committed_index())
 
@@ -130,7 +130,7 @@ class LeaderState:
         return is_sound
 
     def requests(self) -> list[tuple[str, AppendEntriesRequest | InstallSnapshotRequest | TimeoutNowRequest]]:
-        """Returns what to send now, with the recipients."""
+        """Returns the (recipient, request) pairs to send now."""
         requests: list[tuple[str, AppendEntriesRequest | InstallSnapshotRequest | TimeoutNowRequest]] = []
         requests += self.replication.requests(self.reads.newest_id)
         transfer = self._transfer
@@ -140,7 +140,7 @@ class LeaderState:
         return requests
 
     def hand_over(self, target: str | None, ticks: int) -> str:
-        """Begins a transfer, in place of one that is under way, and returns its target. See RaftCore."""
+        """Starts a leadership transfer, replacing any that is in progress, and returns its target."""
         if target is None:
             target = self.replication.most_caught_up()
             if target is None:
@@ -154,7 +154,7 @@ class LeaderState:
         return self.replication.match_index(member) == self._log.last_index
 
     def _is_about_the_future(self, response: AppendEntriesResponse | InstallSnapshotResponse) -> bool:
-        """The response is about something that this leader has not sent, so it cannot be true."""
+        """Returns True if the response refers to an index or read id that this leader has never sent."""
         if isinstance(response, InstallSnapshotResponse):
             return response.last_included_index > self._log.last_index
         newest = max(response.match_index, response.rejected_index)

@@ -1,4 +1,4 @@
-"""The log in memory. It also knows which entries are committed, applied, and handed to the disk."""
+"""The in-memory log. It tracks which entries are committed, applied, and passed on to be written."""
 
 import bisect
 from collections.abc import Iterable, Sequence
@@ -14,9 +14,9 @@ class RaftLog:
     def __init__(
         self, snapshot: RaftSnapshot, base: LogBase, entries: Iterable[LogEntry], bootstrap: Configuration
     ) -> None:
-        """`snapshot` covers `base`, and perhaps some entries that followers may still need.
+        """`snapshot` covers `base`, and may also cover some entries that are kept for lagging followers.
 
-        `bootstrap` is in force until an entry or a snapshot brings another configuration.
+        The `bootstrap` configuration applies until an entry or a snapshot provides one.
         """
         self.base = base
         self.commit_index = snapshot.last_included_index
@@ -24,7 +24,7 @@ class RaftLog:
         self._check_consecutive(base.index, self._entries)
         assert self.term_at(self.commit_index) == snapshot.last_included_term, "log and snapshot do not meet"
         self._unwritten_index = self.last_index + 1
-        # The owner was given all entries up to this one to apply.
+        # The last index that a Ready has passed on to be applied.
         self.applied_index = self.commit_index
         self._is_base_new = False
         self._bootstrap = bootstrap
@@ -33,7 +33,7 @@ class RaftLog:
 
     @property
     def configuration(self) -> Configuration:
-        """The newest configuration in the log, committed or not. It is the one in force."""
+        """The configuration in effect: the latest one in the log, committed or not."""
         return self._configurations.latest
 
     @property
@@ -55,7 +55,7 @@ class RaftLog:
         return term
 
     def term_at(self, index: int) -> int | None:
-        """Returns None if the log does not reach back to `index`, or ends before it."""
+        """Returns None if `index` is before the log's base or after its last entry."""
         if index == self.base.index:
             return self.base.term
         if self.base.index < index <= self.last_index:
@@ -63,12 +63,12 @@ class RaftLog:
         return None
 
     def entries_between(self, first_index: int, last_index: int) -> list[LogEntry]:
-        """Includes both ends. The log must reach back to `first_index`."""
+        """Both bounds are inclusive. `first_index` must not have been compacted."""
         assert first_index > self.base.index
         return self._entries[first_index - self.base.index - 1 : max(0, last_index - self.base.index)]
 
     def is_candidate_up_to_date(self, last_log_index: int, last_log_term: int) -> bool:
-        """Compares the end of a candidate's log with the end of this one (paper, section 5.4.1)."""
+        """Returns True if the candidate's log is at least as up to date as this one (paper, section 5.4.1)."""
         return (last_log_term, last_log_index) >= (self.last_term, self.last_index)
 
     def append(self, entries: Sequence[LogEntry]) -> None:
@@ -91,16 +91,15 @@ class RaftLog:
         self._configurations.truncated_from(index)
 
     def commit_to(self, index: int) -> None:
-        """The commit index never decreases."""
+        """Advances the commit index to `index`. A lower index is ignored."""
         if index > self.commit_index:
             assert index <= self.last_index, f"entry {index} is committed, but the log ends at {self.last_index}"
             self.commit_index = index
 
     def conflict_hint(self, prev_log_index: int) -> tuple[int, int]:
-        """Returns the index and term by which the leader skips a whole term at a time (paper, end of section 5.3).
+        """Returns the first index and the term of the conflicting term, so the leader can skip it (paper, end of 5.3).
 
-        They are the term of the conflicting entry and the first index of that term. If the log is too short, they are
-        the index after its end and term 0.
+        If the log is too short, returns its last index plus one, and term 0.
         """
         term = self.term_at(prev_log_index)
         if term is None:
@@ -109,7 +108,7 @@ class RaftLog:
         return max(first_of_term, self.commit_index + 1), term
 
     def last_index_of_term(self, term: int) -> int | None:
-        """Returns None if neither the base nor an entry is of `term`."""
+        """Returns None if neither the base nor any entry has this term."""
         end = bisect.bisect_right(self._entries, term, key=_term)
         return self.base.index + end if self.term_at(self.base.index + end) == term else None
 
@@ -125,7 +124,7 @@ class RaftLog:
         self._is_base_new = True
 
     def replace_by(self, snapshot: RaftSnapshot) -> None:
-        """Replaces the whole log by a snapshot from the leader, which counts as committed and applied."""
+        """Replaces the whole log with the leader's snapshot, which counts as committed and applied."""
         assert snapshot.last_included_index > self.commit_index
         self.base = LogBase(snapshot.last_included_index, snapshot.last_included_term)
         self._entries.clear()
@@ -134,7 +133,7 @@ class RaftLog:
         self._is_base_new = True
         self._configurations = self._configurations_of(snapshot)
 
-    # Each of these returns what has been added since the last call.
+    # Each take_* method returns only what is new since its last call.
 
     def take_compaction(self) -> Compaction | None:
         if not self._is_base_new:
@@ -143,13 +142,11 @@ class RaftLog:
         return Compaction(self.base, tuple(self.entries_between(self.base.index + 1, self._unwritten_index - 1)))
 
     def take_unwritten(self) -> tuple[LogEntry, ...]:
-        """The entries that the disk has not been given yet."""
         entries = tuple(self.entries_between(self._unwritten_index, self.last_index))
         self._unwritten_index = self.last_index + 1
         return entries
 
     def take_committed(self, limit: int) -> tuple[LogEntry, ...]:
-        """The next committed entries, at most `limit` of them."""
         first_index = self.applied_index + 1
         self.applied_index = min(self.commit_index, self.applied_index + limit)
         return tuple(self.entries_between(first_index, self.applied_index))
@@ -169,11 +166,11 @@ class RaftLog:
 
 
 def continues_from(snapshot: RaftSnapshot, base: LogBase, entries: Sequence[LogEntry]) -> bool:
-    """Returns whether the log on a disk continues from the snapshot beside it. If not, the snapshot replaces the log.
+    """Returns True if the stored log is consistent with the stored snapshot. Otherwise the log must be discarded.
 
-    A snapshot is durable before the log that it replaces is gone, and the power may fail in between. The log is then of
-    no use if the snapshot came from a leader. It is also of no use if it ends before the snapshot: a node may apply
-    committed entries, and take a snapshot of them, before its own disk holds them.
+    A snapshot becomes durable before the old log is deleted, so a crash can leave both. The old log may conflict with a
+    snapshot from the leader. It may also end before the snapshot, because a node can apply and snapshot committed
+    entries before it has written them.
     """
     index, term = snapshot.last_included_index, snapshot.last_included_term
     assert base.index <= index, f"a snapshot up to {base.index} is missing: the newest one ends at {index}"

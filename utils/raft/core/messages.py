@@ -1,7 +1,7 @@
-"""The messages between the nodes of one cluster, and the entries of their logs.
+"""Raft messages and log entries.
 
-The types mirror utils/pb/raft.proto, and are immutable. Storage writes an Entry as an array of its fields, so new
-fields may only be added at its end.
+The types are immutable and mirror utils/pb/raft.proto. A LogEntry is stored as an array: add new fields only at the
+end.
 """
 
 import enum
@@ -13,12 +13,12 @@ class EntryKind(enum.IntEnum):
     COMMAND = 1
     # The first entry of each leader (dissertation, section 6.4): committing it commits every entry before it.
     NO_OP = 2
-    # The members of the cluster (dissertation, chapter 4).
+    # A membership change: the entry holds the new configuration (dissertation, chapter 4).
     CONFIGURATION = 3
 
 
 class LogEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Indexes count from 1. Index 0 and term 0 stand for the empty log."""
+    """Indexes start at 1. Index 0 and term 0 denote the empty log."""
 
     index: int
     term: int
@@ -27,7 +27,7 @@ class LogEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class LogBase(msgspec.Struct, frozen=True):
-    """The last entry that compaction removed. A snapshot covers it. The default stands for a complete log."""
+    """The last entry that compaction removed. The default, index 0, means that the log was never compacted."""
 
     index: int = 0
     term: int = 0
@@ -46,16 +46,16 @@ class RaftSnapshot(msgspec.Struct, frozen=True):
 
 
 class PreVoteRequest(msgspec.Struct, frozen=True, tag=True):
-    """Asks for a vote without starting an election (dissertation, section 9.6)."""
+    """Asks whether the recipient would grant a vote, without starting an election (dissertation, section 9.6)."""
 
-    # The term that the sender would start, not its current one.
+    # The term in which the sender would campaign: its current term plus one.
     term: int
     last_log_index: int
     last_log_term: int
 
 
 class PreVoteResponse(msgspec.Struct, frozen=True, tag=True):
-    # The term of the request if the vote is granted, else the current term of the node that answers.
+    # The request's term if the pre-vote is granted, otherwise the responder's current term.
     term: int
     granted: bool
 
@@ -64,7 +64,7 @@ class RequestVoteRequest(msgspec.Struct, frozen=True, tag=True):
     term: int
     last_log_index: int
     last_log_term: int
-    # The leader asked the sender to take over (dissertation, section 3.10), so followers answer at once.
+    # Set during a leadership transfer, so that nodes vote although they have a leader (dissertation, section 3.10).
     leadership_transfer: bool = False
 
 
@@ -81,22 +81,22 @@ class AppendEntriesRequest(msgspec.Struct, frozen=True, tag=True):
     leader_commit: int
     # A response to this message confirms leadership for all reads up to this id (dissertation, section 6.4).
     read_id: int = 0
-    # Numbers the messages without entries to one peer, so that the leader can tell a late response from a current one.
+    # A per-peer sequence number for requests without entries. The leader uses it to recognize stale responses.
     probe_id: int = 0
 
 
 class AppendEntriesResponse(msgspec.Struct, frozen=True, tag=True):
     term: int
     success: bool
-    # With success: the follower's log matches the leader's up to this index.
+    # On success: the follower's log matches the leader's up to this index.
     match_index: int = 0
-    # Without success, the index where the leader should continue: the first one of the conflicting term, or the one
-    # after the end of a log that is too short.
+    # On rejection: the index from which the leader should retry. It is the first index of the conflicting term, or the
+    # follower's last index plus one if its log is too short.
     conflict_index: int = 0
     # The term of the conflicting entry. It is 0 if the log is too short to have one.
     conflict_term: int = 0
     read_id: int = 0
-    # The request's `prev_log_index`, by which the leader can tell a late rejection from a current one.
+    # The rejected request's `prev_log_index`. The leader uses it to recognize stale rejections.
     rejected_index: int = 0
     probe_id: int = 0
 
@@ -111,21 +111,21 @@ class InstallSnapshotRequest(msgspec.Struct, frozen=True, tag=True):
     # The position of `data` in the snapshot's data, in bytes.
     offset: int
     data: bytes
-    # This is the last chunk.
+    # True for the last chunk.
     done: bool
 
 
 class InstallSnapshotResponse(msgspec.Struct, frozen=True, tag=True):
     term: int
     last_included_index: int
-    # How many bytes the follower has received so far.
+    # The number of bytes that the follower has received so far.
     offset: int
     # The follower's log matches the leader's up to `last_included_index`, so it needs no more chunks.
     done: bool
 
 
 class TimeoutNowRequest(msgspec.Struct, frozen=True, tag=True):
-    """Tells a follower to start an election at once (dissertation, section 3.10)."""
+    """Tells a follower to start an election immediately (dissertation, section 3.10)."""
 
     term: int
 

@@ -1,4 +1,4 @@
-"""What a leader knows about the log of one follower, and how fast it may send to it."""
+"""The leader's view of one follower: its match index, next index and flow control."""
 
 import enum
 from collections import deque
@@ -8,25 +8,25 @@ from utils.raft.core.messages import AppendEntriesResponse
 
 
 class ProgressState(enum.Enum):
-    # The leader does not know where the logs match. It sends one empty AppendEntries at a time to find out.
+    # The match index is unknown. The leader searches for it with one empty AppendEntries at a time.
     PROBE = enum.auto()
-    # The leader knows where the logs match, and sends entries before earlier ones are acknowledged.
+    # The match index is known. The leader pipelines entries without waiting for acknowledgements.
     REPLICATE = enum.auto()
-    # The leader's log no longer holds the next entry. It sends a snapshot, one chunk at a time.
+    # The follower's next entry has been compacted. The leader sends a snapshot, one chunk at a time.
     SNAPSHOT = enum.auto()
 
 
 class Progress:
-    """The follower is known to hold every entry up to `match_index`. It only grows, unless the follower loses its disk.
+    """The follower has every entry up to `match_index`, which decreases only if the follower loses its disk.
 
-    `next_index` is a guess, and always larger.
+    `next_index` is the next entry to send. It is an estimate, and always greater than `match_index`.
     """
 
     def __init__(self, next_index: int) -> None:
         self.match_index = 0
         self.next_index = next_index
         self.state = ProgressState.PROBE
-        # The follower has answered since the last call of `take_activity`, and between the last two calls.
+        # Whether the follower has responded in the current and in the previous `take_activity` interval.
         self.is_active = True
         self._was_active = True
         self.newest_read_sent = 0
@@ -34,9 +34,9 @@ class Progress:
         # The id of the latest probe, and the match index at the time it was sent.
         self._probe_id = 0
         self._match_when_probed = 0
-        # The last index of each unacknowledged message with entries, in the order of sending.
+        # The last index of each unacknowledged AppendEntries that has entries, oldest first.
         self._in_flight: deque[int] = deque()
-        # The snapshot that the follower is sent, and how many bytes of it the follower has acknowledged.
+        # The index of the snapshot being sent, and how many of its bytes the follower has acknowledged.
         self.snapshot_index = 0
         self.snapshot_offset = 0
         self._is_chunk_sent = False
@@ -63,12 +63,12 @@ class Progress:
         return self.state is ProgressState.SNAPSHOT and not self._is_chunk_sent
 
     def sent_entries(self, last_index: int) -> None:
-        """The leader assumes that the entries up to `last_index` arrive, until it hears otherwise."""
+        """Optimistically advances `next_index` past the sent entries. A rejection moves it back."""
         self._in_flight.append(last_index)
         self.next_index = last_index + 1
 
     def send_probe(self) -> int:
-        """Returns the id for a message without entries."""
+        """Records that an empty AppendEntries is being sent, and returns its probe id."""
         self._is_probe_sent = True
         self._probe_id += 1
         self._match_when_probed = self.match_index
@@ -88,19 +88,19 @@ class Progress:
         self._is_chunk_sent = False
 
     def repeat_chunk(self) -> None:
-        """The chunk or its response may be lost."""
+        """Schedules the current chunk to be resent, in case it or its response was lost."""
         self._is_chunk_sent = False
 
     def received_chunks(self, offset: int) -> None:
-        """The follower holds `offset` bytes of the snapshot. That is less than before if it has restarted."""
+        """Records that the follower has `offset` bytes of the snapshot. The offset decreases if it has restarted."""
         if offset != self.snapshot_offset:
             self.snapshot_offset = offset
             self._is_chunk_sent = False
 
     def accepted(self, match_index: int, base_index: int) -> None:
-        """The follower's log matches up to `match_index`. The response may be late or repeated.
+        """Records that the follower's log matches up to `match_index`. The response may be delayed or duplicated.
 
-        The leader's log begins after `base_index`, so it can send entries from there on.
+        `base_index` is the leader's last compacted index. A follower that has reached it needs no snapshot.
         """
         self.match_index = max(self.match_index, match_index)
         if self.state is ProgressState.PROBE or (
@@ -113,20 +113,21 @@ class Progress:
             self._in_flight.popleft()
 
     def has_forgotten(self, response: AppendEntriesResponse) -> bool:
-        """The follower lacks entries that it had acknowledged before the latest probe, so it has lost its disk."""
+        """Returns True if the follower rejects entries that it acknowledged before the latest probe: it lost its disk.
+        """
         return response.probe_id == self._probe_id > 0 and response.rejected_index <= self._match_when_probed
 
     def begin_anew(self, rejected_index: int) -> None:
-        """Forgets what the follower had acknowledged."""
+        """Discards the follower's earlier acknowledgements, and probes its log again."""
         self.match_index = self._match_when_probed = 0
         self.next_index = rejected_index + 1
         self.state = ProgressState.PROBE
 
     def rejected(self, response: AppendEntriesResponse, log: RaftLog) -> None:
-        """The follower's log does not match at `response.rejected_index`, so the leader probes further back.
+        """Moves `next_index` back after the follower's log failed the consistency check at `response.rejected_index`.
 
-        A late response changes nothing. In PROBE, only a rejection of the latest message counts. In REPLICATE, any
-        rejection above `match_index` does.
+        Stale rejections are ignored: in PROBE, all but that of the latest request; in REPLICATE, those up to
+        `match_index`.
         """
         if self.state is ProgressState.SNAPSHOT:
             return
@@ -139,22 +140,21 @@ class Progress:
         self.state = ProgressState.PROBE
         self._is_probe_sent = False
         self._in_flight.clear()
-        # Each rejection moves `next_index` back, but never to `match_index`.
+        # `next_index` must stay above `match_index`, whatever the follower's hint says.
         self.next_index = max(self.match_index + 1, min(_index_to_try(response, log), response.rejected_index))
 
 
 def _index_to_try(response: AppendEntriesResponse, log: RaftLog) -> int:
-    """Continues after the leader's own last entry of the conflicting term, if it has one (paper, end of 5.3)."""
+    """Returns the index after the leader's last entry of the conflicting term, or else the follower's hint (5.3)."""
     last_index = log.last_index_of_term(response.conflict_term) if response.conflict_term else None
     return response.conflict_index if last_index is None else last_index + 1
 
 
 class CatchUp:
-    """Tells whether a learner keeps up with its leader (dissertation, section 4.2.1).
+    """Decides whether a learner has caught up with the leader (dissertation, section 4.2.1).
 
-    Replication to a learner counts in rounds. Each one lasts until the learner holds what the leader's log held when
-    the round began. After a round that was shorter than an election timeout, the learner may become a voter: it would
-    delay commitment no longer than an election does.
+    A round ends when the learner has every entry that the leader had when the round began. After a round shorter than
+    an election timeout, the learner may be promoted: it would delay commits no longer than an election does.
     """
 
     def __init__(self, last_index: int, election_ticks: int) -> None:
@@ -171,7 +171,7 @@ class CatchUp:
         self._ticks += 1
 
     def matched(self, match_index: int, last_index: int) -> None:
-        """The learner holds the log up to `match_index`, and the leader up to `last_index`."""
+        """`match_index` is the learner's match index, and `last_index` is the end of the leader's log."""
         if match_index >= self._target:
             self._was_short = self._ticks <= self._election_ticks
             self._target, self._ticks = last_index, 0

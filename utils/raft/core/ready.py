@@ -1,20 +1,20 @@
-"""What the core asks its owner to do: write, send, apply and log.
+"""Ready: the core's output, which tells its owner what to write, send, apply and log.
 
-The owner handles each Ready in this order. It may work on several at once, as long as each step keeps their order.
+The owner handles each Ready in these steps. It may pipeline Readies, if every step processes them in order.
 
-1. Send `early_messages` at once: a leader replicates while its own disk is still writing (dissertation, 10.2.1).
-2. Make `snapshot`, `compaction`, `hard_state` and `entries` durable, in this order. `entries` are consecutive. They
-   replace whatever the disk holds from the index of the first one on.
-3. Only then send `messages`: each of them promises something about the disk. If there were entries, call
-   `core.persisted(last.index, last.term)` after that. One call may stand for several Readies.
-4. Restore the state machine from `snapshot` and apply `committed`. This need not wait for this node's own disk, because
-   the disks of a majority hold these entries.
-5. Then serve the reads in `confirmed_reads`. The core forgets unconfirmed reads when the node stops leading, so the
-   owner must tell their callers.
-6. If `needs_snapshot`, call `core.bring_snapshot(snapshot)` with the newest durable snapshot soon.
+1. Send `early_messages` immediately: a leader replicates in parallel with its own disk write (dissertation, 10.2.1).
+2. Persist `snapshot`, `compaction`, `hard_state` and `entries`, in this order. `entries` are consecutive, and
+   overwrite the stored log from their first index on.
+3. Only then send `messages`, because they acknowledge what was persisted. If there were entries, then call
+   `core.persisted(last.index, last.term)`. One call may cover several Readies.
+4. Restore the state machine from `snapshot` and apply `committed`. This need not wait for the local disk, because these
+   entries are durable on a majority.
+5. Then serve the reads in `confirmed_reads`. The core drops unconfirmed reads when the leader steps down, so the owner
+   must fail them.
+6. If `needs_snapshot`, call `core.bring_snapshot(snapshot)` soon, with the latest durable snapshot.
 
-Between Readies the owner may take a snapshot of the state machine. Once that is durable, the owner calls
-`core.compact(index)` with an index that the snapshot covers. Entries after that index stay for followers that lag.
+Between Readies the owner may snapshot the state machine. Once the snapshot is durable, the owner calls
+`core.compact(index)` with an index that it covers. Later entries are kept for lagging followers.
 """
 
 import enum
@@ -40,14 +40,14 @@ class HardState(msgspec.Struct, frozen=True):
 
 
 class Compaction(msgspec.Struct, frozen=True):
-    """Replaces the whole log on disk: it now starts after `base`, with `entries`."""
+    """Replaces the whole stored log with `entries`, which follow `base`."""
 
     base: LogBase
     entries: tuple[LogEntry, ...] = ()
 
 
 class RoleChanged(msgspec.Struct, frozen=True, tag=True):
-    """The role, the term or the known leader changed. `why` is a constant."""
+    """The role, the term or the known leader changed. `why` is a fixed phrase for the log."""
 
     role: RaftRole
     term: int
@@ -56,7 +56,7 @@ class RoleChanged(msgspec.Struct, frozen=True, tag=True):
 
 
 class LogTruncated(msgspec.Struct, frozen=True, tag=True):
-    """The leader replaced the entries from `first_index` to `last_index`, which a deposed leader had appended."""
+    """Entries `first_index` to `last_index`, appended by a deposed leader, conflicted with the current leader's log."""
 
     first_index: int
     last_index: int
@@ -71,19 +71,19 @@ class SnapshotInstalled(msgspec.Struct, frozen=True, tag=True):
 
 
 class TransferGivenUp(msgspec.Struct, frozen=True, tag=True):
-    """`target` did not take over within the longest election timeout, so this node continues to lead."""
+    """The leadership transfer to `target` timed out, so this node remains the leader."""
 
     target: str
 
 
 class PeerForgot(msgspec.Struct, frozen=True, tag=True):
-    """A follower lacks entries that it had acknowledged: it lost its disk. The leader sends it everything again."""
+    """A follower has lost entries that it had acknowledged, so its disk was lost. The leader resends the whole log."""
 
     peer: str
 
 
 class ConfigurationChanged(msgspec.Struct, frozen=True, tag=True):
-    """The configuration at `index` is now in force: it was appended, or a later one was truncated."""
+    """The configuration at `index` is now in effect: it was appended, or a later one was truncated."""
 
     configuration: Configuration
     index: int
@@ -93,17 +93,17 @@ CoreEvent = ConfigurationChanged | RoleChanged | LogTruncated | SnapshotInstalle
 
 
 class Ready(msgspec.Struct, frozen=True):
-    # None if it did not change.
+    # None if the term and vote are unchanged.
     hard_state: HardState | None = None
-    # A snapshot from the leader, which replaces the state machine. A compaction always comes with it.
+    # A snapshot from the leader, to be restored into the state machine. `compaction` is then set too.
     snapshot: RaftSnapshot | None = None
     compaction: Compaction | None = None
     entries: tuple[LogEntry, ...] = ()
     early_messages: tuple[RaftMessage, ...] = ()
     messages: tuple[RaftMessage, ...] = ()
-    # Consecutive entries of all kinds. Only those of kind COMMAND are for the state machine.
+    # Consecutive newly committed entries. Only COMMAND entries are applied to the state machine.
     committed: tuple[LogEntry, ...] = ()
     confirmed_reads: tuple[int, ...] = ()
-    # A follower needs entries that this leader's log no longer holds.
+    # True if a follower needs entries that this leader has compacted.
     needs_snapshot: bool = False
     events: tuple[CoreEvent, ...] = ()

@@ -1,4 +1,4 @@
-"""What a leader sends to each follower, and which entries a majority holds (paper, sections 5.3, 5.4.2 and 7)."""
+"""Log replication on the leader: what to send each follower, and what is committed (paper, 5.3, 5.4.2 and 7)."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -18,19 +18,19 @@ from utils.raft.core.progress import CatchUp, Progress, ProgressState
 
 @dataclass(frozen=True, kw_only=True)
 class CoreLimits:
-    # One AppendEntries holds at most this many entries and bytes. A larger entry travels alone.
+    # The limits of one AppendEntries. An entry above the byte limit is sent in a message of its own.
     entries_per_message: int = 1024
     bytes_per_message: int = 512 * 1024
-    # How many AppendEntries with entries one peer may leave unacknowledged.
+    # The maximum number of unacknowledged AppendEntries per peer, not counting heartbeats.
     messages_in_flight: int = 16
-    # How many entries one Ready asks to apply. A long log after a restart must not delay heartbeats.
+    # The maximum number of entries to apply per Ready, so that replaying a long log does not delay heartbeats.
     committed_per_ready: int = 1024
-    # How much of a snapshot's data one InstallSnapshot holds.
+    # The maximum size of the data in one InstallSnapshot.
     bytes_per_chunk: int = 256 * 1024
 
 
 class Replication:
-    """Lives as long as the leader's term."""
+    """Tracks every follower's progress for one leader term."""
 
     def __init__(self, node_id: str, term: int, log: RaftLog, limits: CoreLimits, election_ticks: int) -> None:
         self._node_id = node_id
@@ -42,10 +42,10 @@ class Replication:
         self._heartbeat_due = True
         self._peers: dict[str, Progress] = {}
         self._catch_ups: dict[str, CatchUp] = {}
-        # Maps each removed node to the index of the entry that removes it. The leader still sends it that entry, so
-        # that it starts no elections.
+        # Maps each removed node to the index of the entry that removes it. The leader keeps replicating until the node
+        # has that entry, so that the node stops starting elections.
         self._departing: dict[str, int] = {}
-        # The snapshot for followers that need one. The owner brings it.
+        # The snapshot being sent to followers, supplied by `bring_snapshot`.
         self._snapshot: RaftSnapshot | None = None
         self._is_snapshot_asked_for = False
         self.follow_configuration()
@@ -55,11 +55,11 @@ class Replication:
         return self._log.configuration.voters
 
     def follow_configuration(self) -> None:
-        """Begins to send to new members, and lets removed ones go."""
+        """Starts replicating to new members, and marks removed members as departing."""
         configuration = self._log.configuration
         members = configuration.members
         for node_id in members:
-            # A node that was removed and comes back may have lost its log.
+            # A removed node that is added again may have lost its log, so its progress is reset.
             is_new = node_id not in self._peers or self._departing.pop(node_id, None) is not None
             if is_new and node_id != self._node_id:
                 self._peers[node_id] = Progress(self._log.last_index + 1)
@@ -78,7 +78,7 @@ class Replication:
         self._heartbeat_due = True
 
     def persisted(self, index: int) -> None:
-        """The leader's own disk holds the entries of its term up to `index`."""
+        """Records that the leader's own log is durable up to `index`, an entry of its term."""
         self._own_match_index = max(self._own_match_index, index)
 
     def answered(self, peer: str, response: AppendEntriesResponse | InstallSnapshotResponse) -> bool:
@@ -117,9 +117,9 @@ class Replication:
         return len(active & self._voters.keys()) >= majority_of(self._voters)
 
     def committed_index(self) -> int:
-        """Returns the index up to which a majority holds the log, or 0 if that entry is of an older term.
+        """Returns the highest index stored on a majority, or 0 if that entry is from an older term.
 
-        Only entries of the leader's own term are committed by counting. They commit all earlier ones (paper, 5.4.2).
+        Only entries of the leader's term are committed by counting replicas. They commit earlier ones (paper, 5.4.2).
         """
         voters = self._voters
         match_indexes = sorted((self.match_index(voter) for voter in voters), reverse=True)
@@ -130,26 +130,26 @@ class Replication:
         return node_id in self._peers
 
     def match_index(self, member: str) -> int:
-        """The disk of `member` is known to hold the leader's log up to this index."""
+        """Returns the highest index known to be durable on `member`."""
         return self._own_match_index if member == self._node_id else self._peers[member].match_index
 
     def is_active(self, member: str) -> bool:
-        """Returns whether `member` has answered lately."""
+        """Returns True if `member` has responded within the last one or two election timeouts."""
         return member == self._node_id or self._peers[member].was_active_lately
 
     def has_caught_up(self, learner: str) -> bool:
         return learner in self._catch_ups and self._catch_ups[learner].is_done
 
     def most_caught_up(self) -> str | None:
-        """Returns the other voter that can take over soonest, or None if no other voter has answered lately."""
+        """Returns the active voter, other than this node, with the highest match index. None if there is none."""
         active = [voter for voter in self._voters if voter != self._node_id and self.is_active(voter)]
         return max(active, key=lambda peer: self._peers[peer].match_index, default=None)
 
     def compactable_index(self, index: int) -> int:
         """Returns how far the log may be compacted, at most up to `index`.
 
-        An active follower that receives a snapshot will need the entries after it. Without them, a follower that is
-        slower than compaction would receive one snapshot after the other.
+        The entries after a snapshot are kept while an active follower receives it. Otherwise a follower that is slower
+        than compaction would need one snapshot after another.
         """
         is_needed = any(
             progress.state is ProgressState.SNAPSHOT and progress.was_active_lately for progress in self._peers.values()
@@ -157,7 +157,7 @@ class Replication:
         return min(index, self._snapshot.last_included_index) if self._snapshot is not None and is_needed else index
 
     def needs_snapshot(self) -> bool:
-        """Returns True once for each snapshot that the owner should bring."""
+        """Returns True, once per request, when the owner must supply a snapshot with `bring_snapshot`."""
         has_one = self._snapshot is not None and self._snapshot.last_included_index >= self._log.base.index
         if has_one or self._is_snapshot_asked_for or not self._is_sending_snapshot():
             return False
@@ -169,9 +169,9 @@ class Replication:
         self._snapshot = snapshot
 
     def requests(self, read_id: int) -> Iterator[tuple[str, AppendEntriesRequest | InstallSnapshotRequest]]:
-        """Yields what to send now, with the recipient: heartbeats that are due, and all that flow control allows.
+        """Yields the (recipient, request) pairs to send now: due heartbeats, and whatever flow control allows.
 
-        A higher commit index alone is no reason to send. It travels with the next entries or heartbeat.
+        A new commit index triggers no request. It is piggybacked on the next entries or heartbeat.
         """
         base_index, last_index = self._log.base.index, self._log.last_index
         for peer, progress in self._peers.items():
@@ -234,7 +234,7 @@ class Replication:
         )
 
     def _append_entries(self, progress: Progress, entries: tuple[LogEntry, ...], read_id: int) -> AppendEntriesRequest:
-        # A follower that receives a snapshot gets heartbeats, too. They start at index 0, where all logs match.
+        # Heartbeats to a follower that is receiving a snapshot use index 0, where all logs match.
         prev_log_index = 0 if progress.state is ProgressState.SNAPSHOT else progress.next_index - 1
         prev_log_term = self._log.term_at(prev_log_index) if prev_log_index else 0
         assert prev_log_term is not None

@@ -1,4 +1,4 @@
-"""The state of one node that elections, following and leading share (paper, figure 2)."""
+"""The node state that all roles share (paper, figure 2), and the election timer."""
 
 from collections.abc import Callable
 
@@ -12,7 +12,7 @@ class ElectionTimer:
     """Counts the ticks since this node last heard from a leader, voted, or started an election."""
 
     def __init__(self, election_ticks: int, random_ticks: Callable[[int, int], int]) -> None:
-        """`election_ticks` is the shortest timeout. Each one is drawn from there to twice that."""
+        """Timeouts are drawn at random from `election_ticks` to twice that."""
         self._election_ticks = election_ticks
         self._random_ticks = random_ticks
         self.restart_with_another_timeout()
@@ -21,12 +21,12 @@ class ElectionTimer:
         self._elapsed = 0
 
     def restart_with_another_timeout(self) -> None:
-        """Two nodes that campaigned at the same time will hardly do so again (paper, section 5.2)."""
+        """Draws a new random timeout, which makes repeated split votes unlikely (paper, section 5.2)."""
         self._elapsed = 0
         self._timeout = self._random_ticks(self._election_ticks, 2 * self._election_ticks)
 
     def hasten(self) -> None:
-        """Lets the timeout end after a short random time."""
+        """Treats the minimum election timeout as elapsed, and expires after a short random delay."""
         self._timeout = self._election_ticks + self._random_ticks(1, max(1, self._election_ticks // 2))
         self._elapsed = max(self._elapsed, self._election_ticks)
 
@@ -35,7 +35,7 @@ class ElectionTimer:
 
     @property
     def ticks_left(self) -> int:
-        """At least one, because a node that may not start an election goes on counting."""
+        """The ticks until the timeout. At least 1, because a non-voter's timer keeps running after it expires."""
         return max(1, self._timeout - self._elapsed)
 
     @property
@@ -44,7 +44,7 @@ class ElectionTimer:
 
     @property
     def is_minimum_over(self) -> bool:
-        """The shortest election timeout has passed. No node that hears a leader starts an election earlier."""
+        """True once the minimum election timeout has elapsed."""
         return self._elapsed >= self._election_ticks
 
 
@@ -56,7 +56,7 @@ class NodeState:
         self.timer = timer
         self.role = RaftRole.FOLLOWER
         self.leader_id: str | None = None
-        # None unless this node leads.
+        # None unless this node is the leader.
         self.leader_state: LeaderState | None = None
         self.messages: list[RaftMessage] = []
         self.events: list[CoreEvent] = []
@@ -75,7 +75,7 @@ class NodeState:
 
     @property
     def hears_leader(self) -> bool:
-        """This node has heard from a leader within the shortest election timeout, so it helps nobody to replace it."""
+        """True if this node heard from a leader within the minimum election timeout. It then refuses pre-votes."""
         return self.leader_id is not None and not self.timer.is_minimum_over
 
     def become(self, role: RaftRole, leader_id: str | None, why: str) -> None:
@@ -91,7 +91,7 @@ class NodeState:
         self.timer.restart_with_another_timeout()
 
     def send(self, recipient: str, body: Body) -> None:
-        """The message leaves once everything that this node has promised so far is durable."""
+        """Queues a message, which is sent only after this node's term, vote and entries are durable."""
         self.messages.append(RaftMessage(self.node_id, recipient, body))
 
     def send_to_voters(self, body: Body) -> None:

@@ -1,11 +1,11 @@
-"""Leaders whose clusters have changed their members."""
+"""Helpers that build leaders with changed membership."""
 
 from tests.unit.raft.core.support import Bench, leader
 from utils.raft.core.configuration import AddLearner, Change, Promote
 
 
 def change(bench: Bench, *changes: Change) -> None:
-    """Each is committed by the voters of the time."""
+    """Makes each change, and has the new configuration's voters acknowledge it."""
     for one in changes:
         bench.core.change_membership(one)
         bench.drain()

@@ -1,4 +1,4 @@
-"""One core on a table: messages are put in by hand, and what comes out is looked at."""
+"""A test harness for a single RaftCore: the test injects messages and inspects the output."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any, TypeVar
@@ -45,7 +45,10 @@ def configuration_entry(index: int, term: int, voters: str, learners: str = "") 
 
 
 class Bench:
-    """A core and its disk, which holds everything at once unless `is_disk_slow`. The test plays the other nodes."""
+    """A core with an in-memory disk.
+
+    Writes are durable immediately, unless `is_disk_slow`. The test acts as its peers.
+    """
 
     def __init__(
         self,
@@ -60,7 +63,7 @@ class Bench:
         snapshot: RaftSnapshot | None = None,
         base: LogBase | None = None,
     ) -> None:
-        """The log begins after `base`. By default that is the end of the snapshot."""
+        """The log starts after `base`, which defaults to the snapshot's last entry."""
         snapshot = snapshot or RaftSnapshot()
         base = base or LogBase(snapshot.last_included_index, snapshot.last_included_term)
         self.node_id = node_id
@@ -81,7 +84,7 @@ class Bench:
         self.start()
 
     def start(self) -> None:
-        """Starts the core with what the disk holds."""
+        """Starts or restarts the core from the stored state."""
         self.core = RaftCore(
             node_id=self.node_id,
             voters=dict.fromkeys(self.voters, ""),
@@ -142,7 +145,7 @@ class Bench:
         return message.body
 
     def tick(self, ticks: int = 1) -> list[RaftMessage]:
-        """Returns all messages that were sent meanwhile."""
+        """Advances the clock, and returns all messages sent during these ticks."""
         sent = []
         for _ in range(ticks):
             self.core.tick()
@@ -155,7 +158,7 @@ class Bench:
         bodies = [message.body for message in self.sent if message.recipient == recipient]
         return [body for body in bodies if isinstance(body, body_type)]
 
-    # Ways to become something
+    # Role changes
 
     def campaign(self) -> None:
         """Lets the election timeout pass and wins the pre-vote."""
@@ -169,25 +172,25 @@ class Bench:
             self.receive(voter, RequestVoteResponse(self.core.current_term, granted=True))
 
     def lead(self) -> None:
-        """Wins an election, and knows that the others have its whole log except the no-op."""
+        """Wins an election, and has the peers acknowledge the whole log except the no-op."""
         self.campaign_and_win()
         for voter in self.voters[1:]:
             self.accept(voter, self.core.last_index - 1)
 
     def lead_ready(self) -> None:
-        """Leads, and has committed its no-op."""
+        """Becomes leader and commits the no-op."""
         self.lead()
         for voter in self.voters[1:]:
             self.accept(voter, self.core.last_index)
         assert self.core.is_ready
 
     def accept(self, peer: str, match_index: int, *, read_id: int = 0) -> None:
-        """`peer` has acknowledged the log up to `match_index`."""
+        """Delivers `peer`'s acknowledgement of the log up to `match_index`."""
         answer = AppendEntriesResponse(self.core.current_term, success=True, match_index=match_index, read_id=read_id)
         self.receive(peer, answer)
 
     def reject(self, peer: str, rejected_index: int, conflict_index: int, conflict_term: int = 0) -> None:
-        """`peer` does not have the entry at `rejected_index`."""
+        """Delivers `peer`'s rejection of the consistency check at `rejected_index`."""
         answer = AppendEntriesResponse(
             self.core.current_term,
             success=False,
@@ -208,7 +211,7 @@ class Bench:
             self.accept(voter, self.core.last_index)
 
     def follow(self, leader: str = "b", *, term: int | None = None) -> None:
-        """Receives a heartbeat from `leader` that says nothing about the log."""
+        """Delivers a heartbeat from `leader` at index 0, where all logs match."""
         self.append(leader, term=self.core.current_term if term is None else term)
 
     def install(
@@ -236,13 +239,13 @@ class Bench:
         commit: int = 0,
         read_id: int = 0,
     ) -> AppendEntriesResponse:
-        """Returns the response to AppendEntries. `prev` has the index and term of the entry before."""
+        """Delivers AppendEntries and returns the response. `prev` is (prev_log_index, prev_log_term)."""
         request = AppendEntriesRequest(term, *prev, tuple(entries), commit, read_id)
         return self.answer_to(leader, request, AppendEntriesResponse)
 
 
 def leader(**settings: Any) -> Bench:
-    """Returns a leader that is ready."""
+    """Returns a leader that has committed its no-op."""
     bench = Bench(**settings)
     bench.lead_ready()
     return bench

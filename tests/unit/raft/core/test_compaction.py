@@ -1,7 +1,4 @@
-"""A log whose beginning a snapshot has replaced, in memory and on a disk.
-
-Sections and figures are those of the Raft paper (extended version).
-"""
+"""Log compaction, in memory and on disk. Section and figure numbers refer to the Raft paper (extended version)."""
 
 import pytest
 
@@ -14,7 +11,7 @@ OF_FIVE = RaftSnapshot(5, 1, b"", b"0123456789")
 
 
 def leader_with_snapshot() -> Bench:
-    """Leads "b" and "c" in term 1, has 8 committed entries and has forgotten the first 5."""
+    """Returns a leader of term 1 with 8 committed entries, of which the first 5 are compacted."""
     bench = leader()
     bench.commit_commands(7)
     bench.core.compact(5)
@@ -45,7 +42,7 @@ def test_forgetting_what_is_forgotten_changes_nothing() -> None:
 
 
 def test_the_disk_is_left_with_what_it_was_given_before_7() -> None:
-    """Entries that it has not been given yet come after the compaction, in the same Ready."""
+    """Unwritten entries follow the compaction in the same Ready, and are not part of it."""
     bench = leader()
     bench.commit_commands(3)
     bench.core.propose([b"new"])
@@ -70,7 +67,7 @@ def test_a_log_that_is_all_forgotten_still_says_how_up_to_date_it_is_5_4_1() -> 
 
 
 def test_the_base_is_where_a_conflicting_term_may_end_5_3() -> None:
-    """The leader knows the term of its base, and need not send a snapshot to whoever meets it there."""
+    """The leader knows the term of its base, so a follower whose log matches there needs no snapshot."""
     bench = Bench(term=3, snapshot=RaftSnapshot(5, 2), log=entries_of(3, 3, first_index=6))
     bench.campaign_and_win()
     bench.reject("c", rejected_index=7, conflict_index=4, conflict_term=2)
@@ -90,7 +87,7 @@ def test_entries_behind_the_snapshot_are_kept_for_followers_after_a_restart() ->
     assert bench.committed == []
 
 
-# What a power cut leaves
+# Recovery after a power failure
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""Leader election. Sections are those of the Raft paper (extended version); "D" marks the dissertation's."""
+"""Leader election. Test names end with a section of the Raft paper, or with "d" and a section of the dissertation."""
 
 import pytest
 
@@ -19,7 +19,7 @@ def test_a_pre_candidate_changes_neither_term_nor_vote_d_9_6() -> None:
     bench = Bench(term=3, voted_for="b", log=entries_of(1, 3))
     assert bench.tick(ELECTION_TICKS - 1) == []
     assert bench.tick() == [RaftMessage("a", voter, PreVoteRequest(4, 2, 3)) for voter in ("b", "c")]
-    bench.receive("b", PreVoteResponse(3, granted=True))  # of an earlier round
+    bench.receive("b", PreVoteResponse(3, granted=True))  # a stale grant from an earlier pre-vote
     bench.tick(4 * ELECTION_TICKS)
     assert bench.role() is RaftRole.PRE_CANDIDATE
     assert bench.hard_state == HardState(3, "b")
@@ -101,7 +101,7 @@ def test_a_node_votes_for_the_first_that_asks_in_a_term_and_for_no_other_5_2(ter
     bench = Bench(term=3)
     assert bench.answer_to("b", RequestVoteRequest(term, 0, 0), RequestVoteResponse).granted
     assert bench.hard_state == HardState(term, "b")
-    for node in (bench, Bench(term=term, voted_for="b")):  # also after a restart
+    for node in (bench, Bench(term=term, voted_for="b")):  # the vote survives a restart
         assert not node.answer_to("c", RequestVoteRequest(term, 7, 3), RequestVoteResponse).granted
         assert node.answer_to("b", RequestVoteRequest(term, 0, 0), RequestVoteResponse).granted
 
@@ -140,7 +140,7 @@ def test_a_node_that_sees_a_higher_term_adopts_it_and_follows_5_1() -> None:
     [(1, 3, True), (2, 2, True), (3, 2, True), (1, 2, False), (9, 1, False), (0, 0, False)],
 )
 def test_a_vote_goes_only_to_a_log_at_least_as_up_to_date_5_4_1(last_index: int, last_term: int, granted: bool) -> None:
-    """Of two logs, the one with the later last term; with the same last term, the longer one."""
+    """The log with the later last term is more up to date. If the terms are equal, the longer log is."""
     bench = Bench(term=3, log=entries_of(1, 2))
     request = RequestVoteRequest(4, last_index, last_term)
     assert bench.answer_to("b", request, RequestVoteResponse).granted is granted
@@ -167,7 +167,7 @@ def test_a_node_that_hears_a_leader_grants_no_pre_vote_d_9_6() -> None:
     assert bench.answer_to("c", request, PreVoteResponse) == PreVoteResponse(3, granted=False)
     bench.timeout = 2 * ELECTION_TICKS
     bench.tick(ELECTION_TICKS)
-    for candidate in ("b", "c"):  # promised to many, and it changes nothing
+    for candidate in ("b", "c"):  # a pre-vote is not binding, so both get it
         assert bench.answer_to(candidate, request, PreVoteResponse) == PreVoteResponse(4, granted=True)
     assert bench.hard_state == HardState(3, "b")
 

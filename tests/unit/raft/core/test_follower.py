@@ -1,4 +1,4 @@
-"""Log replication as a follower does it. Sections are those of the Raft paper (extended version)."""
+"""Log replication on a follower. Section numbers refer to the Raft paper (extended version)."""
 
 import pytest
 
@@ -31,17 +31,17 @@ def test_a_follower_refuses_a_leader_of_an_older_term_and_tells_it_the_current_o
     assert answer == AppendEntriesResponse(5, success=False)
     assert bench.log == [*entries_of(1)]
     assert bench.core.leader_id is None
-    # Its election timeout goes on.
+    # The stale request did not reset the election timer.
     assert bench.tick() != []
 
 
 @pytest.mark.parametrize(
     ("log_terms", "prev", "conflict"),
     [
-        # Too short: look after its end.
+        # The log is too short: the hint is the index after its last entry.
         ((1, 1), (5, 4), (3, 0)),
         ((), (5, 4), (1, 0)),
-        # Another term at that index: the first index of that term, skipping all of it.
+        # The terms conflict: the hint is the first index of the conflicting term.
         ((1, 1, 2, 2, 2), (5, 4), (3, 2)),
         ((2, 2, 2), (2, 1), (1, 2)),
     ],
@@ -66,7 +66,7 @@ def test_a_conflicting_entry_and_all_after_it_give_way_5_3() -> None:
 
 
 def test_only_what_the_request_verified_is_acknowledged_figure_2() -> None:
-    """What follows may be another leader's."""
+    """Later entries in the follower's log may come from another leader."""
     bench = Bench(term=2, log=entries_of(1, 1, 1))
     assert bench.append("b", term=3, prev=(1, 1)).match_index == 1
 
@@ -77,7 +77,7 @@ def test_commit_never_goes_back_5_3() -> None:
     assert bench.committed == [*entries_of(1, 1)]
     bench.append(term=1, prev=(3, 1), commit=1)
     assert bench.core.commit_index == 2
-    # What begins before the commit index is taken from there, and what is committed is never replaced.
+    # A request that starts before the commit index is checked from there on, and never replaces committed entries.
     assert bench.append(term=1, entries=entries_of(1)).match_index == 2
     assert bench.append(term=1, entries=entries_of(1, 1, 1, 1), commit=4).match_index == 4
     bench.append(term=2, entries=entries_of(2, 2))

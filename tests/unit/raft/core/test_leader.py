@@ -1,4 +1,4 @@
-"""Log replication as a leader does it. Sections are those of the Raft paper (extended version); "D": dissertation."""
+"""Log replication on a leader. Test names end with a section of the Raft paper, or with "d" for the dissertation."""
 
 from collections.abc import Callable
 from typing import Any
@@ -91,7 +91,7 @@ def test_the_leaders_own_disk_counts_only_once_it_has_the_entry_d_10_2_1() -> No
     assert bench.core.commit_index == 1
     bench.core.persisted(2, 1)
     assert bench.core.commit_index == 2
-    # The others are a majority without it.
+    # The followers form a majority without the leader's disk.
     bench.propose(b"y")
     bench.accept("b", 3)
     bench.accept("c", 3)
@@ -131,7 +131,7 @@ def test_a_follower_that_does_not_answer_is_not_flooded() -> None:
     bench = leader(voters=FIVE, limits=CoreLimits(entries_per_message=1, messages_in_flight=2))
     bench.propose(*[b"x"] * 20)
     assert [indexes(request) for request in bench.sent_to("b", AppendEntriesRequest)] == [[2], [3]]
-    # Only heartbeats now.
+    # The in-flight window is full, so the leader sends only heartbeats.
     for _ in range(3):
         bench.tick(HEARTBEAT_TICKS)
         assert [indexes(request) for request in bench.sent_to("b", AppendEntriesRequest)] == [[]]
@@ -154,11 +154,11 @@ def test_where_the_logs_meet_is_looked_for_without_entries_one_message_at_a_time
 @pytest.mark.parametrize(
     ("log_terms", "conflict", "next_prev"),
     [
-        # The leader has the conflicting term: the logs may meet at its own last entry of it.
+        # The leader has entries of the conflicting term, so it probes at the last of them.
         ((1, 2, 2, 4, 4), (1, 2), 3),
-        # It has not: the follower's whole term is skipped.
+        # The leader has no entry of the conflicting term, so it skips that whole term.
         ((1, 1, 2, 4, 4), (3, 3), 2),
-        # Never forward, whatever the hint says.
+        # A hint never moves the next index forward.
         ((1, 2, 2, 4, 4), (9, 0), 4),
     ],
 )
@@ -183,7 +183,7 @@ def test_a_late_rejection_changes_nothing() -> None:
 
 
 def test_writes_of_an_earlier_term_do_not_count_for_this_one() -> None:
-    """The entry might have been replaced while it was on its way to the disk."""
+    """The entry may have been overwritten while the disk write was in progress."""
     bench = Bench(term=1, log=entries_of(1))
     bench.lead()
     bench.is_disk_slow = True

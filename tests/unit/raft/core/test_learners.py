@@ -1,4 +1,4 @@
-"""Servers that catch up before they vote: section 4.2.1 of the dissertation."""
+"""Learners, which catch up before they vote (dissertation, section 4.2.1)."""
 
 import pytest
 
@@ -29,7 +29,7 @@ def test_a_learner_gets_a_snapshot_4_2_1() -> None:
 def test_a_learner_starts_no_election_4_2_1() -> None:
     bench = Bench(term=1, log=(configuration_entry(1, 1, "bcd", "a"),))
     bench.follow("b", term=1)
-    # Not when it is asked to take over either.
+    # A learner also ignores TimeoutNow.
     assert bench.receive("b", TimeoutNowRequest(1)) == []
     assert bench.tick(10 * ELECTION_TICKS) == []
     assert bench.role() is RaftRole.FOLLOWER
@@ -56,7 +56,7 @@ def test_a_learner_is_promoted_after_a_round_that_was_shorter_than_an_election_t
     keep_leading(ELECTION_TICKS + 1)
     bench.core.propose([b"x"])
     bench.accept("d", 2)
-    # That round was long, and the next one is to the entry that came meanwhile.
+    # The first round took too long. The second round ends at the entry that was appended during the first.
     with pytest.raises(MembershipRefusedError):
         bench.core.change_membership(Promote("d"))
     keep_leading(ELECTION_TICKS)

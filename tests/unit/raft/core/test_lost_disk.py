@@ -1,7 +1,4 @@
-"""A follower whose disk was lost starts empty under a leader that knows better: it must get everything again.
-
-And an answer that is merely late must not be taken for that: what a follower has acknowledged counts.
-"""
+"""A follower that lost its disk must receive the whole log again. A delayed rejection must not look like disk loss."""
 
 from tests.unit.raft.core.support import ELECTION_TICKS, HEARTBEAT_TICKS, Bench, configuration_entry, entries_of, leader
 from utils.raft.core.messages import (
@@ -15,20 +12,20 @@ from utils.raft.core.replication import CoreLimits
 
 
 def leader_of_five() -> Bench:
-    """Leads in term 1; all have its 5 entries."""
+    """Returns a leader of term 1 whose 5 entries are on every node."""
     bench = leader(limits=CoreLimits(entries_per_message=2))
     bench.commit_commands(4)
     return bench
 
 
 def heartbeat(bench: Bench) -> AppendEntriesRequest:
-    """The next one to "c"."""
+    """Returns the next heartbeat to "c"."""
     bench.tick(HEARTBEAT_TICKS)
     return bench.sent_to("c", AppendEntriesRequest)[-1]
 
 
 def refuse(bench: Bench, request: AppendEntriesRequest) -> bool:
-    """ "c" has nothing. Whether the leader takes it for one that has forgotten."""
+    """Has "c" reject the request as if its log were empty. Returns True if the leader reports a lost disk."""
     answer = AppendEntriesResponse(
         bench.core.current_term,
         success=False,
@@ -71,7 +68,7 @@ def test_it_may_need_a_snapshot() -> None:
 
 
 def test_a_node_that_joins_with_an_empty_disk_gives_no_vote_before_it_has_a_configuration() -> None:
-    """It may have been a voter, have voted in this very term, and have forgotten it."""
+    """The node may have voted in this term before it lost its disk."""
     bench = Bench(voters=())
     answer = bench.answer_to("c", RequestVoteRequest(7, 9, 6), RequestVoteResponse)
     assert answer == RequestVoteResponse(7, granted=False)
@@ -79,7 +76,7 @@ def test_a_node_that_joins_with_an_empty_disk_gives_no_vote_before_it_has_a_conf
 
 
 def test_nor_to_anybody_but_the_leader_in_the_term_of_a_leader_that_it_has_heard() -> None:
-    """That leader was elected before it came back, perhaps against somebody whose question is still on the way."""
+    """The leader was elected before the node rejoined, and a rival's RequestVote may still be in flight."""
     bench = Bench(voters=())
     assert bench.tick(10 * ELECTION_TICKS) == []
     bench.append(term=7, entries=(configuration_entry(1, 7, "bcd", "a"),))

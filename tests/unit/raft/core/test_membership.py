@@ -1,7 +1,4 @@
-"""Changing who belongs to the cluster, one server at a time: chapter 4 of the dissertation, rule by rule.
-
-Learners are in test_learners.py, and members that leave in test_removal.py.
-"""
+"""Single-server membership changes, rule by rule (dissertation, chapter 4). See also test_learners and test_removal."""
 
 from collections.abc import Callable
 
@@ -78,7 +75,7 @@ def leader_with_an_entry_in_flight(bench: Bench, removed: str = "") -> Bench:
     return bench
 
 
-# Whose answer, beside the leader's own, is not enough, and whose is.
+# Each case names a node whose response does not complete a majority, and then one whose response does.
 majorities = pytest.mark.parametrize(
     ("make", "too_few", "decisive"),
     [
@@ -158,7 +155,7 @@ def test_reads_are_confirmed_by_a_majority_of_the_newest_configuration_6_4(
     assert bench.confirmed_reads == [1]
 
 
-# What cannot be
+# Invalid changes
 
 
 @pytest.mark.parametrize(
@@ -277,7 +274,7 @@ def test_nobody_obeys_a_stranger_while_a_leader_is_heard(request_: AppendEntries
 
 
 def test_a_stranger_may_lead_when_no_leader_is_heard_4_1() -> None:
-    """Its configuration may be the newer one."""
+    """The unknown sender may have a newer configuration than this node."""
     bench = Bench()
     bench.follow("b", term=1)
     bench.tick(ELECTION_TICKS)

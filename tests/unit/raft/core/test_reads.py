@@ -56,7 +56,7 @@ def test_reads_that_come_together_share_one_round() -> None:
     reads = [bench.core.request_read() for _ in range(3)]
     bench.drain()
     assert [request.read_id for request in bench.sent_to("b", AppendEntriesRequest)] == [reads[-1]]
-    # It is repeated with the next heartbeat.
+    # The read id is sent again only with the next heartbeat.
     assert bench.drain() == []
     bench.tick(HEARTBEAT_TICKS)
     assert [request.read_id for request in bench.sent_to("b", AppendEntriesRequest)] == [reads[-1]]

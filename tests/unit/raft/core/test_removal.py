@@ -1,4 +1,4 @@
-"""Servers that leave, the leader among them, and what they still try: sections 4.2.2 and 4.2.3 of the dissertation."""
+"""Removing servers, including the leader, and preventing disruption by them (dissertation, 4.2.2 and 4.2.3)."""
 
 import pytest
 
@@ -30,7 +30,7 @@ def test_a_leader_steps_down_once_its_own_removal_is_committed_4_2_2() -> None:
     bench.accept("c", 2)
     assert bench.role() is RaftRole.FOLLOWER
     assert [entry.index for entry in bench.committed] == [1, 2]
-    # The others need not wait for an election timeout.
+    # The leader sends TimeoutNow, so the remaining voters need not wait for an election timeout.
     assert bench.sent in ([RaftMessage("a", "b", TimeoutNowRequest(1))], [RaftMessage("a", "c", TimeoutNowRequest(1))])
     assert bench.tick(10 * ELECTION_TICKS) == []
 
@@ -49,7 +49,7 @@ def test_a_server_starts_no_election_once_its_log_says_that_it_was_removed_4_2_2
 
 
 def test_a_candidate_that_is_not_known_gets_a_vote_4_2_2() -> None:
-    """By a configuration that has not come here yet it may be a member, and this node a voter that it needs."""
+    """A configuration that this node has not received may make the candidate a member that needs this vote."""
     bench = Bench(term=1, log=(configuration_entry(1, 1, "bcd", "a"),))
     pre_vote = bench.answer_to("z", PreVoteRequest(2, 5, 1), PreVoteResponse)
     vote = bench.answer_to("z", RequestVoteRequest(2, 5, 1), RequestVoteResponse)
@@ -96,7 +96,7 @@ def test_a_server_that_comes_again_is_taken_for_one_that_holds_nothing() -> None
     change(bench, AddLearner("c", "host:3"))
     assert bench.core.replication is not None
     assert bench.core.replication.match_index("c") == 0
-    # What it acknowledged before it was removed, heard late, is not enough to be promoted.
+    # A delayed acknowledgement from before the removal must not allow a promotion.
     bench.accept("c", 2)
     with pytest.raises(MembershipRefusedError):
         bench.core.change_membership(Promote("c"))

@@ -1,4 +1,4 @@
-"""InstallSnapshot as a follower does it. Sections and figures are those of the Raft paper (extended version)."""
+"""InstallSnapshot on a follower. Section and figure numbers refer to the Raft paper (extended version)."""
 
 from tests.unit.raft.core.support import ELECTION_TICKS, Bench, entries_of
 from utils.raft.core.messages import InstallSnapshotRequest, InstallSnapshotResponse, LogBase, RaftMessage, RaftSnapshot
@@ -38,7 +38,7 @@ def test_an_older_snapshot_does_not_take_the_state_back_figure_13() -> None:
 def test_chunks_are_put_together_in_order_figure_13() -> None:
     bench = Bench(term=1)
     assert bench.install(term=1, last=(5, 1), data=b"012", done=False) == InstallSnapshotResponse(1, 5, 3, done=False)
-    # Repeated, and out of order: nothing changes, and the answer says what is missing.
+    # Duplicated and out-of-order chunks are ignored, and the response reports the expected offset.
     assert bench.install(term=1, last=(5, 1), data=b"012", done=False).offset == 3
     assert bench.install(term=1, last=(5, 1), offset=6, data=b"678").offset == 3
     assert bench.install(term=1, last=(5, 1), offset=3, data=b"345").done

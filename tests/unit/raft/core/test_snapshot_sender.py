@@ -1,4 +1,4 @@
-"""InstallSnapshot as a leader does it. Sections and figures are those of the Raft paper (extended version)."""
+"""InstallSnapshot on a leader. Section and figure numbers refer to the Raft paper (extended version)."""
 
 from tests.unit.raft.core.support import ELECTION_TICKS, HEARTBEAT_TICKS, Bench, entries_of, leader
 from utils.raft.core.messages import (
@@ -16,7 +16,7 @@ OF_FIVE = RaftSnapshot(5, 1, b"", b"0123456789")
 
 
 def leader_of_a_new_node(*, limits: CoreLimits = CHUNKS_OF_FOUR) -> Bench:
-    """As before, elected again; "c" turns out to have nothing, and the snapshot is there."""
+    """Returns a re-elected leader with a compacted log, which is sending its snapshot to the empty follower "c"."""
     bench = Bench(limits=limits, term=1, snapshot=OF_FIVE, log=entries_of(1, 1, 1, first_index=6))
     bench.campaign_and_win()
     bench.accept("b", 9)
@@ -27,7 +27,7 @@ def leader_of_a_new_node(*, limits: CoreLimits = CHUNKS_OF_FOUR) -> Bench:
 
 
 def chunk(bench: Bench) -> InstallSnapshotRequest:
-    """The one that was sent to "c" last."""
+    """Returns the last chunk that was sent to "c"."""
     return bench.sent_to("c", InstallSnapshotRequest)[-1]
 
 
@@ -71,7 +71,7 @@ def test_late_answers_do_not_disturb_a_snapshot() -> None:
     assert got(bench, 8, index=4) == []
     bench.reject("c", rejected_index=8, conflict_index=1)
     assert bench.sent == []
-    # Of an older term.
+    # A response from an older term is ignored.
     assert bench.receive("c", InstallSnapshotResponse(1, 5, 10, done=True)) == []
     assert bench.receive("c", AppendEntriesResponse(1, success=True, match_index=9)) == []
     got(bench, 8)
@@ -116,7 +116,7 @@ def test_a_follower_that_has_caught_up_by_itself_needs_no_snapshot_any_more() ->
 
 
 def test_the_log_waits_for_whoever_gets_a_snapshot() -> None:
-    """Otherwise one that is slower than compaction would get one snapshot after the other."""
+    """Otherwise a follower that is slower than compaction would need one snapshot after another."""
     bench = leader_of_a_new_node()
     bench.accept("b", 9)
     bench.core.compact(8)
@@ -138,7 +138,7 @@ def test_the_log_does_not_wait_for_whoever_is_away() -> None:
     bench.core.compact(8)
     bench.drain()
     assert bench.base.index == 8
-    # What it was sent has become useless.
+    # Compaction has passed the snapshot that was being sent, so the follower needs a newer one.
     assert bench.needs_snapshot
     newer = RaftSnapshot(8, 1, b"", b"abcdef")
     bench.core.bring_snapshot(newer)

@@ -1,4 +1,4 @@
-"""Handing leadership over: section 3.10 of the dissertation."""
+"""Leadership transfer (dissertation, section 3.10)."""
 
 import pytest
 
@@ -52,7 +52,7 @@ def test_no_proposal_is_taken_meanwhile_3_10() -> None:
     assert not bench.is_ready()
     with pytest.raises(NotLeaderError) as refused:
         bench.core.propose([b"x"])
-    # Nobody is the leader to go to yet.
+    # The error names no leader, because the successor is not elected yet.
     assert refused.value.leader_id is None
     assert bench.core.last_index == 1
     # Reads are still confirmed.
