@@ -50,24 +50,24 @@ class _Event:
     The search unlinks an operation's events when it linearizes it.
     """
 
-    __slots__ = ("answer", "following", "moment", "number", "operation", "previous")
+    __slots__ = ("following", "moment", "number", "operation", "previous", "response")
 
-    def __init__(self, number: int, operation: Operation, moment: int, answer: "_Event | None" = None) -> None:
+    def __init__(self, number: int, operation: Operation, moment: int, response: "_Event | None" = None) -> None:
         self.number = number
         self.operation = operation
         self.moment = moment
         # For a call event, the matching return event, if any. None for a return event.
-        self.answer = answer
+        self.response = response
         self.previous: _Event | None = None
         self.following: _Event | None = None
 
-    def take_out(self) -> None:
+    def unlink(self) -> None:
         if self.previous is not None:
             self.previous.following = self.following
         if self.following is not None:
             self.following.previous = self.previous
 
-    def put_back(self) -> None:
+    def relink(self) -> None:
         if self.previous is not None:
             self.previous.following = self
         if self.following is not None:
@@ -84,8 +84,8 @@ class _Search:
             if operation.returned_at is None:
                 self._unanswered.append(_Event(number, operation, operation.called_at))
             else:
-                answer = _Event(number, operation, operation.returned_at)
-                events += (_Event(number, operation, operation.called_at, answer), answer)
+                response = _Event(number, operation, operation.returned_at)
+                events += (_Event(number, operation, operation.called_at, response), response)
         self._head = last = _Event(-1, Operation("", None, -1), -1)
         self._unanswered.sort(key=lambda event: event.moment)
         for event in sorted(events, key=lambda event: event.moment):
@@ -104,7 +104,7 @@ class _Search:
         is tried.
         """
         event = self._head.following
-        while event is not None and event.answer is not None:
+        while event is not None and event.response is not None:
             yield event
             event = event.following
         tried: set[Any] = set()
@@ -133,14 +133,14 @@ def check(model: Model, operations: Sequence[Operation], *, steps_max: int = STE
             following = model.step(state, event.operation.call, event.operation.result)
             place = (chosen | 1 << event.number, following)
             # If an operation has no response and no effect, linearizing it is the same as omitting it.
-            is_in_vain = event.answer is None and following == state
-            if following is not None and place not in seen and not is_in_vain:
+            is_redundant = event.response is None and following == state
+            if following is not None and place not in seen and not is_redundant:
                 seen.add(place)
                 path.append((event, state, candidates))
                 chosen, state = place
-                if event.answer is not None:
-                    event.answer.take_out()
-                    event.take_out()
+                if event.response is not None:
+                    event.response.unlink()
+                    event.unlink()
                 candidates = search.candidates(chosen)
             continue
         if longest is None or len(path) > longest.explained:
@@ -150,7 +150,7 @@ def check(model: Model, operations: Sequence[Operation], *, steps_max: int = STE
             return longest
         event, state, candidates = path.pop()
         chosen &= ~(1 << event.number)
-        if event.answer is not None:
-            event.put_back()
-            event.answer.put_back()
-    raise UndecidedError(f"{len(operations)} operations are not judged after {steps_max} steps")
+        if event.response is not None:
+            event.relink()
+            event.response.relink()
+    raise UndecidedError(f"{len(operations)} operations are undecided after {steps_max} steps")

@@ -36,14 +36,14 @@ async def pause(processes: ReplicatedProcesses, victim: str) -> AsyncIterator[No
 
 
 @contextlib.asynccontextmanager
-async def _cut(
-    processes: ReplicatedProcesses, victim: str, *, peers: int = 2, hears: bool = False, is_heard: bool = False
+async def _partition(
+    processes: ReplicatedProcesses, victim: str, *, peers: int = 2, can_receive: bool = False, can_send: bool = False
 ) -> AsyncIterator[None]:
     """Partitions the victim from `peers` of its peers, in one or both directions. Clients can still reach it."""
     others = [node_id for node_id in processes.node_ids if node_id != victim][:peers]
-    if not is_heard:
+    if not can_send:
         processes.network.cut([victim], others)
-    if not hears:
+    if not can_receive:
         processes.network.cut(others, [victim])
     yield
     processes.network.heal()
@@ -61,11 +61,11 @@ async def kill_all(processes: ReplicatedProcesses, _: str) -> AsyncIterator[None
 FAULTS: tuple[Fault, ...] = (
     kill,
     pause,
-    _cut,
-    partial(_cut, is_heard=True),
-    partial(_cut, hears=True),
+    _partition,
+    partial(_partition, can_send=True),
+    partial(_partition, can_receive=True),
     # A partial partition: the third node stays connected to both others.
-    partial(_cut, peers=1),
+    partial(_partition, peers=1),
     kill_all,
 )
 

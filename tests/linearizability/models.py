@@ -25,7 +25,7 @@ class Write:
 
 
 @dataclass(frozen=True)
-class WriteAt:
+class CompareAndSet:
     """A compare-and-set on the version. Returns the new version, or None on a version conflict."""
 
     value: str
@@ -35,25 +35,24 @@ class WriteAt:
 class RegisterModel:
     initial: Register = (None, 0)
 
-    def step(self, state: Register, call: Read | Write | WriteAt, result: Any) -> Register | None:
+    def step(self, state: Register, call: Read | Write | CompareAndSet, result: Any) -> Register | None:
         _, version = state
         match call:
             case Read():
                 return state if result in (UNKNOWN, state) else None
-            case WriteAt() if call.version != version:
+            case CompareAndSet() if call.version != version:
                 return state if result in (UNKNOWN, None) else None
-            case Write() | WriteAt():
+            case Write() | CompareAndSet():
                 return (call.value, version + 1) if result in (UNKNOWN, version + 1) else None
 
 
 def without_unread_values(operations: Sequence[Operation]) -> list[Operation]:
-    """Gives the same value to all timed-out writes that were never read, so that the search treats them as identical.
-    """
+    """Gives one value to all timed-out writes that were never read, so that the search treats them as identical."""
     read = {one.result[0] for one in operations if isinstance(one.call, Read) and one.returned_at is not None}
     return [
         dataclasses.replace(operation, call=dataclasses.replace(operation.call, value="not read"))
         if operation.returned_at is None
-        and isinstance(operation.call, Write | WriteAt)
+        and isinstance(operation.call, Write | CompareAndSet)
         and operation.call.value not in read
         else operation
         for operation in operations
@@ -102,7 +101,7 @@ class Queue:
     """`waiting` is in arrival order. `last_position` is the position of the most recently enqueued order."""
 
     waiting: tuple[Waiting, ...] = ()
-    ended: frozenset[int] = frozenset()
+    completed: frozenset[int] = frozenset()
     last_position: int = 0
 
     def find(self, order: int) -> Waiting | None:
@@ -134,16 +133,16 @@ class QueueModel:
             case Complete(order):
                 left = tuple(one for one in state.waiting if one.order != order)
                 if len(left) == len(state.waiting):
-                    return state if result is UNKNOWN or order in state.ended else None
-                return Queue(left, state.ended | {order}, state.last_position)
+                    return state if result is UNKNOWN or order in state.completed else None
+                return Queue(left, state.completed | {order}, state.last_position)
             case GetOrder(order):
-                where = "ended" if order in state.ended else "pending" if state.find(order) else "unknown"
+                where = "completed" if order in state.completed else "pending" if state.find(order) else "unknown"
                 return state if result in (UNKNOWN, where) else None
 
     def _enqueue(self, state: Queue, call: Enqueue) -> Queue | None:
         position = self._positions.get(call.order)
-        if position is None or call.order in state.ended or state.find(call.order):
+        if position is None or call.order in state.completed or state.find(call.order):
             return state
         if self._position_before[position] != state.last_position:
             return None
-        return Queue((*state.waiting, Waiting(position, call.order, call.quantity)), state.ended, position)
+        return Queue((*state.waiting, Waiting(position, call.order, call.quantity)), state.completed, position)

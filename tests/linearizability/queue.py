@@ -21,7 +21,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import NotFound
 
 SHOPPERS = 3
-_ORDERS_AT_ONCE = 3
+_ORDERS_PER_DEQUEUE = 3
 _HELD_MAX = 6
 _QUANTITY_MAX = 5
 # The minimum numbers of responses and of dequeued orders per fault.
@@ -64,7 +64,7 @@ class QueueUsers:
 
     async def shop(self, number: int) -> None:
         """Enqueues orders, some of them twice, and looks up the state of recent ones."""
-        choice, lives = self._recorder.choice, 0
+        choice, incarnation = self._recorder.choice, 0
         async with _client(self._addresses, self.positions) as client:
             while not self._recorder.is_over:
                 kind = choice.random()
@@ -74,21 +74,21 @@ class QueueUsers:
                 else:
                     order = choice.choice(self._orders[-20:])
                 call = Enqueue(order, 1 + order * 7 % _QUANTITY_MAX) if kind < 0.6 else GetOrder(order)
-                answered, _ = await self._recorder.perform(f"shopper {number}/{lives}", call, client.ask)
-                lives += not answered
+                answered, _ = await self._recorder.perform(f"shopper {number}/{incarnation}", call, client.ask)
+                incarnation += not answered
                 await self._recorder.think()
 
     async def execute(self) -> None:
         """Dequeues orders and completes some of them. Like the real system, the test has one active executor."""
-        choice, lives = self._recorder.choice, 0
+        choice, incarnation = self._recorder.choice, 0
         held: list[int] = []
         async with _client(self._addresses, self.positions) as client:
             while not self._recorder.is_over:
                 wants_more = len(held) < _HELD_MAX and (not held or choice.random() < 0.5)
-                call = Dequeue(tuple(held), _ORDERS_AT_ONCE) if wants_more else Complete(choice.choice(held))
-                answered, result = await self._recorder.perform(f"executor/{lives}", call, client.ask)
+                call = Dequeue(tuple(held), _ORDERS_PER_DEQUEUE) if wants_more else Complete(choice.choice(held))
+                answered, result = await self._recorder.perform(f"executor/{incarnation}", call, client.ask)
                 if not answered:
-                    lives += 1
+                    incarnation += 1
                 elif isinstance(call, Complete):
                     held.remove(call.order)
                 else:
@@ -126,7 +126,7 @@ class QueueClient:
         except NotFound:
             return "unknown"
         self._learn(order, response.record.position)
-        return "pending" if response.record.state == pb.OrderRecord.STATE_PENDING else "ended"
+        return "pending" if response.record.state == pb.OrderRecord.STATE_PENDING else "completed"
 
     def _learn(self, order: int, position: int) -> int:
         assert self._positions.setdefault(order, position) == position, f"order {order} has moved to {position}"

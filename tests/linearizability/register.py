@@ -9,7 +9,7 @@ from pathlib import Path
 from tests.linearizability.checker import check
 from tests.linearizability.clients import CALL_TIMEOUT_S, Recorder
 from tests.linearizability.faults import inflict
-from tests.linearizability.models import Read, RegisterModel, Write, WriteAt, without_unread_values
+from tests.linearizability.models import CompareAndSet, Read, RegisterModel, Write, without_unread_values
 from tests.linearizability.processes import ReplicatedProcesses, running
 from tests.linearizability.report import Report
 from utils.pb import database_pb2 as pb
@@ -68,14 +68,14 @@ class RegisterClient:
         self._key = key
         self._sequence = 0
 
-    async def ask(self, call: Read | Write | WriteAt) -> tuple[str | None, int] | int | None:
+    async def ask(self, call: Read | Write | CompareAndSet) -> tuple[str | None, int] | int | None:
         """Performs the call, and returns its result in the model's format. Raises Unavailable or DeadlineExceeded."""
         match call:
             case Read():
                 return await self.read(pb.CONSISTENCY_LINEARIZABLE)
             case Write(value):
                 return await self._write(value, None)
-            case WriteAt(value, version):
+            case CompareAndSet(value, version):
                 return await self._write(value, version)
 
     async def read(self, consistency: pb.Consistency.ValueType) -> tuple[str | None, int]:
@@ -103,18 +103,18 @@ class RegisterClient:
 
 
 async def _use(key: str, number: int, recorder: Recorder, processes: ReplicatedProcesses) -> None:
-    lives = writes = version = 0
-    channel = ClusterChannel(_turned(tuple(processes.addresses.values()), number))
-    client = RegisterClient(channel, key, f"{key}/{number}/{lives}")
+    incarnation = writes = version = 0
+    channel = ClusterChannel(_rotated(tuple(processes.addresses.values()), number))
+    client = RegisterClient(channel, key, f"{key}/{number}/{incarnation}")
     try:
         while not recorder.is_over:
             writes += 1
             value = f"{number}.{writes}"
-            call = recorder.choice.choice((Read(), Write(value), WriteAt(value, version)))
+            call = recorder.choice.choice((Read(), Write(value), CompareAndSet(value, version)))
             answered, result = await recorder.perform(client.identity, call, client.ask)
             if not answered:
-                lives += 1
-                client = RegisterClient(channel, key, f"{key}/{number}/{lives}")
+                incarnation += 1
+                client = RegisterClient(channel, key, f"{key}/{number}/{incarnation}")
             elif isinstance(call, Read):
                 version = result[1]
             await recorder.think()
@@ -122,7 +122,7 @@ async def _use(key: str, number: int, recorder: Recorder, processes: ReplicatedP
         await channel.close()
 
 
-def _turned(addresses: Sequence[str], by: int) -> tuple[str, ...]:
+def _rotated(addresses: Sequence[str], by: int) -> tuple[str, ...]:
     """Rotates the addresses, so that clients do not all contact the same node first."""
     by %= len(addresses)
     return (*addresses[by:], *addresses[:by])

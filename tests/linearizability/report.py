@@ -28,6 +28,6 @@ class Report:
         answered = sum(history.answered_count for history in self.histories)
         return (
             f"{operations} operations on {len(self.histories)} objects are linearizable, {operations - answered} of "
-            f"them without an answer, under {len(self.answered)} faults, with {min(self.answered)} answers or more at "
-            f"each, and {self.terms} new terms"
+            f"them without a response, under {len(self.answered)} faults, with {min(self.answered)} responses or more "
+            f"at each, and {self.terms} new terms"
         )

@@ -10,6 +10,7 @@ from hypothesis import given, settings, strategies as st
 from tests.linearizability.checker import UndecidedError, check
 from tests.linearizability.history import UNKNOWN, History, Operation
 from tests.linearizability.models import (
+    CompareAndSet,
     Complete,
     Dequeue,
     Enqueue,
@@ -18,7 +19,6 @@ from tests.linearizability.models import (
     Read,
     RegisterModel,
     Write,
-    WriteAt,
     without_unread_values,
 )
 
@@ -35,47 +35,53 @@ WRITE_A, LOST_A = (0, 1, Write("a"), 1), (0, None, Write("a"), UNKNOWN)
 SLOW_A = (0, 9, Write("a"), 1)
 SEES_NOTHING, SEES_A = (1, 2, Read(), (None, 0)), (3, 4, Read(), ("a", 1))
 REGISTERS = {
-    "one client after the other": (True, WRITE_A, (2, 3, Read(), ("a", 1)), (4, 5, WriteAt("b", 1), 2)),
+    "one client after the other": (True, WRITE_A, (2, 3, Read(), ("a", 1)), (4, 5, CompareAndSet("b", 1), 2)),
     "a read of what was overwritten": (False, WRITE_A, (2, 3, Write("b"), 2), (4, 5, Read(), ("a", 1))),
-    "a read beside a write that misses it": (True, SLOW_A, SEES_NOTHING),
-    "a read beside a write that sees it": (True, SLOW_A, SEES_A),
+    "a read concurrent with a write that misses it": (True, SLOW_A, SEES_NOTHING),
+    "a read concurrent with a write that sees it": (True, SLOW_A, SEES_A),
     "a write that is seen after it was not": (True, SLOW_A, SEES_NOTHING, SEES_A),
     "a write that is not seen after it was": (False, SLOW_A, SEES_A, (5, 6, Read(), (None, 0))),
     "a lost write": (False, WRITE_A, (2, 3, Read(), (None, 0))),
     "two writes with one version": (False, SLOW_A, (1, 2, Write("b"), 1)),
-    "a conditional write at another version": (True, WRITE_A, (2, 3, WriteAt("b", 0), None)),
-    "one that succeeds at another version": (False, WRITE_A, (2, 3, WriteAt("b", 0), 1)),
-    "one that fails at its version": (False, WRITE_A, (2, 3, WriteAt("b", 1), None)),
+    "a conditional write at another version": (True, WRITE_A, (2, 3, CompareAndSet("b", 0), None)),
+    "one that succeeds at another version": (False, WRITE_A, (2, 3, CompareAndSet("b", 0), 1)),
+    "one that fails at its version": (False, WRITE_A, (2, 3, CompareAndSet("b", 1), None)),
     "an unanswered write that never took effect": (True, LOST_A, SEES_NOTHING),
     "one that took effect late": (True, LOST_A, SEES_NOTHING, SEES_A),
-    "one that took effect and did not": (False, LOST_A, SEES_NOTHING, SEES_A, (5, 6, Read(), (None, 0))),
+    "one that took effect and then vanished": (False, LOST_A, SEES_NOTHING, SEES_A, (5, 6, Read(), (None, 0))),
     "one that took effect before it was called": (False, (3, None, Write("a"), UNKNOWN), (1, 2, Read(), ("a", 1))),
 }
 
 POSITIONS = {1: 10, 2: 20, 3: 30}
 FIRST, SECOND = (0, 1, Enqueue(1, 5), 10), (2, 3, Enqueue(2, 7), 20)
 AS_LARGE = (2, 3, Enqueue(2, 5), 20)
-ENDED = (4, 5, Complete(2), None)
-LOST_ORDER, TOLD = (0, None, Enqueue(3, 9), UNKNOWN), (4, 5, Dequeue((), 2), (3,))
+COMPLETED = (4, 5, Complete(2), None)
+LOST_ORDER, DEQUEUED = (0, None, Enqueue(3, 9), UNKNOWN), (4, 5, Dequeue((), 2), (3,))
 # Each case has the verdict, the positions that responses reported, and the operations.
 QUEUES = {
     "the larger order first": (True, POSITIONS, FIRST, SECOND, (4, 5, Dequeue((), 2), (2, 1))),
-    "an order less than there are": (False, POSITIONS, FIRST, SECOND, (4, 5, Dequeue((), 2), (2,))),
+    "a dequeue that skips an order": (False, POSITIONS, FIRST, SECOND, (4, 5, Dequeue((), 2), (2,))),
     "the smaller order first": (False, POSITIONS, FIRST, SECOND, (4, 5, Dequeue((), 2), (1, 2))),
     "the smaller order alone": (False, POSITIONS, FIRST, SECOND, (4, 5, Dequeue((), 2), (1,))),
     "nothing, as after a change of leader": (True, POSITIONS, FIRST, SECOND, (4, 5, Dequeue((), 2), ())),
     "of one size, the earlier order": (True, POSITIONS, FIRST, AS_LARGE, (4, 5, Dequeue((), 1), (1,))),
     "of one size, the later order": (False, POSITIONS, FIRST, AS_LARGE, (4, 5, Dequeue((), 1), (2,))),
-    "what has not ended": (True, POSITIONS, FIRST, SECOND, ENDED, (6, 7, Dequeue((), 2), (1,))),
-    "an order that has ended": (False, POSITIONS, FIRST, SECOND, ENDED, (6, 7, Dequeue((), 2), (2, 1))),
+    "an order that is still pending": (True, POSITIONS, FIRST, SECOND, COMPLETED, (6, 7, Dequeue((), 2), (1,))),
+    "an order that has completed": (False, POSITIONS, FIRST, SECOND, COMPLETED, (6, 7, Dequeue((), 2), (2, 1))),
     "an order that is held": (False, POSITIONS, FIRST, SECOND, (6, 7, Dequeue((2,), 2), (2, 1))),
     "an accepted order that is lost": (False, POSITIONS, FIRST, SECOND, (4, 5, GetOrder(1), "unknown")),
     "one that waits": (True, POSITIONS, FIRST, SECOND, (4, 5, GetOrder(1), "pending")),
-    "one that ended by itself": (False, POSITIONS, FIRST, SECOND, (4, 5, GetOrder(1), "ended")),
+    "one that completed by itself": (False, POSITIONS, FIRST, SECOND, (4, 5, GetOrder(1), "completed")),
     "positions that do not grow": (False, POSITIONS, (0, 1, Enqueue(2, 5), 20), (2, 3, Enqueue(1, 5), 10)),
-    "an unanswered order that is told of": (True, {3: 30}, LOST_ORDER, TOLD),
-    "one that nobody enqueued": (False, {3: 30}, TOLD),
-    "one that nobody tells of": (True, {2: 20}, LOST_ORDER, (1, 2, Enqueue(2, 7), 20), (4, 5, Dequeue((), 1), (2,))),
+    "a timed-out order that is dequeued": (True, {3: 30}, LOST_ORDER, DEQUEUED),
+    "one that nobody enqueued": (False, {3: 30}, DEQUEUED),
+    "a timed-out order that never appears": (
+        True,
+        {2: 20},
+        LOST_ORDER,
+        (1, 2, Enqueue(2, 7), 20),
+        (4, 5, Dequeue((), 1), (2,)),
+    ),
 }
 
 
@@ -99,7 +105,7 @@ def test_a_violation_says_how_far_the_history_could_be_explained() -> None:
     assert "Read()" in str(violation)
 
 
-def test_a_search_that_takes_too_long_is_no_judgement() -> None:
+def test_a_search_that_exceeds_its_step_limit_is_undecided() -> None:
     with pytest.raises(UndecidedError):
         check(RegisterModel(), history((0, 1, Write("a"), 1), (2, 3, Read(), ("b", 1))), steps_max=2)
 
@@ -130,16 +136,16 @@ def test_unanswered_writes_that_took_effect_unseen_do_not_make_the_search_explod
 
 
 def test_an_unanswered_write_keeps_its_value_if_somebody_read_it() -> None:
-    lines = ((0, None, Write("a"), UNKNOWN), (1, None, WriteAt("b", 1), UNKNOWN), (2, 3, Read(), ("b", 2)))
+    lines = ((0, None, Write("a"), UNKNOWN), (1, None, CompareAndSet("b", 1), UNKNOWN), (2, 3, Read(), ("b", 2)))
     operations = without_unread_values(history(*lines))
-    assert [operation.call for operation in operations] == [Write("not read"), WriteAt("b", 1), Read()]
+    assert [operation.call for operation in operations] == [Write("not read"), CompareAndSet("b", 1), Read()]
     assert check(RegisterModel(), operations) is None
 
 
 CALLS = st.one_of(
     st.tuples(st.just(Read()), st.sampled_from([(None, 0), ("a", 1), ("b", 1), ("a", 2), ("b", 2)])),
     st.tuples(st.sampled_from([Write("a"), Write("b")]), st.sampled_from([1, 2, UNKNOWN])),
-    st.tuples(st.just(WriteAt("b", 1)), st.sampled_from([2, None, UNKNOWN])),
+    st.tuples(st.just(CompareAndSet("b", 1)), st.sampled_from([2, None, UNKNOWN])),
 )
 
 
@@ -155,7 +161,7 @@ def histories(draw: st.DrawFn) -> list[Operation]:
     return operations
 
 
-def by_trying_every_order(operations: Sequence[Operation]) -> bool:
+def brute_force(operations: Sequence[Operation]) -> bool:
     answered = [operation for operation in operations if operation.returned_at is not None]
     unanswered = [operation for operation in operations if operation.returned_at is None]
     subsets = itertools.chain.from_iterable(
@@ -179,5 +185,5 @@ def is_legal(order: Sequence[Operation]) -> bool:
 
 @settings(max_examples=400, deadline=None)
 @given(histories())
-def test_the_judgement_is_that_of_trying_every_order(operations: list[Operation]) -> None:
-    assert (check(RegisterModel(), operations) is None) == by_trying_every_order(operations)
+def test_the_verdict_matches_a_brute_force_search(operations: list[Operation]) -> None:
+    assert (check(RegisterModel(), operations) is None) == brute_force(operations)

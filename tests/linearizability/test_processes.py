@@ -22,7 +22,7 @@ RUNS = (register.run, queue.run)
 
 
 @pytest.mark.parametrize("run", RUNS, ids=lambda run: run.__module__.rpartition(".")[2])
-async def test_what_clients_are_told_is_linearizable(tmp_path: Path, run: Callable[..., Awaitable[Report]]) -> None:
+async def test_client_histories_are_linearizable(tmp_path: Path, run: Callable[..., Awaitable[Report]]) -> None:
     print(await run(tmp_path, seed=1))
 
 

@@ -22,13 +22,13 @@ from utils.pb.raft_pb2 import GetRaftStatusResponse
     ],
     ids=["a fault that nobody saw", "faults without new terms"],
 )
-def test_what_proves_nothing_is_said(answered: list[int], terms: int, why: str) -> None:
+def test_a_run_with_too_little_activity_fails(answered: list[int], terms: int, why: str) -> None:
     Report([], answered=[20, 30, 20], terms=2).require(answered_min=20)
     with pytest.raises(AssertionError, match=why):
         Report([], answered=answered, terms=terms).require(answered_min=20)
 
 
-class _Calm(ReplicatedProcesses):
+class _StableCluster(ReplicatedProcesses):
     """A stub cluster without processes, whose leader and term never change."""
 
     def __init__(self) -> None:
@@ -38,7 +38,9 @@ class _Calm(ReplicatedProcesses):
         return GetRaftStatusResponse(node_id="node_1", term=1)
 
 
-async def test_clients_that_stop_are_seen_at_the_next_fault(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_clients_that_stop_getting_responses_are_detected_at_the_next_fault(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     busy, stops = History(), History()
 
     @contextlib.asynccontextmanager
@@ -53,5 +55,5 @@ async def test_clients_that_stop_are_seen_at_the_next_fault(monkeypatch: pytest.
     monkeypatch.setattr(faults, "FAULTS", (fault,) * 3)
     monkeypatch.setattr(faults, "_FAULT_S", 0)
     monkeypatch.setattr(faults, "_HEALTHY_S", 0)
-    report = await faults.inflict(_Calm(), random.Random(1), [busy, stops])
+    report = await faults.inflict(_StableCluster(), random.Random(1), [busy, stops])
     assert (report.answered, report.terms) == ([1, 1, 0], 0)

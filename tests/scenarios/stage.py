@@ -58,15 +58,15 @@ class Stage:
         command = self.world.commands.next()[1]
         return self.ask(node, lambda raft: raft.propose(command, timeout_s=timeout_s))
 
-    def cut_off(self, node: SimulatedNode) -> None:
+    def isolate(self, node: SimulatedNode) -> None:
         self._network.separate([node.node_id], [other.node_id for other in self.others(node)])
 
-    def mute(self, node: SimulatedNode) -> None:
+    def drop_outgoing(self, node: SimulatedNode) -> None:
         """Creates a one-way partition: the node receives messages, but those that it sends are lost."""
         for other in self.others(node):
             self._network.break_link(node.node_id, other.node_id)
 
-    def deafen(self, node: SimulatedNode) -> None:
+    def drop_incoming(self, node: SimulatedNode) -> None:
         """Creates a one-way partition: the node's messages arrive, but it receives none."""
         for other in self.others(node):
             self._network.break_link(other.node_id, node.node_id)

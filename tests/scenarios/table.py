@@ -56,8 +56,8 @@ class Table:
             for node_id, terms in logs.items()
         }
         # The messages in flight, oldest first.
-        self.post: list[RaftMessage] = []
-        self._cut_off: set[str] = set()
+        self.in_flight: list[RaftMessage] = []
+        self._isolated: set[str] = set()
 
     def __getitem__(self, node_id: str) -> Node:
         return self.nodes[node_id]
@@ -65,18 +65,18 @@ class Table:
     def crash(self, *node_ids: str) -> None:
         for node_id in node_ids:
             self[node_id].is_down = True
-        self.post = [message for message in self.post if message.sender not in node_ids]
+        self.in_flight = [message for message in self.in_flight if message.sender not in node_ids]
 
     def restart(self, *node_ids: str) -> None:
         for node_id in node_ids:
             self[node_id].restart()
 
-    def cut_off(self, *node_ids: str) -> None:
+    def isolate(self, *node_ids: str) -> None:
         """Partitions each of these nodes from all others. Their messages in flight are lost."""
-        self._cut_off = set(node_ids)
+        self._isolated = set(node_ids)
 
     def heal(self) -> None:
-        self._cut_off = set()
+        self._isolated = set()
 
     def step(self, sender: str, recipient: str, body: Body) -> None:
         """Delivers a message that the test has built or saved."""
@@ -101,10 +101,10 @@ class Table:
 
     def deliver(self, takes: Callable[[RaftMessage], bool] = lambda _: True) -> None:
         """Delivers messages until none is in flight. Drops those for which `takes` returns False."""
-        while self.post:
-            message = self.post.pop(0)
+        while self.in_flight:
+            message = self.in_flight.pop(0)
             ends = {message.sender, message.recipient}
-            if self[message.recipient].is_down or ends & self._cut_off or not takes(message):
+            if self[message.recipient].is_down or ends & self._isolated or not takes(message):
                 continue
             self[message.recipient].core.step(message)
             self._work(message.recipient)
@@ -127,15 +127,15 @@ class Table:
             self.tick(node_id, ticks=2 * ELECTION_TICKS)
             self._let_it_win(node_id, without)
         assert self[node_id].leads(), f"{node_id} is not elected"
-        self.post.clear()
+        self.in_flight.clear()
 
     def _let_it_win(self, node_id: str, without: str) -> None:
-        while not self[node_id].leads() and self.post:
-            message = self.post.pop(0)
+        while not self[node_id].leads() and self.in_flight:
+            message = self.in_flight.pop(0)
             ends = {message.sender, message.recipient}
-            if not self[message.recipient].is_down and not ends & (set(without) | self._cut_off):
+            if not self[message.recipient].is_down and not ends & (set(without) | self._isolated):
                 self[message.recipient].core.step(message)
                 self._work(message.recipient)
 
     def _work(self, node_id: str) -> None:
-        self.post += self[node_id].work()
+        self.in_flight += self[node_id].work()

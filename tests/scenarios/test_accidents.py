@@ -13,10 +13,10 @@ from utils.raft.core.ready import RaftRole
 from utils.raft.core.replication import CoreLimits
 
 
-def _c_lacks_what_is_compacted() -> Table:
+def _c_needs_a_snapshot() -> Table:
     """Leader a has compacted all six entries, and c has only the first. So c needs a four-chunk snapshot."""
     table = _three(limits=CoreLimits(bytes_per_chunk=4))
-    table.cut_off("c")
+    table.isolate("c")
     for _ in range(5):
         table.propose("a")
         table.deliver()
@@ -39,7 +39,7 @@ def test_votes_of_an_older_term_that_arrive_late_elect_nobody_5_2() -> None:
     table = Table({"a": (), "b": (), "c": (), "d": (), "e": ()})
     table.time_out("a")
     while table["a"].core.role is not RaftRole.CANDIDATE:
-        message = table.post.pop(0)
+        message = table.in_flight.pop(0)
         table.step(message.sender, message.recipient, message.body)
     table.deliver(lambda message: not isinstance(message.body, RequestVoteResponse))
     # Two votes for term 1 are delayed until a campaigns in term 2.
@@ -58,7 +58,7 @@ def test_votes_of_an_older_term_that_arrive_late_elect_nobody_5_2() -> None:
 def test_a_stale_append_entries_truncates_nothing_figure_2() -> None:
     table = _three()
     table.propose("a", b"first")
-    early = next(message for message in table.post if message.recipient == "b")
+    early = next(message for message in table.in_flight if message.recipient == "b")
     table.propose("a", b"second")
     table.deliver(lambda message: message.recipient == "b")
     # b has acknowledged both entries, but has not learned that they are committed. The first request is redelivered.
@@ -88,7 +88,7 @@ def test_a_follower_commits_no_further_than_the_leader_has_verified_figure_2_rul
     assert table["c"].terms == (1, 1)
 
 
-def test_answers_of_an_older_term_count_for_nothing_5_1() -> None:
+def test_responses_from_an_older_term_are_ignored_5_1() -> None:
     table = Table({"a": (1,), "b": (1,), "c": (1,)}, term=1)
     table.elect("a")
     for peer in "bc":
@@ -96,7 +96,7 @@ def test_answers_of_an_older_term_count_for_nothing_5_1() -> None:
     assert table["a"].core.commit_index == 0
 
 
-def test_an_old_answer_takes_no_match_index_back_5_3() -> None:
+def test_a_delayed_response_does_not_lower_the_match_index_5_3() -> None:
     table = _three()
     table.propose("a", b"first")
     table.deliver(lambda message: not (message.sender == "b" and message.recipient == "a"))
@@ -106,10 +106,10 @@ def test_an_old_answer_takes_no_match_index_back_5_3() -> None:
     replication = table["a"].core.replication
     assert replication is not None
     assert replication.match_index("b") == 2
-    table.post.clear()
+    table.in_flight.clear()
     table.crash("c")
     table.propose("a", b"second")
-    sent = [message.body for message in table.post if message.recipient == "b"]
+    sent = [message.body for message in table.in_flight if message.recipient == "b"]
     assert [body.prev_log_index for body in sent if isinstance(body, AppendEntriesRequest)] == [2]
 
 
@@ -134,7 +134,7 @@ def test_a_new_leader_serves_no_read_before_its_first_own_commit_8() -> None:
     assert table["b"].core.commit_index >= 2
 
 
-def test_entries_that_come_while_a_snapshot_is_on_its_way_are_not_undone_by_it_7() -> None:
+def test_a_delayed_snapshot_does_not_discard_acknowledged_entries_7() -> None:
     table = _three()
     for number in range(7):
         table.propose("a", b"%d" % number)
@@ -148,12 +148,12 @@ def test_entries_that_come_while_a_snapshot_is_on_its_way_are_not_undone_by_it_7
 
 
 def test_entries_are_appended_while_a_snapshot_is_sent_and_all_of_them_arrive_7() -> None:
-    table = _c_lacks_what_is_compacted()
+    table = _c_needs_a_snapshot()
     table.tick("a", ticks=HEARTBEAT_TICKS)
     for number in range(20):
         # Deliver one message at a time, with a proposal after each.
-        if table.post:
-            message = table.post.pop(0)
+        if table.in_flight:
+            message = table.in_flight.pop(0)
             table.step(message.sender, message.recipient, message.body)
         table.propose("a", b"%d" % number)
     table.deliver()
@@ -163,7 +163,7 @@ def test_entries_are_appended_while_a_snapshot_is_sent_and_all_of_them_arrive_7(
     assert table["c"].log[-1].data == b"19"
 
 
-def test_what_the_network_lost_arrives_in_the_end_5_3() -> None:
+def test_lost_entries_are_resent_5_3() -> None:
     table = _three()
     for number in range(5):
         table.propose("a", b"%d" % number)
@@ -174,8 +174,8 @@ def test_what_the_network_lost_arrives_in_the_end_5_3() -> None:
     assert table["c"].log == table["a"].log
 
 
-def test_a_snapshot_of_which_a_part_was_lost_arrives_in_the_end_7() -> None:
-    table = _c_lacks_what_is_compacted()
+def test_a_lost_snapshot_chunk_is_resent_7() -> None:
+    table = _c_needs_a_snapshot()
     table.tick("a", ticks=HEARTBEAT_TICKS)
     table.deliver(lambda m: not (isinstance(m.body, InstallSnapshotRequest) and m.body.offset == 4))
     assert table["c"].snapshot.last_included_index == 0
@@ -184,29 +184,29 @@ def test_a_snapshot_of_which_a_part_was_lost_arrives_in_the_end_7() -> None:
     assert table["c"].snapshot.last_included_index == 6
 
 
-def test_a_follower_slower_than_compaction_gets_there_in_the_end_7() -> None:
-    table = _c_lacks_what_is_compacted()
+def test_a_follower_slower_than_compaction_eventually_catches_up_7() -> None:
+    table = _c_needs_a_snapshot()
     # For every three messages to or from c, the leader commits another entry with b and compacts its log again.
     for _ in range(200):
         table.tick("a")
-        to_c = [message for message in table.post if "c" in (message.sender, message.recipient)]
+        to_c = [message for message in table.in_flight if "c" in (message.sender, message.recipient)]
         for message in to_c[:3]:
-            table.post.remove(message)
+            table.in_flight.remove(message)
             table.step(message.sender, message.recipient, message.body)
         table.propose("a")
-        held = [message for message in table.post if "c" in (message.sender, message.recipient)]
-        table.post = [message for message in table.post if message not in held]
+        held = [message for message in table.in_flight if "c" in (message.sender, message.recipient)]
+        table.in_flight = [message for message in table.in_flight if message not in held]
         table.deliver()
-        table.post = held
+        table.in_flight = held
         table["a"].take_snapshot()
         if table["c"].core.commit_index > 6:
             break
     assert table["c"].core.commit_index > 6
 
 
-def test_a_node_that_comes_back_from_a_partition_disrupts_no_term_d_9_6() -> None:
+def test_a_node_that_returns_from_a_partition_does_not_depose_the_leader_d_9_6() -> None:
     table = _three()
-    table.cut_off("c")
+    table.isolate("c")
     for _ in range(5):
         table.tick("c", ticks=2 * ELECTION_TICKS)
         table.heartbeat("a")
@@ -219,10 +219,10 @@ def test_a_node_that_comes_back_from_a_partition_disrupts_no_term_d_9_6() -> Non
     assert table["c"].core.leader_id == "a"
 
 
-def test_a_node_that_comes_back_with_a_higher_term_is_heard_and_wins_nothing_5_4_1() -> None:
+def test_a_node_that_returns_with_a_higher_term_and_a_stale_log_is_not_elected_5_4_1() -> None:
     """A node that raised its term without pre-vote deposes the leader once, but its short log wins no votes."""
     table = _three()
-    table.cut_off("c")
+    table.isolate("c")
     table.propose("a", b"missed by c")
     table.deliver()
     table.heal()

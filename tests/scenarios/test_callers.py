@@ -17,10 +17,10 @@ def _nodes_may_end() -> Iterator[None]:
         yield
 
 
-def test_a_waiter_is_told_what_became_of_its_own_command_and_not_of_that_at_its_index() -> None:
+def test_a_caller_never_gets_the_result_of_another_command_at_the_same_index() -> None:
     stage = Stage()
     old = stage.leader()
-    stage.cut_off(old)
+    stage.isolate(old)
     doomed = stage.propose(old)
     new = stage.leader(other_than=old)
     others = [stage.propose(new) for _ in range(3)]
@@ -32,20 +32,20 @@ def test_a_waiter_is_told_what_became_of_its_own_command_and_not_of_that_at_its_
     stage.all_agree()
 
 
-def test_a_deposed_leader_tells_its_callers_soon_that_nobody_knows() -> None:
+def test_a_deposed_leader_soon_reports_an_unknown_outcome() -> None:
     stage = Stage()
     old = stage.leader()
-    stage.cut_off(old)
+    stage.isolate(old)
     proposal = stage.propose(old)
     stage.run(5)
-    assert proposal.done(), "after more than two election timeouts it still says nothing"
+    assert proposal.done(), "the proposal is still pending after more than two election timeouts"
     assert isinstance(proposal.exception(), OutcomeUnknownError)
 
 
-def test_a_command_that_ended_unknown_may_be_committed_and_is_so_once() -> None:
+def test_a_command_with_an_unknown_outcome_may_still_commit_once() -> None:
     stage = Stage()
     old = stage.leader()
-    stage.deafen(old)
+    stage.drop_incoming(old)
     proposal = stage.propose(old)
     stage.run(5)
     assert isinstance(proposal.exception(), OutcomeUnknownError)
@@ -56,7 +56,7 @@ def test_a_command_that_ended_unknown_may_be_committed_and_is_so_once() -> None:
     stage.all_agree()
 
 
-def test_a_result_is_told_once_a_majority_of_the_disks_has_it() -> None:
+def test_no_result_is_returned_before_the_entry_is_durable_on_a_majority() -> None:
     stage = Stage()
     leader = stage.leader()
     stage.run(1)
@@ -68,7 +68,7 @@ def test_a_result_is_told_once_a_majority_of_the_disks_has_it() -> None:
     assert stage.invariants.commands_committed == 0
 
 
-def test_what_was_told_as_done_is_there_after_a_power_cut_of_all() -> None:
+def test_acknowledged_commands_survive_a_power_cut_of_all_nodes() -> None:
     stage = Stage(snapshot_entries=10)
     for _ in range(5):
         leader = stage.leader()
@@ -85,10 +85,10 @@ def test_what_was_told_as_done_is_there_after_a_power_cut_of_all() -> None:
     assert stage.invariants.commands_committed == 40
 
 
-def test_a_read_at_a_leader_that_was_cut_off_is_never_answered() -> None:
+def test_a_partitioned_leader_serves_no_read() -> None:
     stage = Stage()
     old = stage.leader()
-    stage.cut_off(old)
+    stage.isolate(old)
     read = stage.ask(old, lambda raft: raft.read_barrier(timeout_s=1_000.0))
     new = stage.leader(other_than=old)
     stage.propose(new)
@@ -96,7 +96,7 @@ def test_a_read_at_a_leader_that_was_cut_off_is_never_answered() -> None:
     assert isinstance(read.exception(), NotLeaderError)
 
 
-def test_a_read_at_a_leader_that_slept_while_another_took_over_is_not_answered() -> None:
+def test_a_leader_that_was_deposed_while_paused_serves_no_read() -> None:
     stage = Stage()
     old = stage.leader()
     old.stop()
@@ -113,7 +113,7 @@ def test_a_read_at_a_leader_that_slept_while_another_took_over_is_not_answered()
     assert isinstance(read.exception(), NotLeaderError)
 
 
-def test_a_read_at_a_new_leader_sees_what_the_old_one_had_told_as_done() -> None:
+def test_a_read_at_a_new_leader_sees_writes_that_the_old_one_acknowledged() -> None:
     stage = Stage()
     old = stage.leader()
     written = stage.propose(old)
@@ -129,13 +129,13 @@ def test_a_read_at_a_new_leader_sees_what_the_old_one_had_told_as_done() -> None
     assert new.raft.status.last_applied >= index
 
 
-def test_a_leader_whose_disk_is_full_gives_way() -> None:
+def test_a_leader_whose_disk_is_full_steps_down() -> None:
     stage = Stage()
     full = stage.leader()
     full.files.is_full = True
     proposals = [stage.propose(full) for _ in range(60)]
     stage.run(5)
-    assert not full.leads, "it goes on leading"
+    assert not full.leads, "the node with the full disk is still the leader"
     new = stage.leader(other_than=full)
     written = stage.propose(new)
     stage.run_while(lambda: not written.done())
@@ -145,7 +145,7 @@ def test_a_leader_whose_disk_is_full_gives_way() -> None:
     stage.all_agree()
 
 
-def test_what_was_held_up_for_seconds_and_comes_at_once_takes_nothing_back() -> None:
+def test_a_burst_of_long_delayed_messages_undoes_no_commit() -> None:
     stage = Stage()
     old = stage.leader()
     stage.clog(old)
@@ -160,28 +160,28 @@ def test_what_was_held_up_for_seconds_and_comes_at_once_takes_nothing_back() -> 
 
 
 @pytest.mark.parametrize("point", CRASH_POINTS)
-def test_a_leader_that_loses_power_at_this_point_comes_back_with_all_it_promised(point: str) -> None:
+def test_a_leader_that_loses_power_at_any_crash_point_loses_no_acknowledged_command(point: str) -> None:
     stage = Stage(snapshot_entries=10)
     leader = stage.leader()
     leader.files.cuts_at = point
-    told = []
+    proposals = []
     for _ in range(60):
         if not leader.leads:
             break
-        told.append(stage.propose(leader))
+        proposals.append(stage.propose(leader))
         stage.run(0.02)
-    assert leader.files.cuts[point], "the leader never came to this point"
+    assert leader.files.cuts[point], "the leader never reached this crash point"
     assert leader.process is None
     stage.leader()
     leader.start()
     stage.run(3)
-    for proposal in told:
+    for proposal in proposals:
         if proposal.done() and proposal.exception() is None:
             assert proposal.result().index <= stage.invariants.committed_index
     stage.all_agree()
 
 
-def test_damage_keeps_a_node_from_starting_and_the_others_go_on() -> None:
+def test_a_node_with_a_corrupt_log_refuses_to_start_and_the_others_continue() -> None:
     stage = Stage()
     leader = stage.leader()
     for _ in range(20):

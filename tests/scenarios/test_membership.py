@@ -24,7 +24,7 @@ def _led_by_a(*node_ids: str) -> Table:
     return table
 
 
-def test_two_leaders_with_a_change_each_in_flight_have_no_majorities_apart_4_1() -> None:
+def test_two_leaders_with_uncommitted_changes_cannot_form_disjoint_majorities_4_1() -> None:
     """Leader a removes d. Then b is elected and removes a. {a, c} and {b, d} must not both act as majorities."""
     table = _led_by_a("a", "b", "c", "d")
     _change(table, "a", Remove("d"))
@@ -62,7 +62,7 @@ def test_a_learner_votes_when_it_is_a_voter_by_a_configuration_that_it_has_not_s
     assert table["d"].hard_state.voted_for == "b"
 
 
-def test_the_others_go_on_at_once_when_a_leader_removes_itself_4_2_2() -> None:
+def test_a_successor_is_elected_immediately_when_a_leader_removes_itself_4_2_2() -> None:
     table = _led_by_a("a", "b", "c")
     term = table["a"].core.current_term
     _change(table, "a", Remove("a"))
@@ -73,10 +73,10 @@ def test_the_others_go_on_at_once_when_a_leader_removes_itself_4_2_2() -> None:
     # No tick has passed, so the election did not wait for a timeout.
 
 
-def test_a_removed_node_that_comes_back_with_a_high_term_disturbs_nobody_4_2_3() -> None:
+def test_a_removed_node_that_returns_with_a_high_term_does_not_depose_the_leader_4_2_3() -> None:
     table = _led_by_a("a", "b", "c")
     term = table["a"].core.current_term
-    table.cut_off("c")
+    table.isolate("c")
     _change(table, "a", Remove("c"))
     table.deliver()
     for _ in range(30):

@@ -21,7 +21,7 @@ _LEADER_OF_TERM_8 = (1, 1, 1, 4, 4, 5, 5, 6, 6, 6)
     ],
     ids="abcdef",
 )
-def test_a_leader_brings_a_log_that_misses_or_has_extra_entries_to_its_own_5_3_figure_7(
+def test_a_leader_repairs_a_follower_log_with_missing_or_extra_entries_5_3_figure_7(
     follower: tuple[int, ...],
 ) -> None:
     table = Table({"l": _LEADER_OF_TERM_8, "m": _LEADER_OF_TERM_8, "f": follower}, term=7)

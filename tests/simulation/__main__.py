@@ -1,9 +1,9 @@
-"""Plays seeds: one to see it fail again, or many; and plants bugs to see them killed.
+"""Runs the deterministic simulation of Raft, and its mutation tests.
 
-python -m tests.simulation --seed 7                  one seed, with what happened in it
-python -m tests.simulation --planted [NAME ...]      every planted bug, or these, and which test kills each
-python -m tests.simulation --seeds 20000             until so many seeds count, then scenarios and planted bugs
-python -m tests.simulation --seeds 200 --new-base    a slice that nobody has played before
+python -m tests.simulation --seed 7                  run one seed and print its report
+python -m tests.simulation --mutants [NAME ...]      test all mutants, or the named ones, and show what kills each
+python -m tests.simulation --seeds 20000             run until 20000 seeds count, then run scenarios and mutants
+python -m tests.simulation --seeds 200 --new-base    the same for 200 seeds, starting from a random one
 """
 
 import argparse
@@ -20,14 +20,14 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         prog="python -m tests.simulation", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--seed", type=int, default=0, help="the only seed, or the first of many")
-    parser.add_argument("--seeds", type=int, help="how many must count; without it, one seed is shown")
-    parser.add_argument("--new-base", action="store_true", help="begin at a seed that nobody has played before")
-    parser.add_argument("--planted", nargs="*", metavar="NAME", help="only plant bugs: all, or these")
+    parser.add_argument("--seed", type=int, default=0, help="the seed to run, or the first one with --seeds")
+    parser.add_argument("--seeds", type=int, help="the number of seeds that must have enough activity to count")
+    parser.add_argument("--new-base", action="store_true", help="start from a random seed")
+    parser.add_argument("--mutants", "--planted", nargs="*", metavar="NAME", help="run only mutation tests")
     arguments = parser.parse_args()
     campaign.silence_logs()
-    if arguments.planted is not None:
-        kills = mutation.plant_all(MUTANTS, arguments.planted)
+    if arguments.mutants is not None:
+        kills = mutation.plant_all(MUTANTS, arguments.mutants)
         return 0 if all(kill.is_killed for kill in kills) else 1
     if arguments.seeds is None and not arguments.new_base:
         print(Simulation(arguments.seed).run())
@@ -40,7 +40,7 @@ def _run_all(first_seed: int, seeds: int) -> int:
     findings = campaign.run(first_seed, seeds)
     for what, count in sorted(findings.totals.items()):
         print(f"{count:10d} {what}")
-    print(f"{findings}; {findings.played} seeds played, {findings.cpu_s / findings.played:.3f} s of CPU each")
+    print(f"{findings}; {findings.tried} seeds run, {findings.cpu_s / findings.tried:.3f} s of CPU each")
     scenarios = mutation.run_scenarios()
     kills = mutation.plant_all(MUTANTS)
     result = {
@@ -52,8 +52,8 @@ def _run_all(first_seed: int, seeds: int) -> int:
         "killed": sum(kill.is_killed for kill in kills),
     }
     print(json.dumps(result), flush=True)
-    is_well = not findings.failures and findings.counted >= seeds and not scenarios.failed
-    return 0 if is_well and all(kill.is_killed for kill in kills) else 1
+    has_passed = not findings.failures and findings.counted >= seeds and not scenarios.failed
+    return 0 if has_passed and all(kill.is_killed for kill in kills) else 1
 
 
 if __name__ == "__main__":

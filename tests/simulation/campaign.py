@@ -19,20 +19,20 @@ _SEEDS_PER_TASK = 5
 _TASKS_PER_PROCESS = 8
 _PROGRESS_EVERY_S = 10.0
 # Seeds with too little activity do not count, so a run may try up to this many seeds for each one required.
-_SEEDS_PLAYED_PER_COUNTED_MAX = 2
+_SEEDS_RUN_PER_COUNTED_MAX = 2
 
 
 @dataclasses.dataclass
 class Findings:
     counted: int = 0
-    played: int = 0
+    tried: int = 0
     simulated_s: float = 0.0
     cpu_s: float = 0.0
     failures: list[str] = dataclasses.field(default_factory=list)
     totals: "collections.Counter[str]" = dataclasses.field(default_factory=collections.Counter)
 
     def add(self, outcome: Report | str) -> None:
-        self.played += 1
+        self.tried += 1
         if isinstance(outcome, str):
             self.failures.append(outcome)
             print(outcome, file=sys.stderr, flush=True)
@@ -41,7 +41,7 @@ class Findings:
         self.simulated_s += outcome.simulated_s
         self.totals.update(commands=outcome.commands_committed, elections=outcome.elections)
         self.totals.update(outcome.happened)
-        self.totals.update({f"told: {name}": count for name, count in outcome.outcomes.items()})
+        self.totals.update({f"outcome: {name}": count for name, count in outcome.outcomes.items()})
         self.totals.update({f"power cut: {name}": count for name, count in outcome.crash_points.items()})
 
     def __str__(self) -> str:
@@ -55,7 +55,7 @@ def run(first_seed: int, seeds: int) -> Findings:
     cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
     with multiprocessing.Pool(cores, initializer=_prepare_worker, maxtasksperchild=_TASKS_PER_PROCESS) as pool:
         tasks = itertools.islice(itertools.count(first_seed, _SEEDS_PER_TASK), _tasks_max(seeds))
-        for outcomes, cpu_s in pool.imap_unordered(_play, tasks):
+        for outcomes, cpu_s in pool.imap_unordered(_run_task, tasks):
             findings.cpu_s += cpu_s
             for outcome in outcomes:
                 findings.add(outcome)
@@ -80,10 +80,10 @@ def _prepare_worker() -> None:
 
 
 def _tasks_max(seeds: int) -> int:
-    return -(-seeds * _SEEDS_PLAYED_PER_COUNTED_MAX // _SEEDS_PER_TASK)
+    return -(-seeds * _SEEDS_RUN_PER_COUNTED_MAX // _SEEDS_PER_TASK)
 
 
-def _play(first_seed: int) -> tuple[list[Report | str], float]:
+def _run_task(first_seed: int) -> tuple[list[Report | str], float]:
     began = time.process_time()
     return list(_outcomes(first_seed)), time.process_time() - began
 

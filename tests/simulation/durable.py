@@ -34,7 +34,7 @@ class Witness:
         """`prefix(index)` returns the hash of the committed log up to `index`."""
         self._node_id = node_id
         self._prefix = prefix
-        self._promised = _Log(HardState(), LogBase())
+        self._acknowledged = _Log(HardState(), LogBase())
         # The log including the write in progress. After a crash, that write may or may not have survived.
         self._attempted: _Log | None = None
         self._snapshot_index = 0
@@ -42,18 +42,18 @@ class Witness:
 
     @property
     def hard_state(self) -> HardState:
-        return self._promised.hard_state
+        return self._acknowledged.hard_state
 
     def appending(self, hard_state: HardState | None, entries: Sequence[LogEntry]) -> None:
-        self._attempted = self._promised.appended(hard_state, entries)
+        self._attempted = self._acknowledged.appended(hard_state, entries)
 
     def beginning(self, base: LogBase, hard_state: HardState | None, entries: Sequence[LogEntry]) -> None:
         self._attempted = _Log(hard_state or self.hard_state, base).appended(None, entries)
 
     def written(self, entries: Sequence[LogEntry]) -> None:
         assert self._attempted is not None
-        is_new = self._attempted.base != self._promised.base
-        self._promised, self._attempted = self._attempted, None
+        is_new = self._attempted.base != self._acknowledged.base
+        self._acknowledged, self._attempted = self._attempted, None
         if is_new:
             self._begin_chain()
         else:
@@ -65,13 +65,13 @@ class Witness:
     def recovered(self, state: StoredState) -> None:
         """Checks that the recovered state is the acknowledged one, with or without the write that was in progress."""
         snapshot_index = state.snapshot.last_included_index
-        require(snapshot_index >= self._snapshot_index, "a durable snapshot stays", f"{self._node_id}: it is gone")
+        require(snapshot_index >= self._snapshot_index, "snapshot durability", f"{self._node_id} lost a snapshot")
         self._snapshot_index = snapshot_index
-        candidates = [self._promised] if self._attempted is None else [self._promised, self._attempted]
+        candidates = [self._acknowledged] if self._attempted is None else [self._acknowledged, self._attempted]
         found = (state.hard_state, tuple(entry for entry in state.entries if entry.index > snapshot_index))
         expected = [(log.hard_state, self._kept(log, state.snapshot)) for log in candidates]
-        require(found in expected, "what is durable stays", f"{self._node_id} reads {found}, and not one of {expected}")
-        self._promised, self._attempted = _Log(state.hard_state, state.base, state.entries), None
+        require(found in expected, "log durability", f"{self._node_id} reads {found}, and not one of {expected}")
+        self._acknowledged, self._attempted = _Log(state.hard_state, state.base, state.entries), None
         self._begin_chain()
 
     def _kept(self, log: _Log, snapshot: RaftSnapshot) -> tuple[LogEntry, ...]:
@@ -81,9 +81,9 @@ class Witness:
         return () if contradicts else log.after(index)
 
     def _begin_chain(self) -> None:
-        base = self._promised.base.index
+        base = self._acknowledged.base.index
         self.chain.begin_at(base, self._prefix(base))
-        self.chain.put(self._promised.entries)
+        self.chain.put(self._acknowledged.entries)
 
 
 class WitnessedStorage:

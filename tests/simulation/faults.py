@@ -9,7 +9,7 @@ from utils.raft.core.configuration import Remove
 
 _LONGEST_BETWEEN_FAULTS_US = 1_500_000
 _LONGEST_FAULT_US = 1_500_000
-_LONGEST_WEATHER_US = 3_000_000
+_LONGEST_CONDITIONS_US = 3_000_000
 
 # Where a power failure can be injected: at each disk operation (disk.py), and before and after each storage call.
 CRASH_POINTS = (
@@ -28,7 +28,7 @@ class Faults:
         self._nodes = nodes
         self._is_over = False
         self._is_any_replaced = False
-        self._strikes = (
+        self._injectors = (
             self._cut_power_of_one,
             self._cut_power_at_a_point,
             self._cut_power_at_a_point,
@@ -53,8 +53,8 @@ class Faults:
     def begin(self) -> None:
         for node in self._nodes:
             node.went_down = self._went_down
-        self._change_weather()
-        self._soon(_LONGEST_BETWEEN_FAULTS_US, self._strike)
+        self._change_conditions()
+        self._soon(_LONGEST_BETWEEN_FAULTS_US, self._inject)
 
     def end(self) -> None:
         """Repairs all faults and injects no more."""
@@ -68,11 +68,11 @@ class Faults:
             node.files.cuts_at = node.files.fails_at = None
             self._revive(node)
 
-    def _strike(self) -> None:
+    def _inject(self) -> None:
         if self._is_over:
             return
-        self._rng.choice(self._strikes)()
-        self._soon(_LONGEST_BETWEEN_FAULTS_US, self._strike)
+        self._rng.choice(self._injectors)()
+        self._soon(_LONGEST_BETWEEN_FAULTS_US, self._inject)
 
     def _soon(self, longest_us: int, action: Callable[..., None], *args: object) -> None:
         self._world.loop.schedule(self._rng.randint(1, longest_us), action, *args)
@@ -95,7 +95,7 @@ class Faults:
         leaders = [node for node in self._nodes if node.leads]
         return self._rng.choice(leaders if leaders and self._rng.random() < 0.5 else self._nodes)
 
-    def _change_weather(self) -> None:
+    def _change_conditions(self) -> None:
         """Draws new loss rates and delays. Messages can outlive an election, so stale ones keep arriving."""
         if self._is_over:
             return
@@ -104,7 +104,7 @@ class Faults:
         self._network.delay_us_max = self._rng.choice((1_000, 10_000, 50_000, 200_000))
         for node in self._nodes:
             node.sync_us_max = self._rng.choice((1_000, 20_000, 200_000))
-        self._soon(_LONGEST_WEATHER_US, self._change_weather)
+        self._soon(_LONGEST_CONDITIONS_US, self._change_conditions)
 
     # Nodes
 

@@ -20,9 +20,9 @@ class InvariantViolated(AssertionError):
     """A safety property does not hold."""
 
 
-def require(holds: bool, promise: str, detail: object) -> None:
+def require(holds: bool, invariant: str, detail: object) -> None:
     if not holds:
-        raise InvariantViolated(f"{promise}: {detail}")
+        raise InvariantViolated(f"{invariant}: {detail}")
 
 
 class Invariants:
@@ -98,7 +98,7 @@ class Invariants:
         if core.role is RaftRole.LEADER and index > self.committed_index:
             term = core._state.log.term_at(index)
             detail = f"{index} is of term {term}, not {core.current_term}"
-            require(term == core.current_term, "commit by counting only in the own term", detail)
+            require(term == core.current_term, "only entries of the current term commit by counting", detail)
         # Entries that an installed snapshot covers were checked when it was installed.
         for position in range(max(previous_index + 1, log.base_index), index + 1):
             prefix = log.at(position)
@@ -150,7 +150,7 @@ class Invariants:
         """Checks State Machine Safety by the digest of all applied commands, and periodically by the full state."""
         if index == 0:
             known = machine.digest in self._digests.values()
-            require(known, "state machine safety", f"{node_id} got a snapshot of a state that nobody was in")
+            require(known, "state machine safety", f"{node_id} got a snapshot of a state that no node has had")
             return
         require(index <= self.committed_index, "state machine safety", f"{index} applied uncommitted")
         known_digest = self._digests.setdefault(index, machine.digest)
@@ -164,16 +164,16 @@ class Invariants:
 
     # The outcomes that callers get
 
-    def told_result(self, number: int, result: Applied, committed_before: int) -> None:
+    def check_result(self, number: int, result: Applied, committed_before: int) -> None:
         """Checks that the command was committed at the reported index, after all commits that preceded its proposal."""
         index = self._index_of_command.get(number)
         detail = f"command {number} is at {index}, its caller was told {result.index}"
-        require(index == result.index, "a result is true", detail)
-        require(self._digests[result.index] == result.digest, "a result is true", f"of command {number}")
+        require(index == result.index, "correct result", detail)
+        require(self._digests[result.index] == result.digest, "correct result", f"of command {number}")
         require(result.index > committed_before, "linearizable write", f"command {number}")
         self.outcomes["result"] += 1
 
-    def told_never(self, number: int, outcome: str) -> None:
+    def check_never_applied(self, number: int, outcome: str) -> None:
         """Checks that a command reported as refused or dropped is never committed."""
         detail = f"command {number} was {outcome}, and is committed"
         require(number not in self._index_of_command, "dropped means never applied", detail)

@@ -87,7 +87,7 @@ class SimulatedMachine:
         """Raises AssertionError if the snapshot is corrupt."""
         length, body = int.from_bytes(snapshot[:4], "little"), snapshot[4:-4]
         whole = zlib.crc32(body).to_bytes(4, "little") == snapshot[-4:]
-        assert whole, "a snapshot was put together from what does not match"
+        assert whole, "the snapshot's checksum does not match"
         state = msgspec.msgpack.decode(body[:length], type=_State)
         self.digest, self._register = state.digest, state.register
         self._queue.restore(state.queue)

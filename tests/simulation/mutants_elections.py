@@ -28,7 +28,7 @@ _READS = "tests/unit/raft/core/test_reads.py::test_"
 _TRANSFER = "tests/unit/raft/core/test_transfer.py::test_"
 
 
-@mutant(killer=f"{_ELECTION}a_node_votes_for_the_first_that_asks_in_a_term_and_for_no_other_5_2")
+@mutant(killer=f"{_ELECTION}a_node_votes_only_for_the_first_candidate_of_a_term_5_2")
 def votes_twice_in_a_term(patch: pytest.MonkeyPatch) -> None:
     """Two leaders can be elected in one term."""
 
@@ -75,7 +75,7 @@ def counts_a_repeated_vote_twice(patch: pytest.MonkeyPatch) -> None:
 
 
 @mutant(killer=f"{_MEMBERSHIP}elections_are_won_by_a_majority_of_the_newest_configuration_4_1[learner]")
-def counts_votes_of_strangers(patch: pytest.MonkeyPatch) -> None:
+def counts_votes_of_non_voters(patch: pytest.MonkeyPatch) -> None:
     """Votes of learners and non-members count towards a majority."""
     patch.setattr(VoteTally, "add", lambda tally, node_id: tally._granted.add(node_id))
 
@@ -87,7 +87,7 @@ def takes_half_for_a_majority(patch: pytest.MonkeyPatch) -> None:
         patch.setattr(module, "majority_of", lambda voters: len(voters) // 2)
 
 
-@mutant(killer=f"{_ELECTION}a_failed_election_does_not_give_the_vote_back_5_2")
+@mutant(killer=f"{_ELECTION}a_failed_election_does_not_clear_the_vote_5_2")
 def gives_its_vote_back_after_a_lost_election(patch: pytest.MonkeyPatch) -> None:
     """A node can vote twice in one term."""
     start = Campaign.start
@@ -100,41 +100,41 @@ def gives_its_vote_back_after_a_lost_election(patch: pytest.MonkeyPatch) -> None
 
 
 @mutant(killer=f"{_ELECTION}a_pre_candidate_changes_neither_term_nor_vote_d_9_6")
-def starts_elections_without_asking_first(patch: pytest.MonkeyPatch) -> None:
+def skips_the_pre_vote(patch: pytest.MonkeyPatch) -> None:
     """A node that returns from a partition deposes a healthy leader (dissertation, 9.6)."""
-    patch.setattr(Campaign, "start", lambda campaign: campaign._start_election("it does not ask"))
+    patch.setattr(Campaign, "start", lambda campaign: campaign._start_election("skipped the pre-vote"))
 
 
 @mutant(killer=f"{_ELECTION}a_node_that_hears_a_leader_grants_no_pre_vote_d_9_6")
 def grants_pre_votes_while_it_hears_a_leader(patch: pytest.MonkeyPatch) -> None:
     """Pre-vote no longer protects a healthy leader, because every node grants it."""
 
-    def answer(campaign: Campaign, sender: str, request: PreVoteRequest) -> None:
+    def handle(campaign: Campaign, sender: str, request: PreVoteRequest) -> None:
         granted = election.grants_pre_vote(campaign._state.hard_state, request, campaign._state.log)
         term = request.term if granted else campaign._state.current_term
         campaign._state.send(sender, PreVoteResponse(term, granted))
 
-    patch.setattr(Campaign, "answer_pre_vote", answer)
+    patch.setattr(Campaign, "handle_pre_vote", handle)
 
 
 @mutant(killer=f"{_LOST_DISK}a_node_that_joins_with_an_empty_disk_gives_no_vote_before_it_has_a_configuration")
 def votes_before_it_has_a_configuration(patch: pytest.MonkeyPatch) -> None:
     """A node that rejoins after losing its disk can vote twice in one term."""
 
-    def answer(campaign: Campaign, sender: str, request: RequestVoteRequest) -> None:
+    def handle(campaign: Campaign, sender: str, request: RequestVoteRequest) -> None:
         state = campaign._state
         granted = election.grants_vote(state.hard_state, sender, request, state.log)
         if granted:
             state.hard_state = HardState(state.current_term, sender)
         state.send(sender, RequestVoteResponse(state.current_term, granted))
 
-    patch.setattr(Campaign, "answer_vote", answer)
+    patch.setattr(Campaign, "handle_request_vote", handle)
 
 
-@mutant(killer=f"{_LOST_DISK}nor_to_anybody_but_the_leader_in_the_term_of_a_leader_that_it_has_heard")
+@mutant(killer=f"{_LOST_DISK}a_rejoined_node_votes_for_no_other_candidate_in_its_leaders_term")
 def keeps_its_vote_in_the_term_of_a_leader(patch: pytest.MonkeyPatch) -> None:
     """A node that voted for the leader and then lost its disk can vote for another candidate in the same term."""
-    hear = Follower._hear
+    hear = Follower._recognize_leader
 
     def undecided(follower: Follower, leader: str, term: int) -> None:
         state, hard_state = follower._state, follower._state.hard_state
@@ -142,7 +142,7 @@ def keeps_its_vote_in_the_term_of_a_leader(patch: pytest.MonkeyPatch) -> None:
         if hard_state.voted_for is None or hard_state.current_term < term:
             state.hard_state = HardState(term)
 
-    patch.setattr(Follower, "_hear", undecided)
+    patch.setattr(Follower, "_recognize_leader", undecided)
 
 
 @mutant(killer=f"{_ELECTION}a_node_that_hears_a_leader_ignores_candidates_and_their_terms_d_4_2_3")
@@ -151,7 +151,7 @@ def listens_to_candidates_while_it_hears_a_leader(patch: pytest.MonkeyPatch) -> 
     patch.setattr(NodeState, "hears_leader", property(lambda _: False))
 
 
-@mutant(killer=f"{_ELECTION}a_leader_that_no_majority_answers_for_an_election_timeout_steps_down_d_6_2")
+@mutant(killer=f"{_ELECTION}a_leader_steps_down_after_an_election_timeout_without_a_majority_d_6_2")
 def leads_on_without_a_majority(patch: pytest.MonkeyPatch) -> None:
     """A partitioned leader never steps down, so its clients keep waiting (dissertation, 6.2)."""
     patch.setattr(Replication, "take_majority_activity", lambda _: True)
@@ -160,11 +160,11 @@ def leads_on_without_a_majority(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_ELECTION}each_election_draws_a_new_timeout_from_a_fixed_interval_5_2")
 def draws_the_same_timeout_every_time(patch: pytest.MonkeyPatch) -> None:
     """Split votes can repeat indefinitely (paper, 5.2)."""
-    patch.setattr(ElectionTimer, "restart_with_another_timeout", ElectionTimer.restart, raising=True)
+    patch.setattr(ElectionTimer, "restart_with_new_timeout", ElectionTimer.restart, raising=True)
     patch.setattr(ElectionTimer, "_timeout", 10, raising=False)
 
 
-@mutant(killer=f"{_READS}a_read_is_confirmed_by_a_majority_that_heard_of_it")
+@mutant(killer=f"{_READS}a_read_is_confirmed_once_a_majority_acknowledges_its_id")
 def reads_without_asking_a_majority(patch: pytest.MonkeyPatch) -> None:
     """A deposed leader serves stale reads."""
     request = Reads.request
@@ -188,7 +188,7 @@ def reads_before_its_first_own_commit(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Reads, "request", request)
 
 
-@mutant(killer=f"{_READS}answers_to_messages_from_before_the_read_do_not_confirm_it")
+@mutant(killer=f"{_READS}responses_to_requests_from_before_the_read_do_not_confirm_it")
 def takes_old_confirmations_for_new_reads(patch: pytest.MonkeyPatch) -> None:
     """A response to a request sent before the read confirms the read, which may then be stale."""
 
@@ -199,31 +199,31 @@ def takes_old_confirmations_for_new_reads(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Reads, "acknowledged", acknowledged)
 
 
-@mutant(killer=f"{_TRANSFER}no_proposal_is_taken_meanwhile_3_10")
+@mutant(killer=f"{_TRANSFER}proposals_are_refused_during_a_transfer_3_10")
 def takes_proposals_while_it_hands_over(patch: pytest.MonkeyPatch) -> None:
     """The transfer's target may never catch up, or the proposal is lost when the term changes."""
     patch.setattr(LeaderState, "is_handing_over", property(lambda _: False))
 
 
-@mutant(killer=f"{_TRANSFER}a_target_that_has_the_whole_log_is_told_at_once_3_10")
+@mutant(killer=f"{_TRANSFER}a_target_with_the_whole_log_gets_timeout_now_immediately_3_10")
 def never_hands_over(patch: pytest.MonkeyPatch) -> None:
     """A leadership transfer never starts."""
-    patch.setattr(LeaderState, "hand_over", lambda *_: "b")
+    patch.setattr(LeaderState, "start_transfer", lambda *_: "b")
 
 
-@mutant(killer=f"{_TRANSFER}the_target_starts_an_election_at_once_without_asking_first_3_10")
+@mutant(killer=f"{_TRANSFER}the_target_starts_an_election_immediately_without_a_pre_vote_3_10")
 def hands_over_without_a_new_term(patch: pytest.MonkeyPatch) -> None:
     """The transfer's target becomes a second leader in the same term."""
 
-    def take_over(campaign: Campaign, sender: str, request: TimeoutNowRequest) -> bool:
+    def handle_timeout_now(campaign: Campaign, sender: str, request: TimeoutNowRequest) -> bool:
         del sender
         return request.term == campaign._state.current_term
 
-    patch.setattr(Campaign, "take_over", take_over)
+    patch.setattr(Campaign, "handle_timeout_now", handle_timeout_now)
 
 
-@mutant(killer=f"{_TRANSFER}a_transfer_is_given_up_after_the_longest_election_timeout_3_10")
-def never_gives_a_transfer_up(patch: pytest.MonkeyPatch) -> None:
+@mutant(killer=f"{_TRANSFER}a_transfer_is_aborted_after_the_maximum_election_timeout_3_10")
+def never_aborts_a_transfer(patch: pytest.MonkeyPatch) -> None:
     """If the transfer's target is down, the leader refuses proposals indefinitely."""
     patch.setattr("utils.raft.core.leader.Transfer.tick", lambda _: False)
 

@@ -38,7 +38,7 @@ def keeps_a_configuration_that_was_truncated(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Configurations, "truncated_from", lambda *_: None)
 
 
-@mutant(killer=f"{_MEMBERSHIP}a_snapshot_of_the_leader_brings_its_configuration")
+@mutant(killer=f"{_MEMBERSHIP}installing_a_snapshot_adopts_its_configuration")
 def forgets_the_configuration_of_a_snapshot(patch: pytest.MonkeyPatch) -> None:
     """A node that installs a snapshot falls back to the initial configuration."""
 
@@ -48,7 +48,7 @@ def forgets_the_configuration_of_a_snapshot(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(RaftLog, "_configurations_of", first)
 
 
-@mutant(killer=f"{_SCENARIOS}two_leaders_with_a_change_each_in_flight_have_no_majorities_apart_4_1")
+@mutant(killer=f"{_SCENARIOS}two_leaders_with_uncommitted_changes_cannot_form_disjoint_majorities_4_1")
 def changes_members_before_it_has_committed_in_its_term(patch: pytest.MonkeyPatch) -> None:
     """Two leaders can each have an uncommitted change, with disjoint majorities (Ongaro's 2015 correction)."""
     patch.setattr(LeaderState, "has_committed", True)
@@ -113,18 +113,18 @@ def campaigns_without_being_a_voter(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_SCENARIOS}a_learner_votes_when_it_is_a_voter_by_a_configuration_that_it_has_not_seen_4_2_2")
 def gives_no_vote_while_it_is_a_learner(patch: pytest.MonkeyPatch) -> None:
     """An election fails if it needs the vote of a node that has not learned of its promotion (dissertation, 4.2.2)."""
-    answer = Campaign.answer_vote
+    handle = Campaign.handle_request_vote
 
-    def answer_vote(campaign: Campaign, sender: str, request: RequestVoteRequest) -> None:
+    def handle_request_vote(campaign: Campaign, sender: str, request: RequestVoteRequest) -> None:
         if campaign._state.is_voter:
-            answer(campaign, sender, request)
+            handle(campaign, sender, request)
         else:
             campaign._state.send(sender, RequestVoteResponse(campaign._state.current_term, granted=False))
 
-    patch.setattr(Campaign, "answer_vote", answer_vote)
+    patch.setattr(Campaign, "handle_request_vote", handle_request_vote)
 
 
 @mutant(killer=f"{_REMOVAL}a_removed_server_with_a_higher_term_deposes_nobody_4_2_3")
-def believes_what_strangers_answer(patch: pytest.MonkeyPatch) -> None:
+def accepts_responses_from_non_members(patch: pytest.MonkeyPatch) -> None:
     """A removed server deposes the leader by responding with a higher term (dissertation, 4.2.3)."""
-    patch.setattr(RaftCore, "_was_asked", lambda *_: True)
+    patch.setattr(RaftCore, "_accepts_responses_from", lambda *_: True)

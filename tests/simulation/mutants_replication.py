@@ -34,7 +34,7 @@ _ACCIDENTS = "tests/scenarios/test_accidents.py::test_"
 _COMPACTION = "tests/unit/raft/core/test_compaction.py::test_"
 
 
-@mutant(killer=f"{_FOLLOWER}a_follower_answers_only_after_entries_and_term_are_durable_figure_2")
+@mutant(killer=f"{_FOLLOWER}a_follower_responds_only_after_entries_and_term_are_durable_figure_2")
 def acknowledges_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
     """A power failure can lose entries that a majority has acknowledged."""
     take_ready = RaftCore.ready
@@ -130,7 +130,7 @@ def truncates_without_a_conflict(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(RaftLog, "first_conflict", first_conflict)
 
 
-@mutant(killer=f"{_FOLLOWER}a_follower_without_the_entry_before_refuses_and_says_where_to_look_5_3")
+@mutant(killer=f"{_FOLLOWER}a_follower_without_the_previous_entry_rejects_with_a_conflict_hint_5_3")
 def accepts_entries_without_looking_at_the_one_before(patch: pytest.MonkeyPatch) -> None:
     """Log Matching is violated: two logs share an entry but differ before it."""
     append = Follower._append
@@ -156,7 +156,7 @@ def takes_what_was_sent_for_what_matches(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Progress, "sent_entries", optimistic)
 
 
-@mutant(killer=f"{_ACCIDENTS}an_old_answer_takes_no_match_index_back_5_3")
+@mutant(killer=f"{_ACCIDENTS}a_delayed_response_does_not_lower_the_match_index_5_3")
 def lets_match_indexes_go_back(patch: pytest.MonkeyPatch) -> None:
     """A delayed response lowers the match index, so a commit may stall or an entry be resent indefinitely."""
     accepted = Progress.accepted
@@ -171,7 +171,7 @@ def lets_match_indexes_go_back(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_FOLLOWER}a_follower_refuses_a_leader_of_an_older_term_and_tells_it_the_current_one_5_1")
 def obeys_leaders_of_older_terms(patch: pytest.MonkeyPatch) -> None:
     """A deposed leader can still append to followers' logs."""
-    answer = Follower.append_entries
+    handle = Follower.append_entries
 
     def obedient(self: Follower, sender: str, request: AppendEntriesRequest) -> None:
         state = self._state
@@ -179,13 +179,13 @@ def obeys_leaders_of_older_terms(patch: pytest.MonkeyPatch) -> None:
             self._append(request)
             state.send(sender, AppendEntriesResponse(request.term, success=True, match_index=state.log.last_index))
             return
-        answer(self, sender, request)
+        handle(self, sender, request)
 
     patch.setattr(Follower, "append_entries", obedient)
 
 
-@mutant(killer=f"{_ACCIDENTS}answers_of_an_older_term_count_for_nothing_5_1")
-def counts_answers_of_older_terms(patch: pytest.MonkeyPatch) -> None:
+@mutant(killer=f"{_ACCIDENTS}responses_from_an_older_term_are_ignored_5_1")
+def counts_responses_of_older_terms(patch: pytest.MonkeyPatch) -> None:
     """An acknowledgement from an earlier term counts for a different entry in the current term."""
     step = RaftCore._step_in_its_term
 
@@ -198,13 +198,13 @@ def counts_answers_of_older_terms(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(RaftCore, "_step_in_its_term", credulous)
 
 
-@mutant(killer=f"{_ACCIDENTS}what_the_network_lost_arrives_in_the_end_5_3")
+@mutant(killer=f"{_ACCIDENTS}lost_entries_are_resent_5_3")
 def never_sends_again_what_was_lost(patch: pytest.MonkeyPatch) -> None:
     """A follower that missed one message never catches up."""
     patch.setattr(Progress, "rejected", lambda *_: None)
 
 
-@mutant(killer=f"{_LEADER}a_follower_that_does_not_answer_is_not_flooded")
+@mutant(killer=f"{_LEADER}an_unresponsive_follower_is_not_flooded")
 def sends_without_bound(patch: pytest.MonkeyPatch) -> None:
     """Without flow control, messages to an unavailable follower fill the leader's memory."""
     patch.setattr(Progress, "wants_entries", lambda progress, last_index, _: progress.next_index <= last_index)
@@ -221,7 +221,7 @@ def forgets_to_append_a_no_op(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(LeaderState, "append", append)
 
 
-@mutant(killer=f"{_ACCIDENTS}entries_that_come_while_a_snapshot_is_on_its_way_are_not_undone_by_it_7")
+@mutant(killer=f"{_ACCIDENTS}a_delayed_snapshot_does_not_discard_acknowledged_entries_7")
 def restarts_its_log_at_every_snapshot(patch: pytest.MonkeyPatch) -> None:
     """A follower discards a log that matches the snapshot, and loses acknowledged entries (figure 13, rule 6)."""
 
@@ -237,7 +237,7 @@ def restarts_its_log_at_every_snapshot(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Follower, "_install", install)
 
 
-@mutant(killer=f"{_RECEIVER}a_snapshot_takes_the_place_of_entries_that_contradict_it_figure_13")
+@mutant(killer=f"{_RECEIVER}a_snapshot_replaces_conflicting_entries_figure_13")
 def keeps_entries_that_contradict_a_snapshot(patch: pytest.MonkeyPatch) -> None:
     """A deposed leader's entries remain in the log after a conflicting snapshot is installed."""
 
@@ -251,7 +251,7 @@ def keeps_entries_that_contradict_a_snapshot(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(RaftLog, "replace_by", replace_by)
 
 
-@mutant(killer=f"{_RECEIVER}an_older_snapshot_does_not_take_the_state_back_figure_13")
+@mutant(killer=f"{_RECEIVER}an_older_snapshot_does_not_roll_the_state_back_figure_13")
 def goes_back_to_an_older_snapshot(patch: pytest.MonkeyPatch) -> None:
     """A delayed snapshot rolls the state machine back."""
 
@@ -279,7 +279,7 @@ def puts_chunks_of_two_snapshots_together(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(SnapshotAssembly, "take", take)
 
 
-@mutant(killer=f"{_RECEIVER}chunks_are_put_together_in_order_figure_13")
+@mutant(killer=f"{_RECEIVER}chunks_are_assembled_in_order_figure_13")
 def takes_chunks_in_any_order(patch: pytest.MonkeyPatch) -> None:
     """A follower installs a corrupt snapshot, with duplicated or reordered chunks."""
 
@@ -290,7 +290,7 @@ def takes_chunks_in_any_order(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(SnapshotAssembly, "take", take)
 
 
-@mutant(killer=f"{_SENDER}a_snapshot_that_was_sent_is_not_taken_for_installed_5_3")
+@mutant(killer=f"{_SENDER}a_sent_snapshot_does_not_count_as_installed_5_3")
 def takes_a_sent_snapshot_for_an_installed_one(patch: pytest.MonkeyPatch) -> None:
     """The leader counts a snapshot's entries as replicated before the follower has installed it."""
 
@@ -302,7 +302,7 @@ def takes_a_sent_snapshot_for_an_installed_one(patch: pytest.MonkeyPatch) -> Non
     patch.setattr(Progress, "sent_chunk", sent_chunk)
 
 
-@mutant(killer=f"{_COMPACTION}a_log_counts_only_if_it_goes_on_from_the_snapshot_figure_13[deposed]")
+@mutant(killer=f"{_COMPACTION}a_log_is_kept_only_if_it_continues_from_the_snapshot_figure_13[deposed]")
 def keeps_the_log_that_a_snapshot_made_obsolete(patch: pytest.MonkeyPatch) -> None:
     """A power failure while a snapshot is installed leaves a deposed leader's entries after the snapshot."""
 
@@ -313,13 +313,13 @@ def keeps_the_log_that_a_snapshot_made_obsolete(patch: pytest.MonkeyPatch) -> No
     patch.setattr(test_compaction, "continues_from", continues_from)
 
 
-@mutant(killer=f"{_ACCIDENTS}a_snapshot_of_which_a_part_was_lost_arrives_in_the_end_7")
+@mutant(killer=f"{_ACCIDENTS}a_lost_snapshot_chunk_is_resent_7")
 def never_repeats_a_lost_chunk(patch: pytest.MonkeyPatch) -> None:
     """After one lost chunk, a follower never receives the rest of its snapshot."""
     patch.setattr(Progress, "repeat_chunk", lambda _: None)
 
 
-@mutant(killer=f"{_COMPACTION}a_compacted_log_goes_on_from_its_base_7")
+@mutant(killer=f"{_COMPACTION}a_compacted_log_continues_from_its_base_7")
 def forgets_the_term_of_the_last_entry_it_compacted(patch: pytest.MonkeyPatch) -> None:
     """After compaction a node reports the wrong last log term, so the wrong candidate can win an election."""
 
@@ -331,7 +331,7 @@ def forgets_the_term_of_the_last_entry_it_compacted(patch: pytest.MonkeyPatch) -
     patch.setattr(RaftLog, "compact", compact)
 
 
-@mutant(killer=f"{_SENDER}the_log_waits_for_whoever_gets_a_snapshot")
+@mutant(killer=f"{_SENDER}compaction_waits_for_a_follower_receiving_a_snapshot")
 def compacts_away_what_a_follower_waits_for(patch: pytest.MonkeyPatch) -> None:
     """A follower that is slower than compaction receives one snapshot after another and never catches up."""
     patch.setattr(Replication, "compactable_index", lambda _, index: index)

@@ -48,7 +48,7 @@ def bugs_in(*modules: ModuleType) -> tuple[Mutant, ...]:
 
 @dataclasses.dataclass(frozen=True)
 class Kill:
-    bug: Mutant
+    mutant: Mutant
     is_killed: bool
     how: str
 
@@ -78,30 +78,30 @@ class Tally:
             self.error = call.excinfo.value
 
 
-class _Planting:
+class _MutantRunner:
     """A pytest plugin that runs all killer tests on unmodified code, and then each one with its mutant applied."""
 
-    def __init__(self, bugs: Sequence[Mutant]) -> None:
-        self._bugs = bugs
+    def __init__(self, mutants: Sequence[Mutant]) -> None:
+        self._mutants = mutants
         self._tally = self.clean = Tally()
         self.kills: list[Kill] = []
         self._output = sys.stdout
 
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
-        self._play(session.items, lambda _: None)
-        for bug in self._bugs if not self.clean.failed else ():
+        self._run_killers(session.items, lambda _: None)
+        for mutant in self._mutants if not self.clean.failed else ():
             self._tally = Tally()
             # A killer id without parameters selects every parametrization of the test.
-            killers = [item for item in session.items if f"{item.nodeid}[".startswith(f"{bug.killer}[")]
-            self._play(killers, bug.plant)
-            kill = _kill(bug, self._tally)
+            killers = [item for item in session.items if f"{item.nodeid}[".startswith(f"{mutant.killer}[")]
+            self._run_killers(killers, mutant.plant)
+            kill = _kill(mutant, self._tally)
             self.kills.append(kill)
             verdict = "killed  " if kill.is_killed else "SURVIVES"
-            what = f"{verdict} {bug.name}: {bug.breaks}\n           {bug.killer}\n           {kill.how[:200]}"
+            what = f"{verdict} {mutant.name}: {mutant.breaks}\n           {mutant.killer}\n           {kill.how[:200]}"
             print(what, file=self._output, flush=True)
         return True
 
-    def _play(self, killers: Sequence[pytest.Item], plant: Callable[[pytest.MonkeyPatch], None]) -> None:
+    def _run_killers(self, killers: Sequence[pytest.Item], plant: Callable[[pytest.MonkeyPatch], None]) -> None:
         """Runs each test with the mutant applied, including during fixture setup and teardown."""
         for killer in killers:
             with pytest.MonkeyPatch.context() as patch:
@@ -122,36 +122,35 @@ def run_scenarios() -> Tally:
     return tally
 
 
-def _kill(bug: Mutant, tally: Tally) -> Kill:
+def _kill(mutant: Mutant, tally: Tally) -> Kill:
     error = tally.error
     # A failed pytest.raises kills the mutant. A timeout raises the same exception type, but does not count as a kill.
     did_not_raise = isinstance(error, pytest.fail.Exception) and str(error).startswith("DID NOT RAISE")
     how = " ".join(f"{type(error).__name__}: {error}".split())
-    return Kill(
-        bug, isinstance(error, AssertionError) or did_not_raise, how if error else f"it survives {tally.passed} tests"
-    )
+    is_killed = isinstance(error, AssertionError) or did_not_raise
+    return Kill(mutant, is_killed, how if error else f"it survives {tally.passed} tests")
 
 
-def plant_all(planted: Sequence[Mutant], names: Sequence[str] = ()) -> list[Kill]:
+def plant_all(mutants: Sequence[Mutant], names: Sequence[str] = ()) -> list[Kill]:
     """Tests all mutants, or only the named ones. Prints and returns whether each was killed."""
-    unknown = set(names) - {bug.name for bug in planted}
-    assert not unknown, f"there is no planted bug called {', '.join(sorted(unknown))}"
-    bugs = [bug for bug in planted if not names or bug.name in names]
-    missing = missing_killers(bugs)
+    unknown = set(names) - {mutant.name for mutant in mutants}
+    assert not unknown, f"there is no mutant called {', '.join(sorted(unknown))}"
+    selected = [mutant for mutant in mutants if not names or mutant.name in names]
+    missing = missing_killers(selected)
     assert not missing, f"these tests are missing, renamed perhaps: {', '.join(missing)}"
-    planting = _Planting(bugs)
+    runner = _MutantRunner(selected)
     # Capture only the tests' own output, so that the verdicts are still printed.
-    _run(sorted({bug.killer for bug in bugs}), planting, options=("--capture=sys",))
-    assert not planting.clean.failed, f"without any bug: {planting.clean.error}"
-    assert len(planting.kills) == len(bugs), "pytest broke off"
-    killed = sum(kill.is_killed for kill in planting.kills)
-    print(f"{killed} of {len(planting.kills)} planted bugs are killed", flush=True)
-    return planting.kills
+    _run(sorted({mutant.killer for mutant in selected}), runner, options=("--capture=sys",))
+    assert not runner.clean.failed, f"a killer test fails without any mutant: {runner.clean.error}"
+    assert len(runner.kills) == len(selected), "pytest stopped early"
+    killed = sum(kill.is_killed for kill in runner.kills)
+    print(f"{killed} of {len(runner.kills)} mutants are killed", flush=True)
+    return runner.kills
 
 
-def missing_killers(planted: Sequence[Mutant]) -> list[str]:
+def missing_killers(mutants: Sequence[Mutant]) -> list[str]:
     """Returns the ids of killer tests that do not exist."""
-    killers = {bug.killer for bug in planted}
+    killers = {mutant.killer for mutant in mutants}
     files = sorted(file for file in {killer.partition("::")[0] for killer in killers} if (_ROOT / file).exists())
     return sorted(killers - (_run(files, options=("--collect-only",)).collected if files else set()))
 

@@ -161,17 +161,17 @@ class SimulatedNode:
 
     def kill(self) -> None:
         """Kills the process. Unsynced writes stay in the page cache, and a later power failure may lose them."""
-        self._forget_process()
+        self._drop_process()
         self.files.kill()
 
     def cut_power(self) -> None:
-        self._forget_process()
+        self._drop_process()
         self.files.cut_power(self._world.rng)
 
     def lose_disk(self) -> None:
         """Replaces the node with one of the same id and an empty disk, which joins after the old one is removed."""
         if self.process is not None:
-            self._forget_process()
+            self._drop_process()
         self._lost = self.witness.chain
         self._world.invariants.disk_lost(self.node_id)
         self.files = SimulatedFiles()
@@ -238,13 +238,13 @@ class SimulatedNode:
         try:
             result = await raft.propose(command, term=term, timeout_s=self._world.rng.choice((0.2, 1.0, 5.0)))
         except (NotLeaderError, ProposalRefusedError):
-            invariants.told_never(number, "refused")
+            invariants.check_never_applied(number, "refused")
         except ProposalDroppedError:
-            invariants.told_never(number, "dropped")
+            invariants.check_never_applied(number, "dropped")
         except OutcomeUnknownError:
             invariants.outcomes["unknown"] += 1
         else:
-            invariants.told_result(number, result, committed_before)
+            invariants.check_result(number, result, committed_before)
 
     async def _read(self, raft: RaftNode) -> None:
         invariants = self._world.invariants
@@ -265,7 +265,7 @@ class SimulatedNode:
             return
         status = raft.status
         leads = status.role is RaftRole.LEADER and status.term == term
-        require(not leads, "a transfer that is done", f"{self.node_id} still leads in term {term}")
+        require(not leads, "a completed transfer ends leadership", f"{self.node_id} still leads in term {term}")
         self._world.happened["transfers"] += 1
 
     async def _change(self, raft: RaftNode, change: Change, done: Callable[[], None]) -> None:
@@ -328,7 +328,7 @@ class SimulatedNode:
         else:
             self._world.loop.failure = error
 
-    def _forget_process(self) -> None:
+    def _drop_process(self) -> None:
         assert self.process is not None
         self.process.is_alive = False
         self.process = self.raft = self.machine = None
@@ -395,7 +395,7 @@ class SimulatedNode:
         except LogDamagedError:
             self._world.happened["damages refused"] += 1
             return
-        require(found == _read(self._storage(clean)), "damage is never served", f"{name} of {self.node_id}")
+        require(found == _read(self._storage(clean)), "corrupt data is never served", f"{name} of {self.node_id}")
 
 
 def _read(storage: FileStorage) -> StoredState:

@@ -105,7 +105,7 @@ class Simulation:
                     if not node.is_spare:
                         node.start()
                 self._faults.begin()
-                self._request_for_ever()
+                self._keep_requesting()
                 self._run_for(SAFETY_PHASE_US)
                 while not (report := self._report()).counts and self._loop.now_us < SAFETY_PHASE_US_MAX:
                     self._run_for(SAFETY_PHASE_US // 7)
@@ -130,28 +130,28 @@ class Simulation:
 
     def _live(self) -> None:
         """Checks liveness under load: new commands must commit, and every member must catch up."""
-        self._let_in_who_joins()
+        self._wait_for_joins()
         outcomes = self.invariants.outcomes
         before = outcomes["result"], outcomes["read"]
         self._run_for(LIVENESS_PHASE_US // 2)
         half_time_index = self.invariants.committed_index
         self._run_for(LIVENESS_PHASE_US // 2)
-        assert outcomes["result"] > before[0], "nothing is committed though all is well"
-        assert outcomes["read"] > before[1], "no read is done though all is well"
+        assert outcomes["result"] > before[0], "no command was committed after the faults ended"
+        assert outcomes["read"] > before[1], "no read succeeded after the faults ended"
         for node in self._members():
             assert node.raft is not None
             applied = node.raft.status.last_applied
             assert applied >= half_time_index, f"{node.node_id} applied {applied} of {half_time_index} entries"
-        self._hand_over()
+        self._transfer_leadership()
         self._converge()
 
-    def _let_in_who_joins(self) -> None:
+    def _wait_for_joins(self) -> None:
         end_us = self._loop.now_us + _JOINING_US_MAX
         while joining := [node.node_id for node in self.nodes.values() if node.is_joining]:
-            assert self._loop.now_us < end_us, f"{joining} are not let in though all is well"
+            assert self._loop.now_us < end_us, f"{joining} could not join after the faults ended"
             self._run_for(LIVENESS_PHASE_US // 10)
 
-    def _hand_over(self) -> None:
+    def _transfer_leadership(self) -> None:
         """Checks that, without faults, a leadership transfer completes within an election timeout."""
         leader = self._leader()
         assert leader.core is not None
@@ -159,7 +159,7 @@ class Simulation:
         target = self.nodes[self._rng.choice(voters)]
         leader.transfer_leadership(target.node_id)
         self._run_for(ELECTION_TIMEOUT_MS * 1_000)
-        assert target.leads, f"{target.node_id} does not lead though leadership was handed to it"
+        assert target.leads, f"{target.node_id} is not the leader after a transfer to it"
 
     def _leader(self) -> SimulatedNode:
         [leader] = [node for node in self.nodes.values() if node.raft is not None and node.raft.status.ready]
@@ -182,13 +182,13 @@ class Simulation:
             assert applied == self.invariants.committed_index, f"{node.node_id} stays at {applied}"
             self.invariants.compare_state(node.node_id, applied, node.machine)
 
-    def _request_for_ever(self) -> None:
+    def _keep_requesting(self) -> None:
         if not self._is_quiet:
             self._request()
             # Once the run has enough commits, send fewer requests to save CPU time for other seeds.
             many = self._is_healed or self.invariants.commands_committed > 2 * COMMITTED_MIN
             longest = _LONGEST_BETWEEN_REQUESTS_US * (5 if many else 1)
-            self._loop.schedule(self._rng.randint(1, longest), self._request_for_ever)
+            self._loop.schedule(self._rng.randint(1, longest), self._keep_requesting)
 
     def _request(self) -> None:
         """Sends a request to a node that believes it is the leader, although it may have been deposed."""

@@ -47,7 +47,7 @@ def _recover(files: SimulatedFiles, witness: Witness) -> StoredState:
     try:
         return _storage(files, witness).open()
     except LogDamagedError as error:
-        raise AssertionError(f"a power cut is taken for damage: {error}") from error
+        raise AssertionError(f"a power cut was reported as corruption: {error}") from error
 
 
 def _vote(storage: Storage) -> None:
@@ -126,7 +126,7 @@ def _crash_at(point: int, step: Callable[[Storage], None], rng: random.Random) -
 
 
 @pytest.mark.parametrize("step", _STEPS, ids=lambda step: step.__name__.strip("_"))
-def test_what_was_promised_is_there_after_a_power_cut_at_any_point(step: Callable[[Storage], None]) -> None:
+def test_acknowledged_writes_survive_a_power_cut_at_any_point(step: Callable[[Storage], None]) -> None:
     point, is_cut = 0, True
     while is_cut:
         for disk in range(_DISKS_PER_POINT):
@@ -135,7 +135,7 @@ def test_what_was_promised_is_there_after_a_power_cut_at_any_point(step: Callabl
     assert point > 1, "the step has no points at which the power could fail"
 
 
-def test_a_log_that_was_begun_and_read_by_a_process_outlives_the_next_power_cut() -> None:
+def test_a_log_recovered_after_a_process_crash_survives_a_later_power_cut() -> None:
     """The process is killed after renaming a new log file but before the directory sync. Its successor must sync."""
     for disk in range(_DISKS_PER_POINT):
         for point in range(30):
@@ -156,7 +156,7 @@ def test_a_log_that_was_begun_and_read_by_a_process_outlives_the_next_power_cut(
                 _recover(files, witness)
 
 
-def test_what_did_not_fit_leaves_no_gap_in_the_log() -> None:
+def test_a_write_to_a_full_disk_leaves_no_gap_in_the_log() -> None:
     files, witness = SimulatedFiles(), Witness("n", lambda _: 0)
     storage = _storage(files, witness)
     storage.open()

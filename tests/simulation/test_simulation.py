@@ -13,27 +13,27 @@ from tests.simulation.simulation import Report, Simulation, SimulationFailed
 FIRST_SEED = 100
 SEEDS_THAT_COUNT = 25
 # Some events are rare: only one seed in twenty has a dropped proposal.
-SEEDS_PLAYED_MAX = 200
+SEEDS_RUN_MAX = 200
 
 
-def test_the_promises_hold_whatever_fails() -> None:
+def test_the_invariants_hold_under_random_faults() -> None:
     """Runs seeds until enough of them count, and every required kind of event has occurred."""
     counted: list[Report] = []
-    for seed in range(FIRST_SEED, FIRST_SEED + SEEDS_PLAYED_MAX):
+    for seed in range(FIRST_SEED, FIRST_SEED + SEEDS_RUN_MAX):
         report = Simulation(seed).run()
         if report.counts:
             counted.append(report)
         if len(counted) >= SEEDS_THAT_COUNT and not _missed(counted):
             return
-    pytest.fail(f"{len(counted)} of {SEEDS_PLAYED_MAX} seeds prove something, and none had: {_missed(counted)}")
+    pytest.fail(f"{len(counted)} of {SEEDS_RUN_MAX} seeds count; events that never occurred: {_missed(counted)}")
 
 
 def _missed(reports: list[Report]) -> list[str]:
     """Returns the required kinds of event that occurred in none of the runs."""
     events = ("snapshots installed", "transfers", "damages refused", "failed syncs", "lost disks", "membership: Remove")
-    answers = ("result", "read", "dropped", "unknown", "refused")
+    outcomes = ("result", "read", "dropped", "unknown", "refused")
     missed = [event for event in events if not any(report.happened.get(event) for report in reports)]
-    missed += [f"a client told {answer}" for answer in answers if not any(r.outcomes.get(answer) for r in reports)]
+    missed += [f"outcome {outcome}" for outcome in outcomes if not any(r.outcomes.get(outcome) for r in reports)]
     missed += [f"{nodes} nodes" for nodes in (3, 5) if not any(report.nodes == nodes for report in reports)]
     points = [point for point in CRASH_POINTS if not any(report.crash_points.get(point) for report in reports)]
     return missed + (points if len(points) >= len(CRASH_POINTS) // 3 else [])
@@ -49,18 +49,18 @@ def test_the_same_seed_leaves_the_same_trace() -> None:
     assert int(other.stdout.split()[-1]) == first.trace
 
 
-def test_a_failure_names_its_seed_and_the_command_that_plays_it_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failure_reports_its_seed_and_the_command_that_replays_it(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("utils.raft.core.log.RaftLog.is_candidate_up_to_date", lambda *_: True)
     with pytest.raises(SimulationFailed, match=r"replay it with: python -m tests.simulation --seed \d+"):
-        _play(SEEDS_PLAYED_MAX)
+        _run_seeds(SEEDS_RUN_MAX)
 
 
-def _play(seeds: int) -> None:
+def _run_seeds(seeds: int) -> None:
     for seed in range(seeds):
         Simulation(seed).run()
 
 
-def test_a_leader_that_is_told_to_stop_hands_over_first() -> None:
+def test_a_leader_transfers_leadership_before_it_shuts_down() -> None:
     stage = Stage()
     old = stage.leader()
     old.shut_down()

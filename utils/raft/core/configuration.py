@@ -76,7 +76,7 @@ def configuration_of(data: bytes) -> Configuration:
     except msgspec.DecodeError as error:
         raise ValueError(f"a configuration cannot be read: {error}") from error
     if not configuration.voters or configuration.voters.keys() & configuration.learners.keys():
-        raise ValueError("a configuration has voters, and none of them is a learner")
+        raise ValueError("a configuration needs at least one voter, and no voter may also be a learner")
     return configuration
 
 
@@ -104,7 +104,7 @@ def changed(configuration: Configuration, change: Change) -> Configuration:
         case Remove():
             after = Configuration(_without(voters, node_id), _without(learners, node_id))
             if not after.voters:
-                raise MembershipRefusedError(f"{node_id} is the last voter; the cluster would be gone")
+                raise MembershipRefusedError(f"{node_id} is the last voter and cannot be removed")
         case Move(address=address):
             _check_address(address)
             if node_id not in configuration.members:

@@ -165,12 +165,12 @@ class RaftCore:
         state, sender, body = self._state, message.sender, message.body
         if message.recipient != state.node_id or sender == state.node_id:
             return
-        if isinstance(body, Response) and not self._was_asked(sender):
+        if isinstance(body, Response) and not self._accepts_responses_from(sender):
             return
         match body:
             # Pre-vote requests and grants carry a future term, so they must not update this node's term.
             case PreVoteRequest():
-                self._campaign.answer_pre_vote(sender, body)
+                self._campaign.handle_pre_vote(sender, body)
                 return
             case PreVoteResponse(granted=True):
                 if self._campaign.count_pre_vote(sender, body):
@@ -194,7 +194,7 @@ class RaftCore:
         A wrong hint is harmless: other nodes refuse the pre-vote, and the leader's next heartbeat resets the timer.
         """
         if self.role is RaftRole.FOLLOWER and peer == self.leader_id:
-            self._state.timer.hasten()
+            self._state.timer.expire_soon()
 
     def propose(self, commands: Sequence[bytes]) -> range:
         """Appends commands to the log in `current_term`, and returns their indexes.
@@ -223,7 +223,7 @@ class RaftCore:
         Either this node steps down, or it reports TransferGivenUp after the maximum election timeout. Raises
         NotLeaderError, or TransferFailedError if there is no such voter.
         """
-        return self._leader_state().hand_over(to, 2 * self._election_ticks)
+        return self._leader_state().start_transfer(to, 2 * self._election_ticks)
 
     def change_membership(self, change: Change) -> int:
         """Appends the configuration that results from `change`, and returns its index. It takes effect immediately.
@@ -293,7 +293,7 @@ class RaftCore:
             raise NotLeaderError(self.leader_id, None)
         return self._state.leader_state
 
-    def _was_asked(self, sender: str) -> bool:
+    def _accepts_responses_from(self, sender: str) -> bool:
         """Returns True if responses from `sender` count: it is a member, or a removed node still being notified."""
         is_sent_to = self.replication is not None and self.replication.sends_to(sender)
         return is_sent_to or sender in self.configuration.members
@@ -303,12 +303,12 @@ class RaftCore:
         leader_state = self._state.leader_state
         match body:
             case RequestVoteRequest():
-                self._campaign.answer_vote(sender, body)
+                self._campaign.handle_request_vote(sender, body)
             case RequestVoteResponse():
                 if self._campaign.count_vote(sender, body):
                     self._become_leader()
             case TimeoutNowRequest():
-                if self._campaign.take_over(sender, body):
+                if self._campaign.handle_timeout_now(sender, body):
                     self._become_leader()
             case AppendEntriesRequest():
                 self._follower.append_entries(sender, body)
@@ -317,7 +317,7 @@ class RaftCore:
             case AppendEntriesResponse() | InstallSnapshotResponse():
                 if leader_state is None or body.term != leader_state.term:
                     return
-                if not leader_state.answered(sender, body):
+                if not leader_state.handle_response(sender, body):
                     self._state.events.append(PeerForgot(peer=sender))
                 self._step_down_if_removed(leader_state)
 
@@ -329,7 +329,7 @@ class RaftCore:
         if state.timer.is_minimum_over:
             state.timer.restart()
             if not leader_state.replication.take_majority_activity():
-                state.become_follower(state.current_term, None, "a majority did not answer")
+                state.become_follower(state.current_term, None, "a majority did not respond")
 
     def _step_down_if_removed(self, leader_state: LeaderState) -> None:
         """Steps down once this leader's removal is committed, and tells a voter to campaign (dissertation, 4.2.2)."""
@@ -337,13 +337,13 @@ class RaftCore:
         if not leader_state.is_removing_itself or self.configuration_index > self.commit_index:
             return
         successor = leader_state.replication.most_caught_up()
-        state.become_follower(state.current_term, None, "it was removed")
+        state.become_follower(state.current_term, None, "removed from the cluster")
         if successor is not None:
             state.send(successor, TimeoutNowRequest(state.current_term))
 
     def _become_leader(self) -> None:
         state = self._state
-        state.become(RaftRole.LEADER, state.node_id, "a majority voted for it")
+        state.become(RaftRole.LEADER, state.node_id, "won the election")
         state.timer.restart()
         state.leader_state = LeaderState(
             state.node_id,

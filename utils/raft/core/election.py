@@ -60,17 +60,17 @@ class Campaign:
         state = self._state
         if not state.is_voter:
             return False
-        state.become(RaftRole.PRE_CANDIDATE, None, "heard of no leader")
-        state.timer.restart_with_another_timeout()
+        state.become(RaftRole.PRE_CANDIDATE, None, "the election timeout elapsed")
+        state.timer.restart_with_new_timeout()
         if self._vote_for_itself():
-            return self._start_election("a majority would vote for it")
+            return self._start_election("won the pre-vote")
         state.send_to_voters(PreVoteRequest(state.current_term + 1, state.log.last_index, state.log.last_term))
         return False
 
     # A node responds to every candidate, because a configuration that it has not received yet may make this node a
     # voter or the candidate a member (dissertation, section 4.2.2).
 
-    def answer_pre_vote(self, sender: str, request: PreVoteRequest) -> None:
+    def handle_pre_vote(self, sender: str, request: PreVoteRequest) -> None:
         state = self._state
         granted = not state.hears_leader and grants_pre_vote(state.hard_state, request, state.log)
         state.send(sender, PreVoteResponse(request.term if granted else state.current_term, granted))
@@ -79,9 +79,9 @@ class Campaign:
         if self._state.role is not RaftRole.PRE_CANDIDATE or response.term != self._state.current_term + 1:
             return False
         self._tally.add(sender)
-        return self._tally.is_won and self._start_election("a majority would vote for it")
+        return self._tally.is_won and self._start_election("won the pre-vote")
 
-    def answer_vote(self, sender: str, request: RequestVoteRequest) -> None:
+    def handle_request_vote(self, sender: str, request: RequestVoteRequest) -> None:
         state = self._state
         # A node without a configuration must not vote: it may have voted in this term and then lost its disk.
         granted = bool(state.voters) and grants_vote(state.hard_state, sender, request, state.log)
@@ -97,7 +97,7 @@ class Campaign:
         self._tally.add(sender)
         return self._tally.is_won
 
-    def take_over(self, sender: str, request: TimeoutNowRequest) -> bool:
+    def handle_timeout_now(self, sender: str, request: TimeoutNowRequest) -> bool:
         """Handles TimeoutNow: starts an election without a pre-vote (dissertation, section 3.10)."""
         state = self._state
         is_leader = request.term == state.current_term and state.leader_id == sender
@@ -109,7 +109,7 @@ class Campaign:
         state = self._state
         state.hard_state = HardState(current_term=state.current_term + 1, voted_for=state.node_id)
         state.become(RaftRole.CANDIDATE, None, why)
-        state.timer.restart_with_another_timeout()
+        state.timer.restart_with_new_timeout()
         if self._vote_for_itself():
             return True
         log = state.log

@@ -57,7 +57,7 @@ class Follower:
             # The higher term in the response makes the deposed leader step down.
             state.send(sender, AppendEntriesResponse(state.current_term, success=False))
             return
-        self._hear(sender, request.term)
+        self._recognize_leader(sender, request.term)
         state.send(sender, self._append(request))
 
     def install_snapshot(self, sender: str, request: InstallSnapshotRequest) -> None:
@@ -65,7 +65,7 @@ class Follower:
         if request.term < state.current_term:
             state.send(sender, InstallSnapshotResponse(state.current_term, 0, 0, done=False))
             return
-        self._hear(sender, request.term)
+        self._recognize_leader(sender, request.term)
         state.send(sender, self._install(request))
 
     def take_snapshot(self) -> RaftSnapshot | None:
@@ -73,11 +73,11 @@ class Follower:
         snapshot, self._installed = self._installed, None
         return snapshot
 
-    def _hear(self, leader: str, term: int) -> None:
+    def _recognize_leader(self, leader: str, term: int) -> None:
         state = self._state
         assert state.role is not RaftRole.LEADER, f"{leader} also leads in term {term}"
         if state.role is not RaftRole.FOLLOWER or state.leader_id != leader:
-            state.become_follower(term, leader, "heard of a leader")
+            state.become_follower(term, leader, "heard from the leader")
         if state.hard_state.voted_for is None:
             # Record a vote for the leader, so that a node that lost its disk cannot vote twice in this term.
             state.hard_state = HardState(term, leader)

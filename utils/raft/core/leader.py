@@ -29,7 +29,7 @@ class Transfer:
 
     target: str
     ticks_left: int
-    is_told: bool = False
+    is_timeout_now_sent: bool = False
 
     def tick(self) -> bool:
         """Returns True if the transfer has timed out."""
@@ -60,7 +60,7 @@ class LeaderState:
             self.replication.make_heartbeat_due()
             if self._transfer is not None:
                 # Resend TimeoutNow with each heartbeat, in case it was lost.
-                self._transfer.is_told = False
+                self._transfer.is_timeout_now_sent = False
         if self._transfer is None or not self._transfer.tick():
             return None
         target, self._transfer = self._transfer.target, None
@@ -119,32 +119,32 @@ class LeaderState:
         self.replication.persisted(index)
         self._log.commit_to(self.replication.committed_index())
 
-    def answered(self, peer: str, response: AppendEntriesResponse | InstallSnapshotResponse) -> bool:
+    def handle_response(self, peer: str, response: AppendEntriesResponse | InstallSnapshotResponse) -> bool:
         """Handles a response of this term. Returns False if the peer has lost entries that it had acknowledged."""
-        if self._is_about_the_future(response):
+        if self._refers_to_unsent_request(response):
             return True
-        is_sound = self.replication.answered(peer, response)
+        is_intact = self.replication.handle_response(peer, response)
         if isinstance(response, AppendEntriesResponse):
             self.reads.acknowledged(peer, response.read_id)
         self._log.commit_to(self.replication.committed_index())
-        return is_sound
+        return is_intact
 
     def requests(self) -> list[tuple[str, AppendEntriesRequest | InstallSnapshotRequest | TimeoutNowRequest]]:
         """Returns the (recipient, request) pairs to send now."""
         requests: list[tuple[str, AppendEntriesRequest | InstallSnapshotRequest | TimeoutNowRequest]] = []
         requests += self.replication.requests(self.reads.newest_id)
         transfer = self._transfer
-        if transfer is not None and not transfer.is_told and self._holds_whole_log(transfer.target):
-            transfer.is_told = True
+        if transfer is not None and not transfer.is_timeout_now_sent and self._holds_whole_log(transfer.target):
+            transfer.is_timeout_now_sent = True
             requests.append((transfer.target, TimeoutNowRequest(self.term)))
         return requests
 
-    def hand_over(self, target: str | None, ticks: int) -> str:
+    def start_transfer(self, target: str | None, ticks: int) -> str:
         """Starts a leadership transfer, replacing any that is in progress, and returns its target."""
         if target is None:
             target = self.replication.most_caught_up()
             if target is None:
-                raise TransferFailedError("no other voter answers")
+                raise TransferFailedError("no other voter is responding")
         elif target == self._node_id or target not in self._log.configuration.voters:
             raise TransferFailedError(f"{target} is not one of the other voters")
         self._transfer = Transfer(target, ticks)
@@ -153,7 +153,7 @@ class LeaderState:
     def _holds_whole_log(self, member: str) -> bool:
         return self.replication.match_index(member) == self._log.last_index
 
-    def _is_about_the_future(self, response: AppendEntriesResponse | InstallSnapshotResponse) -> bool:
+    def _refers_to_unsent_request(self, response: AppendEntriesResponse | InstallSnapshotResponse) -> bool:
         """Returns True if the response refers to an index or read id that this leader has never sent."""
         if isinstance(response, InstallSnapshotResponse):
             return response.last_included_index > self._log.last_index

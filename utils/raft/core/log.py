@@ -22,7 +22,7 @@ class RaftLog:
         self.commit_index = snapshot.last_included_index
         self._entries = list(entries)
         self._check_consecutive(base.index, self._entries)
-        assert self.term_at(self.commit_index) == snapshot.last_included_term, "log and snapshot do not meet"
+        assert self.term_at(self.commit_index) == snapshot.last_included_term, "the log does not match the snapshot"
         self._unwritten_index = self.last_index + 1
         # The last index that a Ready has passed on to be applied.
         self.applied_index = self.commit_index

@@ -42,7 +42,7 @@ class Progress:
         self._is_chunk_sent = False
 
     @property
-    def was_active_lately(self) -> bool:
+    def was_recently_active(self) -> bool:
         return self.is_active or self._was_active
 
     def take_activity(self) -> bool:
@@ -112,12 +112,11 @@ class Progress:
         while self._in_flight and self._in_flight[0] <= self.match_index:
             self._in_flight.popleft()
 
-    def has_forgotten(self, response: AppendEntriesResponse) -> bool:
-        """Returns True if the follower rejects entries that it acknowledged before the latest probe: it lost its disk.
-        """
+    def has_lost_entries(self, response: AppendEntriesResponse) -> bool:
+        """Returns True if the follower rejects entries that it acknowledged before the latest probe (a lost disk)."""
         return response.probe_id == self._probe_id > 0 and response.rejected_index <= self._match_when_probed
 
-    def begin_anew(self, rejected_index: int) -> None:
+    def reset(self, rejected_index: int) -> None:
         """Discards the follower's earlier acknowledgements, and probes its log again."""
         self.match_index = self._match_when_probed = 0
         self.next_index = rejected_index + 1

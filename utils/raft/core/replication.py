@@ -47,7 +47,7 @@ class Replication:
         self._departing: dict[str, int] = {}
         # The snapshot being sent to followers, supplied by `bring_snapshot`.
         self._snapshot: RaftSnapshot | None = None
-        self._is_snapshot_asked_for = False
+        self._is_snapshot_requested = False
         self.follow_configuration()
 
     @property
@@ -81,20 +81,20 @@ class Replication:
         """Records that the leader's own log is durable up to `index`, an entry of its term."""
         self._own_match_index = max(self._own_match_index, index)
 
-    def answered(self, peer: str, response: AppendEntriesResponse | InstallSnapshotResponse) -> bool:
+    def handle_response(self, peer: str, response: AppendEntriesResponse | InstallSnapshotResponse) -> bool:
         """Handles a response of this term. Returns False if the peer has lost entries that it had acknowledged."""
         progress = self._peers.get(peer)
         if progress is None:
             return True
-        has_forgotten = False
+        has_lost_entries = False
         progress.is_active = True
         match response:
             case AppendEntriesResponse(success=True):
                 progress.accepted(response.match_index, self._log.base.index)
             case AppendEntriesResponse():
-                has_forgotten = progress.has_forgotten(response)
-                if has_forgotten:
-                    progress.begin_anew(response.rejected_index)
+                has_lost_entries = progress.has_lost_entries(response)
+                if has_lost_entries:
+                    progress.reset(response.rejected_index)
                     if peer in self._catch_ups:
                         self._catch_ups[peer] = self._new_catch_up()
                 progress.rejected(response, self._log)
@@ -107,7 +107,7 @@ class Replication:
             catch_up.matched(progress.match_index, self._log.last_index)
         if progress.match_index >= self._departing.get(peer, self._log.last_index + 1):
             self._dismiss(peer)
-        return not has_forgotten
+        return not has_lost_entries
 
     def take_majority_activity(self) -> bool:
         """Returns whether a majority, this node included, was active since the last call (dissertation, 6.2)."""
@@ -135,7 +135,7 @@ class Replication:
 
     def is_active(self, member: str) -> bool:
         """Returns True if `member` has responded within the last one or two election timeouts."""
-        return member == self._node_id or self._peers[member].was_active_lately
+        return member == self._node_id or self._peers[member].was_recently_active
 
     def has_caught_up(self, learner: str) -> bool:
         return learner in self._catch_ups and self._catch_ups[learner].is_done
@@ -152,20 +152,21 @@ class Replication:
         than compaction would need one snapshot after another.
         """
         is_needed = any(
-            progress.state is ProgressState.SNAPSHOT and progress.was_active_lately for progress in self._peers.values()
+            progress.state is ProgressState.SNAPSHOT and progress.was_recently_active
+            for progress in self._peers.values()
         )
         return min(index, self._snapshot.last_included_index) if self._snapshot is not None and is_needed else index
 
     def needs_snapshot(self) -> bool:
         """Returns True, once per request, when the owner must supply a snapshot with `bring_snapshot`."""
         has_one = self._snapshot is not None and self._snapshot.last_included_index >= self._log.base.index
-        if has_one or self._is_snapshot_asked_for or not self._is_sending_snapshot():
+        if has_one or self._is_snapshot_requested or not self._is_sending_snapshot():
             return False
-        self._is_snapshot_asked_for = True
+        self._is_snapshot_requested = True
         return True
 
     def bring_snapshot(self, snapshot: RaftSnapshot) -> None:
-        self._is_snapshot_asked_for = False
+        self._is_snapshot_requested = False
         self._snapshot = snapshot
 
     def requests(self, read_id: int) -> Iterator[tuple[str, AppendEntriesRequest | InstallSnapshotRequest]]:

@@ -15,17 +15,17 @@ class ElectionTimer:
         """Timeouts are drawn at random from `election_ticks` to twice that."""
         self._election_ticks = election_ticks
         self._random_ticks = random_ticks
-        self.restart_with_another_timeout()
+        self.restart_with_new_timeout()
 
     def restart(self) -> None:
         self._elapsed = 0
 
-    def restart_with_another_timeout(self) -> None:
+    def restart_with_new_timeout(self) -> None:
         """Draws a new random timeout, which makes repeated split votes unlikely (paper, section 5.2)."""
         self._elapsed = 0
         self._timeout = self._random_ticks(self._election_ticks, 2 * self._election_ticks)
 
-    def hasten(self) -> None:
+    def expire_soon(self) -> None:
         """Treats the minimum election timeout as elapsed, and expires after a short random delay."""
         self._timeout = self._election_ticks + self._random_ticks(1, max(1, self._election_ticks // 2))
         self._elapsed = max(self._elapsed, self._election_ticks)
@@ -88,7 +88,7 @@ class NodeState:
         if term > self.current_term:
             self.hard_state = HardState(current_term=term)
         self.become(RaftRole.FOLLOWER, leader_id, why)
-        self.timer.restart_with_another_timeout()
+        self.timer.restart_with_new_timeout()
 
     def send(self, recipient: str, body: Body) -> None:
         """Queues a message, which is sent only after this node's term, vote and entries are durable."""

@@ -137,11 +137,11 @@ class Bench:
         self.drain()
         return self.sent
 
-    def answer_to(self, sender: str, body: Body, answer_type: type[_B]) -> _B:
+    def response_to(self, sender: str, body: Body, response_type: type[_B]) -> _B:
         """Returns the only response to a request."""
         [message] = self.receive(sender, body)
         assert message.recipient == sender
-        assert isinstance(message.body, answer_type)
+        assert isinstance(message.body, response_type)
         return message.body
 
     def tick(self, ticks: int = 1) -> list[RaftMessage]:
@@ -186,19 +186,19 @@ class Bench:
 
     def accept(self, peer: str, match_index: int, *, read_id: int = 0) -> None:
         """Delivers `peer`'s acknowledgement of the log up to `match_index`."""
-        answer = AppendEntriesResponse(self.core.current_term, success=True, match_index=match_index, read_id=read_id)
-        self.receive(peer, answer)
+        response = AppendEntriesResponse(self.core.current_term, success=True, match_index=match_index, read_id=read_id)
+        self.receive(peer, response)
 
     def reject(self, peer: str, rejected_index: int, conflict_index: int, conflict_term: int = 0) -> None:
         """Delivers `peer`'s rejection of the consistency check at `rejected_index`."""
-        answer = AppendEntriesResponse(
+        response = AppendEntriesResponse(
             self.core.current_term,
             success=False,
             conflict_index=conflict_index,
             conflict_term=conflict_term,
             rejected_index=rejected_index,
         )
-        self.receive(peer, answer)
+        self.receive(peer, response)
 
     def propose(self, *commands: bytes) -> None:
         self.core.propose(commands)
@@ -227,7 +227,7 @@ class Bench:
     ) -> InstallSnapshotResponse:
         """Returns the response to a chunk. `last` has the index and term of the last entry that the snapshot covers."""
         request = InstallSnapshotRequest(term, *last, configuration, offset, data, done)
-        return self.answer_to(leader, request, InstallSnapshotResponse)
+        return self.response_to(leader, request, InstallSnapshotResponse)
 
     def append(
         self,
@@ -241,7 +241,7 @@ class Bench:
     ) -> AppendEntriesResponse:
         """Delivers AppendEntries and returns the response. `prev` is (prev_log_index, prev_log_term)."""
         request = AppendEntriesRequest(term, *prev, tuple(entries), commit, read_id)
-        return self.answer_to(leader, request, AppendEntriesResponse)
+        return self.response_to(leader, request, AppendEntriesResponse)
 
 
 def leader(**settings: Any) -> Bench:

@@ -19,7 +19,7 @@ def leader_with_snapshot() -> Bench:
     return bench
 
 
-def test_a_compacted_log_goes_on_from_its_base_7() -> None:
+def test_a_compacted_log_continues_from_its_base_7() -> None:
     bench = leader_with_snapshot()
     assert bench.base == LogBase(5, 1)
     assert [entry.index for entry in bench.log] == [6, 7, 8]
@@ -28,20 +28,20 @@ def test_a_compacted_log_goes_on_from_its_base_7() -> None:
     assert [entry.index for entry in bench.log] == [6, 7, 8, 9]
 
 
-def test_what_was_not_applied_is_not_forgotten_7() -> None:
+def test_unapplied_entries_cannot_be_compacted_7() -> None:
     bench = Bench(term=1, log=entries_of(1, 1))
     with pytest.raises(AssertionError, match="not applied"):
         bench.core.compact(1)
 
 
-def test_forgetting_what_is_forgotten_changes_nothing() -> None:
+def test_compacting_again_changes_nothing() -> None:
     bench = leader_with_snapshot()
     bench.core.compact(3)
     bench.core.compact(5)
     assert bench.drain() == []
 
 
-def test_the_disk_is_left_with_what_it_was_given_before_7() -> None:
+def test_a_compaction_holds_only_entries_that_were_already_written_7() -> None:
     """Unwritten entries follow the compaction in the same Ready, and are not part of it."""
     bench = leader()
     bench.commit_commands(3)
@@ -52,15 +52,15 @@ def test_the_disk_is_left_with_what_it_was_given_before_7() -> None:
     assert [entry.index for entry in ready.entries] == [5]
 
 
-def test_a_conflict_after_the_base_does_not_bring_back_what_is_forgotten_5_3() -> None:
+def test_a_conflict_after_the_base_does_not_restore_compacted_entries_5_3() -> None:
     bench = Bench(term=2, snapshot=RaftSnapshot(3, 1), log=entries_of(1, 2, 2, first_index=4))
-    answer = bench.append(term=3, prev=(6, 3))
-    assert (answer.conflict_index, answer.conflict_term) == (5, 2)
+    response = bench.append(term=3, prev=(6, 3))
+    assert (response.conflict_index, response.conflict_term) == (5, 2)
     bench.append(term=3, prev=(3, 1), entries=entries_of(3, first_index=4))
     assert bench.log == [*entries_of(3, first_index=4)]
 
 
-def test_a_log_that_is_all_forgotten_still_says_how_up_to_date_it_is_5_4_1() -> None:
+def test_a_fully_compacted_log_keeps_its_last_index_and_term_5_4_1() -> None:
     bench = Bench(term=3, snapshot=RaftSnapshot(7, 3))
     bench.campaign()
     assert bench.sent_to("b", RequestVoteRequest) == [RequestVoteRequest(4, 7, 3)]
@@ -76,7 +76,7 @@ def test_the_base_is_where_a_conflicting_term_may_end_5_3() -> None:
     assert not bench.needs_snapshot
 
 
-def test_entries_behind_the_snapshot_are_kept_for_followers_after_a_restart() -> None:
+def test_entries_kept_for_lagging_followers_survive_a_restart() -> None:
     bench = Bench(term=1, snapshot=OF_FIVE, base=LogBase(2, 1), log=entries_of(1, 1, 1, 1, first_index=3))
     assert (bench.core.commit_index, bench.core.last_index) == (5, 6)
     bench.campaign_and_win()
@@ -93,8 +93,8 @@ def test_entries_behind_the_snapshot_are_kept_for_followers_after_a_restart() ->
 @pytest.mark.parametrize(
     ("snapshot", "base", "terms", "counts"),
     [
-        pytest.param((2, 1), (0, 0), (1, 1, 1), True, id="goes on"),
-        pytest.param((2, 1), (1, 1), (1, 1), True, id="goes on from its base"),
+        pytest.param((2, 1), (0, 0), (1, 1, 1), True, id="continues"),
+        pytest.param((2, 1), (1, 1), (1, 1), True, id="continues from its base"),
         pytest.param((2, 1), (2, 1), (), True, id="begins there"),
         pytest.param((0, 0), (0, 0), (), True, id="nothing yet"),
         pytest.param((2, 2), (0, 0), (1,), False, id="shorter"),
@@ -104,13 +104,13 @@ def test_entries_behind_the_snapshot_are_kept_for_followers_after_a_restart() ->
         pytest.param((2, 2), (0, 0), (1, 1, 1), False, id="deposed"),
     ],
 )
-def test_a_log_counts_only_if_it_goes_on_from_the_snapshot_figure_13(
+def test_a_log_is_kept_only_if_it_continues_from_the_snapshot_figure_13(
     snapshot: tuple[int, int], base: tuple[int, int], terms: tuple[int, ...], counts: bool
 ) -> None:
     entries = entries_of(*terms, first_index=base[0] + 1)
     assert continues_from(RaftSnapshot(*snapshot), LogBase(*base), entries) is counts
 
 
-def test_a_log_that_begins_after_the_snapshot_is_a_broken_promise() -> None:
+def test_a_gap_between_snapshot_and_log_fails_an_assertion() -> None:
     with pytest.raises(AssertionError, match="a snapshot up to 3 is missing"):
         continues_from(RaftSnapshot(2, 1), LogBase(3, 1), ())

@@ -25,7 +25,7 @@ def test_a_pre_candidate_changes_neither_term_nor_vote_d_9_6() -> None:
     assert bench.hard_state == HardState(3, "b")
 
 
-def test_a_candidate_increments_its_term_and_votes_for_itself_durably_before_it_asks_5_2() -> None:
+def test_a_candidate_persists_its_new_term_and_vote_before_requesting_votes_5_2() -> None:
     bench = Bench(term=3)
     bench.tick(ELECTION_TICKS)
     bench.core.step(RaftMessage("b", "a", PreVoteResponse(4, granted=True)))
@@ -65,7 +65,7 @@ def test_a_vote_that_does_not_count_elects_nobody_5_2(vote: RaftMessage) -> None
     assert bench.role() is RaftRole.CANDIDATE
 
 
-def test_a_leader_sends_empty_append_entries_at_once_and_at_every_heartbeat_5_2() -> None:
+def test_a_leader_sends_empty_append_entries_on_election_and_at_every_heartbeat_5_2() -> None:
     bench = Bench()
     bench.campaign()
     bench.receive("b", RequestVoteResponse(1, granted=True))
@@ -80,7 +80,7 @@ def test_a_candidate_that_hears_the_leader_of_its_term_follows_it_5_2() -> None:
     bench = Bench()
     bench.campaign()
     bench.follow("c", term=1)
-    assert bench.events[-1] == RoleChanged(RaftRole.FOLLOWER, 1, "c", "heard of a leader")
+    assert bench.events[-1] == RoleChanged(RaftRole.FOLLOWER, 1, "c", "heard from the leader")
     assert (bench.role(), bench.core.leader_id) == (RaftRole.FOLLOWER, "c")
 
 
@@ -97,28 +97,28 @@ def test_each_election_draws_a_new_timeout_from_a_fixed_interval_5_2() -> None:
 
 
 @pytest.mark.parametrize("term", [4, 9])
-def test_a_node_votes_for_the_first_that_asks_in_a_term_and_for_no_other_5_2(term: int) -> None:
+def test_a_node_votes_only_for_the_first_candidate_of_a_term_5_2(term: int) -> None:
     bench = Bench(term=3)
-    assert bench.answer_to("b", RequestVoteRequest(term, 0, 0), RequestVoteResponse).granted
+    assert bench.response_to("b", RequestVoteRequest(term, 0, 0), RequestVoteResponse).granted
     assert bench.hard_state == HardState(term, "b")
     for node in (bench, Bench(term=term, voted_for="b")):  # the vote survives a restart
-        assert not node.answer_to("c", RequestVoteRequest(term, 7, 3), RequestVoteResponse).granted
-        assert node.answer_to("b", RequestVoteRequest(term, 0, 0), RequestVoteResponse).granted
+        assert not node.response_to("c", RequestVoteRequest(term, 7, 3), RequestVoteResponse).granted
+        assert node.response_to("b", RequestVoteRequest(term, 0, 0), RequestVoteResponse).granted
 
 
-def test_a_failed_election_does_not_give_the_vote_back_5_2() -> None:
+def test_a_failed_election_does_not_clear_the_vote_5_2() -> None:
     bench = Bench()
     bench.campaign()
     bench.tick(bench.timeout)
     assert (bench.role(), bench.core.current_term) == (RaftRole.PRE_CANDIDATE, 1)
-    assert not bench.answer_to("c", RequestVoteRequest(1, 0, 0), RequestVoteResponse).granted
+    assert not bench.response_to("c", RequestVoteRequest(1, 0, 0), RequestVoteResponse).granted
     bench.receive("c", PreVoteResponse(2, granted=True))
     assert (bench.role(), bench.core.current_term) == (RaftRole.CANDIDATE, 2)
 
 
 def test_a_request_of_an_older_term_is_refused_with_the_current_one_5_1() -> None:
     bench = Bench(term=5)
-    assert bench.answer_to("b", RequestVoteRequest(4, 9, 4), RequestVoteResponse) == RequestVoteResponse(
+    assert bench.response_to("b", RequestVoteRequest(4, 9, 4), RequestVoteResponse) == RequestVoteResponse(
         5, granted=False
     )
 
@@ -126,11 +126,11 @@ def test_a_request_of_an_older_term_is_refused_with_the_current_one_5_1() -> Non
 def test_a_node_that_sees_a_higher_term_adopts_it_and_follows_5_1() -> None:
     pre_candidate = Bench(term=3)
     pre_candidate.tick(ELECTION_TICKS)
-    for bench, answer in (
+    for bench, response in (
         (leader(term=3), AppendEntriesResponse(9, success=False)),
         (pre_candidate, PreVoteResponse(9, granted=False)),
     ):
-        bench.receive("b", answer)
+        bench.receive("b", response)
         assert bench.role() is RaftRole.FOLLOWER
         assert bench.hard_state == HardState(9, None)
 
@@ -143,10 +143,10 @@ def test_a_vote_goes_only_to_a_log_at_least_as_up_to_date_5_4_1(last_index: int,
     """The log with the later last term is more up to date. If the terms are equal, the longer log is."""
     bench = Bench(term=3, log=entries_of(1, 2))
     request = RequestVoteRequest(4, last_index, last_term)
-    assert bench.answer_to("b", request, RequestVoteResponse).granted is granted
+    assert bench.response_to("b", request, RequestVoteResponse).granted is granted
     bench = Bench(term=3, log=entries_of(1, 2))
     pre_vote = PreVoteRequest(4, last_index, last_term)
-    assert bench.answer_to("b", pre_vote, PreVoteResponse).granted is granted
+    assert bench.response_to("b", pre_vote, PreVoteResponse).granted is granted
 
 
 def test_a_granted_vote_restarts_the_election_timeout_and_a_refused_one_does_not_figure_2() -> None:
@@ -164,11 +164,11 @@ def test_a_node_that_hears_a_leader_grants_no_pre_vote_d_9_6() -> None:
     bench = Bench(term=3)
     bench.follow("b")
     request = PreVoteRequest(4, 9, 3)
-    assert bench.answer_to("c", request, PreVoteResponse) == PreVoteResponse(3, granted=False)
+    assert bench.response_to("c", request, PreVoteResponse) == PreVoteResponse(3, granted=False)
     bench.timeout = 2 * ELECTION_TICKS
     bench.tick(ELECTION_TICKS)
     for candidate in ("b", "c"):  # a pre-vote is not binding, so both get it
-        assert bench.answer_to(candidate, request, PreVoteResponse) == PreVoteResponse(4, granted=True)
+        assert bench.response_to(candidate, request, PreVoteResponse) == PreVoteResponse(4, granted=True)
     assert bench.hard_state == HardState(3, "b")
 
 
@@ -180,7 +180,7 @@ def test_a_node_that_hears_a_leader_ignores_candidates_and_their_terms_d_4_2_3()
     assert bench.core.leader_id == "b"
 
 
-def test_a_leader_that_no_majority_answers_for_an_election_timeout_steps_down_d_6_2() -> None:
+def test_a_leader_steps_down_after_an_election_timeout_without_a_majority_d_6_2() -> None:
     bench = Bench(voters=FIVE)
     bench.lead()
     for _ in range(5):
@@ -195,22 +195,22 @@ def test_a_leader_that_no_majority_answers_for_an_election_timeout_steps_down_d_
     assert bench.hard_state == HardState(1, "a")
 
 
-def test_a_follower_whose_leader_is_suspected_asks_and_grants_early_until_the_next_heartbeat() -> None:
+def test_suspecting_the_leader_allows_early_pre_votes_until_the_next_heartbeat() -> None:
     bench = Bench(term=3)
     bench.follow("b")
     bench.timeout = 2
     bench.core.suspect("b")
     assert bench.timeouts_drawn[-1] == (1, ELECTION_TICKS // 2)
-    assert bench.answer_to("c", PreVoteRequest(4, 0, 0), PreVoteResponse).granted
+    assert bench.response_to("c", PreVoteRequest(4, 0, 0), PreVoteResponse).granted
     bench.follow("b")
-    assert not bench.answer_to("c", PreVoteRequest(4, 0, 0), PreVoteResponse).granted
+    assert not bench.response_to("c", PreVoteRequest(4, 0, 0), PreVoteResponse).granted
     assert bench.tick(ELECTION_TICKS - 1) == []
     bench.core.suspect("b")
     assert bench.tick() == []
     assert bench.tick() == [RaftMessage("a", voter, PreVoteRequest(4, 0, 0)) for voter in ("b", "c")]
 
 
-def test_a_suspicion_against_anybody_but_the_leader_changes_nothing() -> None:
+def test_suspecting_a_node_other_than_the_leader_changes_nothing() -> None:
     follower = Bench(term=3)
     follower.follow("b")
     drawn = len(follower.timeouts_drawn)

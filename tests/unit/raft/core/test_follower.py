@@ -9,12 +9,12 @@ from utils.raft.core.ready import HardState, LogTruncated
 
 def test_a_follower_appends_what_its_log_lacks_5_3() -> None:
     bench = Bench(term=2, log=entries_of(1, 2))
-    answer = bench.append(term=2, prev=(2, 2), entries=entries_of(2, 2, first_index=3))
-    assert answer == AppendEntriesResponse(2, success=True, match_index=4)
+    response = bench.append(term=2, prev=(2, 2), entries=entries_of(2, 2, first_index=3))
+    assert response == AppendEntriesResponse(2, success=True, match_index=4)
     assert bench.log == [*entries_of(1, 2, 2, 2)]
 
 
-def test_a_follower_answers_only_after_entries_and_term_are_durable_figure_2() -> None:
+def test_a_follower_responds_only_after_entries_and_term_are_durable_figure_2() -> None:
     bench = Bench()
     bench.core.step(RaftMessage("b", "a", AppendEntriesRequest(3, 0, 0, entries_of(3), 0)))
     [ready] = bench.drain()
@@ -27,8 +27,8 @@ def test_a_follower_answers_only_after_entries_and_term_are_durable_figure_2() -
 def test_a_follower_refuses_a_leader_of_an_older_term_and_tells_it_the_current_one_5_1() -> None:
     bench = Bench(term=5, log=entries_of(1))
     bench.tick(ELECTION_TICKS - 1)
-    answer = bench.append(term=4, prev=(1, 1), entries=entries_of(4, first_index=2))
-    assert answer == AppendEntriesResponse(5, success=False)
+    response = bench.append(term=4, prev=(1, 1), entries=entries_of(4, first_index=2))
+    assert response == AppendEntriesResponse(5, success=False)
     assert bench.log == [*entries_of(1)]
     assert bench.core.leader_id is None
     # The stale request did not reset the election timer.
@@ -46,18 +46,18 @@ def test_a_follower_refuses_a_leader_of_an_older_term_and_tells_it_the_current_o
         ((2, 2, 2), (2, 1), (1, 2)),
     ],
 )
-def test_a_follower_without_the_entry_before_refuses_and_says_where_to_look_5_3(
+def test_a_follower_without_the_previous_entry_rejects_with_a_conflict_hint_5_3(
     log_terms: tuple[int, ...], prev: tuple[int, int], conflict: tuple[int, int]
 ) -> None:
     bench = Bench(term=4, log=entries_of(*log_terms))
-    answer = bench.append(term=4, prev=prev, entries=entries_of(4, first_index=prev[0] + 1))
-    assert answer == AppendEntriesResponse(
+    response = bench.append(term=4, prev=prev, entries=entries_of(4, first_index=prev[0] + 1))
+    assert response == AppendEntriesResponse(
         4, success=False, conflict_index=conflict[0], conflict_term=conflict[1], rejected_index=prev[0]
     )
     assert bench.log == [*entries_of(*log_terms)]
 
 
-def test_a_conflicting_entry_and_all_after_it_give_way_5_3() -> None:
+def test_a_conflicting_entry_and_all_after_it_are_truncated_5_3() -> None:
     bench = Bench(term=3, log=entries_of(1, 2, 2, 2))
     bench.core.step(RaftMessage("b", "a", AppendEntriesRequest(3, 1, 1, entries_of(3, first_index=2), 0)))
     readies = bench.drain()
@@ -71,7 +71,7 @@ def test_only_what_the_request_verified_is_acknowledged_figure_2() -> None:
     assert bench.append("b", term=3, prev=(1, 1)).match_index == 1
 
 
-def test_commit_never_goes_back_5_3() -> None:
+def test_the_commit_index_never_decreases_5_3() -> None:
     bench = Bench()
     bench.append(term=1, entries=entries_of(1, 1, 1), commit=2)
     assert bench.committed == [*entries_of(1, 1)]

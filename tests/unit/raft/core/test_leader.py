@@ -58,7 +58,7 @@ def test_a_proposal_gets_the_next_index_and_the_current_term_5_3() -> None:
     ],
     ids=["proposal", "read", "transfer", "change of members"],
 )
-def test_only_the_leader_does_what_it_is_asked_and_the_others_say_who_leads_5_1(ask: Callable[[RaftCore], Any]) -> None:
+def test_a_follower_redirects_requests_to_the_leader_5_1(ask: Callable[[RaftCore], Any]) -> None:
     bench = leader()
     for term, leader_id in ((2, "b"), (3, None)):
         bench.follow("b", term=term) if leader_id else bench.receive("b", AppendEntriesResponse(term, success=False))
@@ -111,7 +111,7 @@ def test_an_entry_of_an_older_term_is_not_committed_by_counting_5_4_2_figure_8()
     assert [entry.index for entry in bench.committed] == [1, 2, 3]
 
 
-def test_proposals_between_two_readies_travel_in_one_message() -> None:
+def test_proposals_between_two_readies_are_batched_in_one_message() -> None:
     bench = leader()
     bench.core.propose([b"x", b"y"])
     bench.propose(b"z")
@@ -120,14 +120,14 @@ def test_proposals_between_two_readies_travel_in_one_message() -> None:
     assert [entry.data for entry in request.entries] == [b"x", b"y", b"z"]
 
 
-def test_messages_are_bounded_in_entries_and_bytes_but_a_large_entry_still_travels() -> None:
+def test_messages_are_bounded_in_entries_and_bytes_but_a_large_entry_is_still_sent() -> None:
     bench = leader(limits=CoreLimits(entries_per_message=3, bytes_per_message=10))
     bench.propose(b"1", b"2", b"3", b"4", b"5" * 9, b"6", b"7" * 99, b"8")
     sent = [indexes(request) for request in bench.sent_to("b", AppendEntriesRequest)]
     assert sent == [[2, 3, 4], [5, 6], [7], [8], [9]]
 
 
-def test_a_follower_that_does_not_answer_is_not_flooded() -> None:
+def test_an_unresponsive_follower_is_not_flooded() -> None:
     bench = leader(voters=FIVE, limits=CoreLimits(entries_per_message=1, messages_in_flight=2))
     bench.propose(*[b"x"] * 20)
     assert [indexes(request) for request in bench.sent_to("b", AppendEntriesRequest)] == [[2], [3]]
@@ -139,7 +139,7 @@ def test_a_follower_that_does_not_answer_is_not_flooded() -> None:
     assert [indexes(request) for request in bench.sent_to("b", AppendEntriesRequest)] == [[4]]
 
 
-def test_where_the_logs_meet_is_looked_for_without_entries_one_message_at_a_time() -> None:
+def test_the_leader_probes_for_the_match_index_with_one_empty_request_at_a_time() -> None:
     bench = Bench(term=3, log=entries_of(1, 1, 3))
     bench.campaign_and_win()
     assert [(request.prev_log_index, indexes(request)) for request in bench.sent_to("b", AppendEntriesRequest)] == [
@@ -193,7 +193,7 @@ def test_writes_of_an_earlier_term_do_not_count_for_this_one() -> None:
     assert bench.core.commit_index == 2
 
 
-def test_a_long_log_is_handed_out_in_parts() -> None:
+def test_a_long_log_is_applied_in_batches() -> None:
     bench = Bench(limits=CoreLimits(committed_per_ready=2))
     bench.core.step(RaftMessage("b", "a", AppendEntriesRequest(1, 0, 0, entries_of(1, 1, 1, 1, 1), leader_commit=5)))
     sizes = [len(ready.committed) for ready in bench.drain()]
@@ -202,7 +202,7 @@ def test_a_long_log_is_handed_out_in_parts() -> None:
 
 
 @pytest.mark.parametrize(
-    "answer",
+    "response",
     [
         AppendEntriesResponse(1, success=True, match_index=3),
         AppendEntriesResponse(1, success=True, match_index=2**62),
@@ -212,12 +212,12 @@ def test_a_long_log_is_handed_out_in_parts() -> None:
         InstallSnapshotResponse(1, 3, 0, done=True),
     ],
 )
-def test_an_answer_to_what_was_never_sent_changes_nothing(answer: AppendEntriesResponse) -> None:
+def test_a_response_to_a_request_that_was_never_sent_changes_nothing(response: AppendEntriesResponse) -> None:
     bench = leader()
     bench.core.propose([b"x"])
     bench.core.request_read()
     bench.drain()
-    bench.receive("b", answer)
+    bench.receive("b", response)
     assert bench.core.commit_index == 1
     assert bench.confirmed_reads == []
     bench.accept("b", 2, read_id=1)

@@ -79,9 +79,9 @@ def test_a_learner_that_lost_its_disk_again_is_not_promoted() -> None:
     bench.accept("d", 2)
     bench.tick(HEARTBEAT_TICKS)
     probe = bench.sent_to("d", AppendEntriesRequest)[-1]
-    answer = AppendEntriesResponse(
+    response = AppendEntriesResponse(
         1, success=False, conflict_index=1, rejected_index=probe.prev_log_index, probe_id=probe.probe_id
     )
-    bench.receive("d", answer)
+    bench.receive("d", response)
     with pytest.raises(MembershipRefusedError):
         bench.core.change_membership(Promote("d"))

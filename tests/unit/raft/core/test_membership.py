@@ -46,7 +46,7 @@ def test_a_configuration_that_is_truncated_falls_back_to_the_one_before_4_1() ->
     assert voters(bench) == {"a", "b", "c"}
 
 
-def test_a_committed_configuration_is_what_a_later_one_falls_back_to_4_1() -> None:
+def test_truncation_falls_back_to_the_committed_configuration_4_1() -> None:
     bench = Bench(term=1)
     for index, names in enumerate(("abcd", "abcde", "abcdef"), start=1):
         entry = configuration_entry(index, 1, names)
@@ -120,7 +120,7 @@ def test_elections_are_won_by_a_majority_of_the_newest_configuration_4_1(
 
 
 @majorities
-def test_a_leader_goes_on_only_while_a_majority_of_the_newest_configuration_answers_6_2(
+def test_a_leader_needs_responses_from_a_majority_of_the_newest_configuration_6_2(
     make: Callable[[], Bench], too_few: str, decisive: str
 ) -> None:
     bench = make()
@@ -135,7 +135,7 @@ def test_a_leader_goes_on_only_while_a_majority_of_the_newest_configuration_answ
     assert bench.role() is RaftRole.FOLLOWER
 
 
-def test_after_a_restart_snapshot_and_log_say_who_belongs_to_the_cluster() -> None:
+def test_membership_is_recovered_from_snapshot_and_log_after_a_restart() -> None:
     snapshot = RaftSnapshot(5, 1, Configuration(dict.fromkeys("abcd", "")).encoded(), b"state")
     assert voters(Bench(term=1, snapshot=snapshot, log=entries_of(1, first_index=6))) == set("abcd")
     assert voters(Bench(term=1, snapshot=snapshot, log=[configuration_entry(6, 1, "abcde")])) == set("abcde")
@@ -175,14 +175,14 @@ def test_reads_are_confirmed_by_a_majority_of_the_newest_configuration_6_4(
         (Move("b", ""), "address"),
     ],
 )
-def test_a_change_that_makes_no_sense_is_refused_and_changes_nothing(refused: Change, why: str) -> None:
+def test_an_invalid_change_is_refused_and_changes_nothing(refused: Change, why: str) -> None:
     bench = leader()
     with pytest.raises(MembershipRefusedError, match=why):
         bench.core.change_membership(refused)
     assert bench.core.last_index == 1
 
 
-def test_the_last_voter_stays() -> None:
+def test_the_last_voter_cannot_be_removed() -> None:
     bench = Bench(voters=("a",))
     bench.tick(ELECTION_TICKS)
     with pytest.raises(MembershipRefusedError, match="last voter"):
@@ -200,13 +200,13 @@ def test_a_cluster_has_a_bounded_size() -> None:
 
 
 @pytest.mark.parametrize("repeated", [AddLearner("d", "host:4"), Remove("z"), Promote("b"), Move("d", "host:4")])
-def test_a_change_that_has_come_about_already_appends_nothing(repeated: Change) -> None:
+def test_a_repeated_change_appends_nothing(repeated: Change) -> None:
     bench = leader_with_learner()
     assert bench.core.change_membership(repeated) == 2
     assert bench.core.last_index == 2
 
 
-def test_a_member_may_move() -> None:
+def test_a_member_may_change_its_address() -> None:
     bench = leader_with_learner()
     change(bench, Move("b", "elsewhere:2"), Move("d", "elsewhere:4"))
     assert bench.core.configuration == Configuration({"a": "", "b": "elsewhere:2", "c": ""}, {"d": "elsewhere:4"})
@@ -228,7 +228,7 @@ def test_a_cluster_of_one_grows() -> None:
 # Snapshots
 
 
-def test_a_snapshot_of_the_leader_brings_its_configuration() -> None:
+def test_installing_a_snapshot_adopts_its_configuration() -> None:
     bench = Bench(term=1, log=(configuration_entry(1, 1, "abcde"),))
     configuration = Configuration(dict.fromkeys("abcd", ""))
     bench.install("b", term=2, last=(5, 2), data=b"state", configuration=configuration.encoded())
@@ -237,7 +237,7 @@ def test_a_snapshot_of_the_leader_brings_its_configuration() -> None:
     assert voters(bench) == set("abc")
 
 
-def test_a_snapshot_from_before_any_change_leaves_the_configuration_that_the_cluster_began_with() -> None:
+def test_a_snapshot_from_before_any_change_keeps_the_initial_configuration() -> None:
     bench = Bench(term=1)
     bench.install("b", term=2, last=(5, 2), data=b"state")
     assert voters(bench) == set(THREE)
@@ -253,7 +253,7 @@ def test_a_snapshot_from_before_any_change_leaves_the_configuration_that_the_clu
         Configuration({"a": ""}, {"a": ""}).encoded(),
     ],
 )
-def test_bytes_that_are_no_configuration_are_refused(data: bytes) -> None:
+def test_an_invalid_encoded_configuration_is_refused(data: bytes) -> None:
     with pytest.raises(ValueError, match="configuration"):
         configuration_of(data)
 
@@ -266,14 +266,14 @@ def test_bytes_that_are_no_configuration_are_refused(data: bytes) -> None:
         RequestVoteRequest(9, 9, 8, leadership_transfer=True),
     ],
 )
-def test_nobody_obeys_a_stranger_while_a_leader_is_heard(request_: AppendEntriesRequest | RequestVoteRequest) -> None:
+def test_a_node_with_a_leader_ignores_non_members(request_: AppendEntriesRequest | RequestVoteRequest) -> None:
     bench = Bench()
     bench.follow("b", term=1)
     assert bench.receive("x", request_) == []
     assert (bench.core.leader_id, bench.core.current_term, bench.hard_state.voted_for) == ("b", 1, "b")
 
 
-def test_a_stranger_may_lead_when_no_leader_is_heard_4_1() -> None:
+def test_a_node_without_a_leader_follows_a_non_member_4_1() -> None:
     """The unknown sender may have a newer configuration than this node."""
     bench = Bench()
     bench.follow("b", term=1)

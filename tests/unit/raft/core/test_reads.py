@@ -5,7 +5,7 @@ from utils.raft.core.messages import AppendEntriesRequest, AppendEntriesResponse
 from utils.raft.core.replication import CoreLimits
 
 
-def test_a_read_is_confirmed_by_a_majority_that_heard_of_it() -> None:
+def test_a_read_is_confirmed_once_a_majority_acknowledges_its_id() -> None:
     bench = leader(voters=FIVE)
     read_id = bench.core.request_read()
     bench.drain()
@@ -19,7 +19,7 @@ def test_a_read_is_confirmed_by_a_majority_that_heard_of_it() -> None:
     assert bench.confirmed_reads == [read_id]
 
 
-def test_answers_to_messages_from_before_the_read_do_not_confirm_it() -> None:
+def test_responses_to_requests_from_before_the_read_do_not_confirm_it() -> None:
     bench = leader()
     first = bench.core.request_read()
     bench.drain()
@@ -51,7 +51,7 @@ def test_a_read_waits_for_what_was_committed_before_it_to_be_applied_and_for_not
     assert handed_out == [([2], (before,)), ([3], (after,))]
 
 
-def test_reads_that_come_together_share_one_round() -> None:
+def test_concurrent_reads_share_one_round() -> None:
     bench = leader()
     reads = [bench.core.request_read() for _ in range(3)]
     bench.drain()

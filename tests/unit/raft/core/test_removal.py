@@ -48,18 +48,18 @@ def test_a_server_starts_no_election_once_its_log_says_that_it_was_removed_4_2_2
     assert bench.tick(10 * ELECTION_TICKS) == []
 
 
-def test_a_candidate_that_is_not_known_gets_a_vote_4_2_2() -> None:
+def test_an_unknown_candidate_gets_a_vote_4_2_2() -> None:
     """A configuration that this node has not received may make the candidate a member that needs this vote."""
     bench = Bench(term=1, log=(configuration_entry(1, 1, "bcd", "a"),))
-    pre_vote = bench.answer_to("z", PreVoteRequest(2, 5, 1), PreVoteResponse)
-    vote = bench.answer_to("z", RequestVoteRequest(2, 5, 1), RequestVoteResponse)
+    pre_vote = bench.response_to("z", PreVoteRequest(2, 5, 1), PreVoteResponse)
+    vote = bench.response_to("z", RequestVoteRequest(2, 5, 1), RequestVoteResponse)
     assert (pre_vote, vote) == (PreVoteResponse(2, granted=True), RequestVoteResponse(2, granted=True))
 
 
 # 4.2.3: disruptive servers
 
 
-def test_a_server_that_was_removed_is_told_so_and_then_left_alone_4_2_3() -> None:
+def test_replication_to_a_removed_server_stops_once_it_has_its_removal_4_2_3() -> None:
     bench = leader()
     bench.core.change_membership(Remove("c"))
     bench.drain()
@@ -70,7 +70,7 @@ def test_a_server_that_was_removed_is_told_so_and_then_left_alone_4_2_3() -> Non
     assert {message.recipient for message in bench.sent} == {"b"}
 
 
-def test_a_server_that_was_removed_and_is_away_is_left_alone_4_2_3() -> None:
+def test_replication_to_a_removed_server_stops_if_it_is_unavailable_4_2_3() -> None:
     bench = leader()
     bench.core.change_membership(Remove("c"))
     for _ in range(2):
@@ -90,7 +90,7 @@ def test_a_removed_server_with_a_higher_term_deposes_nobody_4_2_3() -> None:
     assert (bench.role(), bench.core.current_term) == (RaftRole.LEADER, 1)
 
 
-def test_a_server_that_comes_again_is_taken_for_one_that_holds_nothing() -> None:
+def test_the_progress_of_a_server_that_is_added_again_is_reset() -> None:
     bench = leader()
     change(bench, Remove("c"))
     change(bench, AddLearner("c", "host:3"))

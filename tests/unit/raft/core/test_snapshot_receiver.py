@@ -5,7 +5,7 @@ from utils.raft.core.messages import InstallSnapshotRequest, InstallSnapshotResp
 from utils.raft.core.ready import Compaction, HardState, RaftRole, SnapshotInstalled
 
 
-def test_a_snapshot_takes_the_place_of_a_log_that_it_goes_beyond_figure_13() -> None:
+def test_a_snapshot_replaces_a_shorter_log_figure_13() -> None:
     bench = Bench(term=2, log=entries_of(1, 1))
     bench.append(term=2, prev=(2, 1), commit=1)
     bench.core.step(RaftMessage("b", "a", InstallSnapshotRequest(2, 5, 2, b"", 0, b"state", done=True)))
@@ -20,13 +20,13 @@ def test_a_snapshot_takes_the_place_of_a_log_that_it_goes_beyond_figure_13() -> 
     assert bench.committed == [*entries_of(1), *entries_of(2, first_index=6)]
 
 
-def test_a_snapshot_takes_the_place_of_entries_that_contradict_it_figure_13() -> None:
+def test_a_snapshot_replaces_conflicting_entries_figure_13() -> None:
     bench = Bench(term=2, log=entries_of(1, 1, 1, 1))
     assert bench.install(term=3, last=(3, 2), data=b"state").done
     assert (bench.core.last_index, bench.log) == (3, [])
 
 
-def test_an_older_snapshot_does_not_take_the_state_back_figure_13() -> None:
+def test_an_older_snapshot_does_not_roll_the_state_back_figure_13() -> None:
     bench = Bench(term=1)
     bench.append(term=1, entries=entries_of(1, 1, 1), commit=3)
     assert bench.install(term=1, last=(2, 1), data=b"sta", done=False).done
@@ -35,7 +35,7 @@ def test_an_older_snapshot_does_not_take_the_state_back_figure_13() -> None:
     assert bench.snapshot == RaftSnapshot()
 
 
-def test_chunks_are_put_together_in_order_figure_13() -> None:
+def test_chunks_are_assembled_in_order_figure_13() -> None:
     bench = Bench(term=1)
     assert bench.install(term=1, last=(5, 1), data=b"012", done=False) == InstallSnapshotResponse(1, 5, 3, done=False)
     # Duplicated and out-of-order chunks are ignored, and the response reports the expected offset.
@@ -45,7 +45,7 @@ def test_chunks_are_put_together_in_order_figure_13() -> None:
     assert bench.snapshot == RaftSnapshot(5, 1, b"", b"012345")
 
 
-def test_a_newer_snapshot_begins_anew_and_an_older_one_is_forgotten_figure_13() -> None:
+def test_a_newer_snapshot_discards_the_chunks_of_an_older_one_figure_13() -> None:
     bench = Bench(term=1)
     bench.install(term=1, last=(5, 1), data=b"012", done=False)
     assert bench.install(term=1, last=(7, 1), data=b"ab", done=False).offset == 2
@@ -68,7 +68,7 @@ def test_a_leader_of_an_older_term_installs_nothing_figure_13() -> None:
     assert bench.core.leader_id is None
 
 
-def test_a_chunk_tells_who_leads_and_restarts_the_election_timeout_5_2() -> None:
+def test_a_chunk_identifies_the_leader_and_restarts_the_election_timeout_5_2() -> None:
     bench = Bench(term=1)
     bench.tick(ELECTION_TICKS - 1)
     bench.install(term=2, last=(5, 1), data=b"", done=False)

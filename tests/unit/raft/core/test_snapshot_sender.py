@@ -31,17 +31,17 @@ def chunk(bench: Bench) -> InstallSnapshotRequest:
     return bench.sent_to("c", InstallSnapshotRequest)[-1]
 
 
-def got(bench: Bench, offset: int, *, done: bool = False, index: int = 5) -> list[RaftMessage]:
+def acknowledge_chunks(bench: Bench, offset: int, *, done: bool = False, index: int = 5) -> list[RaftMessage]:
     return bench.receive("c", InstallSnapshotResponse(bench.core.current_term, index, offset, done=done))
 
 
-def test_a_follower_that_needs_forgotten_entries_gets_a_snapshot_7() -> None:
+def test_a_follower_that_needs_compacted_entries_gets_a_snapshot_7() -> None:
     bench = leader_of_a_new_node()
     assert bench.needs_snapshot
     assert chunk(bench) == InstallSnapshotRequest(2, 5, 1, b"", 0, b"0123", done=False)
 
 
-def test_the_snapshot_is_asked_for_once() -> None:
+def test_the_snapshot_is_requested_once() -> None:
     bench = Bench(term=1, snapshot=OF_FIVE, log=entries_of(1, first_index=6))
     bench.campaign_and_win()
     bench.reject("c", rejected_index=6, conflict_index=1)
@@ -54,56 +54,56 @@ def test_the_snapshot_is_asked_for_once() -> None:
 
 def test_chunks_follow_one_another_as_they_are_acknowledged_figure_13() -> None:
     bench = leader_of_a_new_node()
-    got(bench, 4)
+    acknowledge_chunks(bench, 4)
     assert (chunk(bench).offset, chunk(bench).data, chunk(bench).done) == (4, b"4567", False)
-    got(bench, 8)
+    acknowledge_chunks(bench, 8)
     assert (chunk(bench).offset, chunk(bench).data, chunk(bench).done) == (8, b"89", True)
-    got(bench, 10, done=True)
+    acknowledge_chunks(bench, 10, done=True)
     [request] = bench.sent_to("c", AppendEntriesRequest)
     assert request.prev_log_index == 5
     assert [entry.index for entry in request.entries] == [6, 7, 8, 9]
 
 
-def test_late_answers_do_not_disturb_a_snapshot() -> None:
+def test_delayed_responses_do_not_disturb_a_snapshot_transfer() -> None:
     bench = leader_of_a_new_node()
-    got(bench, 4)
-    assert got(bench, 4) == []
-    assert got(bench, 8, index=4) == []
+    acknowledge_chunks(bench, 4)
+    assert acknowledge_chunks(bench, 4) == []
+    assert acknowledge_chunks(bench, 8, index=4) == []
     bench.reject("c", rejected_index=8, conflict_index=1)
     assert bench.sent == []
     # A response from an older term is ignored.
     assert bench.receive("c", InstallSnapshotResponse(1, 5, 10, done=True)) == []
     assert bench.receive("c", AppendEntriesResponse(1, success=True, match_index=9)) == []
-    got(bench, 8)
+    acknowledge_chunks(bench, 8)
     assert chunk(bench).offset == 8
 
 
-def test_a_follower_that_has_lost_the_beginning_gets_it_again() -> None:
+def test_a_follower_that_lost_the_first_chunks_gets_them_again() -> None:
     bench = leader_of_a_new_node()
-    got(bench, 8)
-    got(bench, 0)
+    acknowledge_chunks(bench, 8)
+    acknowledge_chunks(bench, 0)
     assert chunk(bench).offset == 0
 
 
-def test_a_snapshot_that_was_sent_is_not_taken_for_installed_5_3() -> None:
+def test_a_sent_snapshot_does_not_count_as_installed_5_3() -> None:
     bench = leader_of_a_new_node()
-    got(bench, 4)
-    got(bench, 8)
+    acknowledge_chunks(bench, 4)
+    acknowledge_chunks(bench, 8)
     bench.accept("c", 0)
     assert bench.sent_to("c", AppendEntriesRequest) == []
     bench.tick(HEARTBEAT_TICKS)
     assert [request.entries for request in bench.sent_to("c", AppendEntriesRequest)] == [()]
 
 
-def test_whoever_gets_a_snapshot_hears_heartbeats_and_confirms_reads() -> None:
+def test_a_follower_receiving_a_snapshot_gets_heartbeats_and_confirms_reads() -> None:
     bench = leader_of_a_new_node()
     bench.tick(HEARTBEAT_TICKS)
     [heartbeat] = bench.sent_to("c", AppendEntriesRequest)
     assert (heartbeat.prev_log_index, heartbeat.prev_log_term) == (0, 0)
     bench.core.request_read()
     bench.drain()
-    [question] = bench.sent_to("c", AppendEntriesRequest)
-    assert question.read_id == 1
+    [probe] = bench.sent_to("c", AppendEntriesRequest)
+    assert probe.read_id == 1
     bench.accept("c", 0, read_id=1)
     assert bench.confirmed_reads == [1]
 
@@ -115,14 +115,14 @@ def test_a_follower_that_has_caught_up_by_itself_needs_no_snapshot_any_more() ->
     assert [entry.index for entry in request.entries] == [7, 8, 9]
 
 
-def test_the_log_waits_for_whoever_gets_a_snapshot() -> None:
+def test_compaction_waits_for_a_follower_receiving_a_snapshot() -> None:
     """Otherwise a follower that is slower than compaction would need one snapshot after another."""
     bench = leader_of_a_new_node()
     bench.accept("b", 9)
     bench.core.compact(8)
     bench.drain()
     assert bench.base.index == 5
-    got(bench, 10, done=True)
+    acknowledge_chunks(bench, 10, done=True)
     [request] = bench.sent_to("c", AppendEntriesRequest)
     assert request.prev_log_index == 5
     bench.core.compact(8)
@@ -130,7 +130,7 @@ def test_the_log_waits_for_whoever_gets_a_snapshot() -> None:
     assert bench.base.index == 8
 
 
-def test_the_log_does_not_wait_for_whoever_is_away() -> None:
+def test_compaction_does_not_wait_for_an_unavailable_follower() -> None:
     bench = leader_of_a_new_node()
     for _ in range(3):
         bench.tick(ELECTION_TICKS)

@@ -15,7 +15,7 @@ from utils.raft.core.ready import HardState, RaftRole, TransferGivenUp
 from utils.raft.errors import NotLeaderError, TransferFailedError
 
 
-def test_without_a_target_it_goes_to_whoever_is_most_caught_up_and_not_away_3_10() -> None:
+def test_the_default_target_is_the_most_caught_up_active_voter_3_10() -> None:
     bench = leader()
     bench.propose(b"x")
     bench.accept("c", 2)
@@ -26,7 +26,7 @@ def test_without_a_target_it_goes_to_whoever_is_most_caught_up_and_not_away_3_10
     assert bench.core.transfer_leadership() == "b"
 
 
-def test_a_target_that_has_the_whole_log_is_told_at_once_3_10() -> None:
+def test_a_target_with_the_whole_log_gets_timeout_now_immediately_3_10() -> None:
     bench = leader()
     assert bench.core.transfer_leadership("c") == "c"
     bench.drain()
@@ -46,7 +46,7 @@ def test_a_target_that_lags_is_brought_up_to_date_first_3_10() -> None:
     assert bench.sent_to("b", TimeoutNowRequest) == [TimeoutNowRequest(1)]
 
 
-def test_no_proposal_is_taken_meanwhile_3_10() -> None:
+def test_proposals_are_refused_during_a_transfer_3_10() -> None:
     bench = leader()
     bench.core.transfer_leadership("b")
     assert not bench.is_ready()
@@ -62,14 +62,14 @@ def test_no_proposal_is_taken_meanwhile_3_10() -> None:
     assert bench.confirmed_reads == [1]
 
 
-def test_what_the_target_was_told_is_repeated_with_the_heartbeats() -> None:
+def test_timeout_now_is_repeated_with_each_heartbeat() -> None:
     bench = leader()
     bench.core.transfer_leadership("b")
     bench.tick(2 * HEARTBEAT_TICKS)
     assert len(bench.sent_to("b", TimeoutNowRequest)) == 3
 
 
-def test_a_transfer_is_given_up_after_the_longest_election_timeout_3_10() -> None:
+def test_a_transfer_is_aborted_after_the_maximum_election_timeout_3_10() -> None:
     bench = leader()
     bench.core.transfer_leadership("b")
     bench.drain()
@@ -84,7 +84,7 @@ def test_a_transfer_is_given_up_after_the_longest_election_timeout_3_10() -> Non
     assert bench.core.propose([b"x"]) == range(2, 3)
 
 
-def test_another_target_takes_the_place_of_the_first() -> None:
+def test_a_new_transfer_replaces_the_one_in_progress() -> None:
     bench = leader()
     bench.core.transfer_leadership("b")
     bench.core.transfer_leadership("c")
@@ -100,24 +100,24 @@ def test_only_another_voter_can_take_over(target: str) -> None:
     assert bench.is_ready()
 
 
-def test_who_leads_or_hears_a_leader_votes_for_nobody_but_in_a_transfer_3_10() -> None:
+def test_a_node_with_a_leader_votes_only_during_a_transfer_3_10() -> None:
     follower = Bench(term=1)
     follower.follow("b")
     for bench in (leader(), follower):
         assert bench.receive("c", RequestVoteRequest(2, 1, 1)) == []
         request = RequestVoteRequest(2, 1, 1, leadership_transfer=True)
-        assert bench.answer_to("c", request, RequestVoteResponse) == RequestVoteResponse(2, granted=True)
+        assert bench.response_to("c", request, RequestVoteResponse) == RequestVoteResponse(2, granted=True)
         assert bench.role() is RaftRole.FOLLOWER
 
 
-def test_a_cluster_of_one_has_nobody_to_hand_over_to() -> None:
+def test_a_cluster_of_one_cannot_transfer_leadership() -> None:
     bench = Bench(voters=("a",))
     bench.tick(ELECTION_TICKS)
-    with pytest.raises(TransferFailedError, match="no other voter answers"):
+    with pytest.raises(TransferFailedError, match="no other voter is responding"):
         bench.core.transfer_leadership()
 
 
-def test_the_target_starts_an_election_at_once_without_asking_first_3_10() -> None:
+def test_the_target_starts_an_election_immediately_without_a_pre_vote_3_10() -> None:
     bench = Bench(term=1, log=entries_of(1))
     bench.follow("b", term=2)
     sent = bench.receive("b", TimeoutNowRequest(2))
@@ -130,12 +130,12 @@ def test_the_target_starts_an_election_at_once_without_asking_first_3_10() -> No
 
 def test_a_transfer_wins_no_vote_for_a_shorter_log_5_4_1() -> None:
     bench = Bench(term=1, log=entries_of(1, 1))
-    answer = bench.answer_to("c", RequestVoteRequest(2, 1, 1, leadership_transfer=True), RequestVoteResponse)
-    assert not answer.granted
+    response = bench.response_to("c", RequestVoteRequest(2, 1, 1, leadership_transfer=True), RequestVoteResponse)
+    assert not response.granted
 
 
 @pytest.mark.parametrize(("sender", "term"), [("c", 2), ("b", 1)])
-def test_only_the_leader_of_the_term_can_ask_to_take_over(sender: str, term: int) -> None:
+def test_timeout_now_is_accepted_only_from_the_current_leader(sender: str, term: int) -> None:
     bench = Bench(term=1)
     bench.follow("b", term=2)
     assert bench.receive(sender, TimeoutNowRequest(term)) == []
