@@ -7,8 +7,8 @@ from utils.config import ConfigError, variable
 from utils.engines import ENGINES, RAFT
 from utils.etcd.config import EtcdConfig
 
-# Shorter than a replica's, so that the node with DB_ROLE=primary asks for votes first. It still has to be elected like
-# every other node, and it cannot depose a primary that the others hear.
+# Shorter than a replica's timeout, so that the node with DB_ROLE=primary becomes a candidate first. It must still win
+# the election, and it cannot depose a primary whose heartbeats reach the other nodes.
 HINTED_ELECTION_TIMEOUT_MS = 225
 
 
@@ -16,22 +16,22 @@ HINTED_ELECTION_TIMEOUT_MS = 225
 class DatabaseConfig(EtcdConfig):
     node_id: str = variable("DB_NODE_ID")
     port: int = variable("DB_PORT", default=50052, minimum=1, maximum=65535)
-    # They may leave out this node. Then its host is its name.
+    # DB_PEERS may omit this node. Its host name is then its node id.
     peers: dict[str, str] = variable("DB_PEERS")
     cluster_id: str = variable("CLUSTER_ID", default="db_node")
-    # Keeps the database's log.
+    # The consensus engine that stores the database's log.
     engine: str = variable("STORE", default=RAFT, choices=ENGINES)
-    # Has an effect only on the first election by Raft.
+    # A hint that affects only the first Raft election.
     role: str = variable("DB_ROLE", default="replica", choices=("primary", "replica"))
-    # DB_PEERS has to name so many nodes. A majority of fewer would not be a majority.
+    # DB_PEERS must list this many nodes, so that an incomplete list cannot shrink the quorum.
     node_count: int = variable("DB_NODE_COUNT", default=3, minimum=1, maximum=9)
     # host:port of every executor.
     order_executor: tuple[str, ...] = variable("ORDER_EXECUTOR")
-    # For how long a reservation waits for its decision before the primary asks for it.
+    # How long a reservation may stay in doubt before the primary asks the executors for the decision.
     in_doubt_s: float = variable("IN_DOUBT_S", default=5.0, minimum=0.05, maximum=3_600)
 
     def __post_init__(self) -> None:
-        # Only if one is missing, it is this node. Otherwise a name is wrong.
+        # Add this node only if exactly one peer is missing. Any other mismatch is a configuration error.
         if self.node_id not in self.peers and len(self.peers) == self.node_count - 1:
             object.__setattr__(self, "peers", {**self.peers, self.node_id: f"{self.node_id}:{self.port}"})
         super().__post_init__()
@@ -41,7 +41,7 @@ class DatabaseConfig(EtcdConfig):
 
     @property
     def consensus(self) -> EtcdConfig:
-        """The settings of consensus, with the effect of DB_ROLE."""
+        """The consensus settings, with a shorter election timeout if DB_ROLE is primary."""
         if self.role == "replica":
             return self
         timeout_ms = max(3 * self.heartbeat_interval_ms, min(self.election_timeout_ms, HINTED_ELECTION_TIMEOUT_MS))

@@ -1,4 +1,4 @@
-"""The replicated database: the commands in its log, and what every node does with each of them."""
+"""The database's replicated state machine, and the commands in its log."""
 
 from collections.abc import Iterable
 from typing import assert_never
@@ -20,13 +20,13 @@ from utils.two_phase_commit.participant import MemoryRecords, ParticipantCore, P
 class Write(msgspec.Struct, frozen=True, tag=True):
     key: str
     value: Value
-    # None: at any version. 0: only if the key was never written.
+    # None writes unconditionally. 0 writes only if the key does not exist.
     expected_version: int | None
     request_id: RequestId
 
 
 class WriteAll(msgspec.Struct, frozen=True, tag=True):
-    """Writes all values, at any version, or none."""
+    """Writes all values atomically, without checking their versions."""
 
     values: dict[str, Value]
     request_id: RequestId
@@ -39,13 +39,13 @@ class DecrementStock(msgspec.Struct, frozen=True, tag=True):
 
 
 class Seed(msgspec.Struct, frozen=True, tag=True):
-    """Writes only the keys that were never written."""
+    """Writes only the keys that do not exist yet."""
 
     integers: dict[str, int]
 
 
 class OrderedCopies(msgspec.Struct, frozen=True):
-    """The copies that an attempt needs."""
+    """The copies that one attempt of an order needs to reserve."""
 
     attempt: Attempt
     position: int
@@ -63,7 +63,7 @@ class Decide(msgspec.Struct, frozen=True, tag=True):
 
 
 class Restock(msgspec.Struct, frozen=True, tag=True):
-    """An operator takes a committed order back. Its copies return to the shelf, once for each order id."""
+    """Returns the copies of a refunded order to the inventory. Idempotent by order id."""
 
     order_id: str
     position: int
@@ -72,7 +72,7 @@ class Restock(msgspec.Struct, frozen=True, tag=True):
 
 
 class RaiseEpoch(msgspec.Struct, frozen=True, tag=True):
-    """A node starts to lead the executors by Bully."""
+    """Starts a new epoch for an executor that has won a Bully election."""
 
     expected_number: int
     node_id: str
@@ -80,14 +80,14 @@ class RaiseEpoch(msgspec.Struct, frozen=True, tag=True):
 
 
 class RecordDecisions(msgspec.Struct, frozen=True, tag=True):
-    """Takes effect only if `epoch` is still the executors' epoch."""
+    """Appends to the executors' decision log, but only if `epoch` is still their current epoch."""
 
     epoch: Epoch
     commands: tuple[DecisionCommand, ...]
 
 
 Command = Write | WriteAll | DecrementStock | Seed | Prepare | Decide | Restock | RaiseEpoch | RecordDecisions
-# The results of the commands, in their order. RecordDecisions returns the present epoch if its own is over.
+# One result for each command of a RecordDecisions. If its epoch is stale, the result is the current Epoch instead.
 Recorded = tuple[OrderDecision | None, ...]
 Result = WriteResult | None | tuple[Vote, ...] | tuple[Acknowledgement, ...] | EventHistory | Epoch | Recorded
 
@@ -96,18 +96,18 @@ encode = COMMAND.encode
 
 
 class _State(msgspec.Struct):
-    """What a snapshot holds. The reservations follow from the records of prepared orders."""
+    """The content of a snapshot. Reservations are rebuilt from the records of prepared orders."""
 
     stored: dict[str, Stored]
     clients: dict[str, Answered]
     records: dict[str, Record[Quantities]]
     finished_below: int
-    # Only for executors that elect their leader by Bully.
+    # `epoch` and `decisions` are used only if the executors elect their leader by Bully.
     epoch: Epoch = NO_EPOCH
     decisions: bytes | None = None
-    # Of all attempts, forgotten ones too.
+    # The highest epoch of any attempt, including garbage-collected ones.
     highest_epoch: int = 0
-    # Orders whose copies an operator has put back.
+    # The ids of the orders that were restocked, from OrderIds.dump.
     restocked: bytes = b""
 
 
@@ -115,7 +115,7 @@ SNAPSHOT: Format[_State] = Format("a snapshot of the database", _State, version=
 
 
 class DatabaseMachine:
-    """A utils.raft StateMachine. Its attributes may be read between two calls of `apply`."""
+    """A utils.raft StateMachine. Its public attributes may be read between calls of `apply`."""
 
     def __init__(self) -> None:
         self._load(_State({}, {}, {}, 0))
@@ -124,13 +124,13 @@ class DatabaseMachine:
         held = [record.work for record in state.records.values() if record.work is not None]
         self.keyspace = Keyspace(state.stored, held)
         self.records = MemoryRecords(state.records, state.finished_below)
-        # The epoch and the decisions of executors by Bully.
+        # The epoch and decision log of executors that elect their leader by Bully.
         self.executors = FencedLog(state.epoch, state.decisions)
         self._participant = ParticipantCore(self.keyspace, self.records, host=DATABASE)
         self._requests = RememberedRequests(state.clients)
         self._highest_epoch = state.highest_epoch
         self._see(record.attempt for record in state.records.values())
-        # Kept for ever, because a refund may be repeated at any time.
+        # Never garbage-collected, because a refund may be retried at any time.
         self._restocked = OrderIds(state.restocked)
 
     def snapshot(self) -> bytes:
@@ -173,7 +173,7 @@ class DatabaseMachine:
             case Restock():
                 return self._restock(command)
             case RaiseEpoch(expected_number, node_id, incarnation):
-                # The epoch must also rise above the terms of executors that elected by Raft before.
+                # The new epoch must exceed any Raft term that the executors used as an epoch before switching to Bully.
                 return self.executors.raise_epoch(expected_number, node_id, incarnation, above=self._highest_epoch)
             case RecordDecisions(epoch, commands):
                 return self.executors.record(epoch, commands)
@@ -194,7 +194,7 @@ class DatabaseMachine:
         return result
 
     def _restock(self, command: Restock) -> EventHistory | Refusal:
-        """Returns the same story when it is repeated."""
+        """Idempotent: a retry changes nothing and returns the same event history."""
         order_id = command.order_id
         if order_id not in self._restocked:
             if not self._is_committed(order_id, command.position):
@@ -205,7 +205,7 @@ class DatabaseMachine:
         return append_event((), DATABASE, "restocked", unpack_clock(command.clock))
 
     def _is_committed(self, order_id: str, position: int) -> bool:
-        """Believes the caller if the order is finished and forgotten."""
+        """Trusts the caller if the order was fully acknowledged and its record has been garbage-collected."""
         if (record := self.records.get(order_id)) is None:
             return 0 < position < self.records.finished_below
         return record.phase is Phase.COMMITTED

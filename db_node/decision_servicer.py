@@ -1,4 +1,4 @@
-"""DecisionLogService: the database keeps the epoch and the decisions of executors that elect their leader by Bully."""
+"""DecisionLogService: stores the epoch and the commit decisions of executors that elect their leader by Bully."""
 
 from typing import Any
 
@@ -15,7 +15,7 @@ PAGE = 1_000
 
 
 class DecisionLogServicer(decision_log_pb2_grpc.DecisionLogServiceServicer):
-    """Every method raises NotLeader on a replica, and Unavailable if the outcome of a command is not known."""
+    """Every method raises NotLeader on a replica, and Unavailable if a command's outcome is unknown."""
 
     def __init__(self, node: Consensus, machine: DatabaseMachine) -> None:
         self._node = node

@@ -1,8 +1,8 @@
-"""Measures how old this node's data can be, without any wall clock.
+"""Computes an upper bound on the staleness of this node's data, without a wall clock.
 
-The primary confirms its leadership. Then it has everything that was committed before it asked. A replica asks the
-primary which index it has applied. Once the replica has applied as much, it has everything that the primary had then.
-Both count from the moment of asking, on this process's monotonic clock, so time on the way counts as age.
+The primary confirms its leadership, which proves that it has everything committed before the confirmation began. A
+replica asks the primary for its applied index. Once the replica has applied that index, it is as fresh as the primary
+was. Both measure from the start of the request on the local monotonic clock, so network delay counts as staleness.
 """
 
 import asyncio
@@ -17,8 +17,7 @@ from utils.rpc.errors import ServiceError
 
 INTERVAL_S = 0.5
 ASK_TIMEOUT_S = 1.0
-# Answers that this node has not caught up with. With more, the newest are left out, because the oldest comes true
-# first.
+# The limit on samples that this replica has not caught up with. New ones are dropped, as the oldest is reached first.
 _PENDING_MAX = 16
 _STALE_MS_MAX = 2**32 - 1
 
@@ -26,25 +25,24 @@ _STALE_MS_MAX = 2**32 - 1
 class Freshness:
     def __init__(self, node: Consensus) -> None:
         self._node = node
-        # Everything that was committed before this moment is applied here.
+        # Everything committed before this time has been applied on this node.
         self._fresh_at = float("-inf")
-        # (moment, index): the data was fresh at the moment if the index is applied here.
+        # Samples of (time, index): once this node has applied the index, its data is fresh as of that time.
         self._pending: deque[tuple[float, int]] = deque()
-        # By the address of a node that was the primary.
+        # Channels to current and former primaries, by address.
         self._channels: dict[str, Channel] = {}
 
     @property
     def stale_ms(self) -> int | None:
-        """The greatest age that the data can have. None if it was never measured."""
+        """An upper bound on the data's staleness, or None if it has not been measured yet."""
         self._catch_up()
         stale_ms = (asyncio.get_running_loop().time() - self._fresh_at) * 1_000
         return int(stale_ms) + 1 if stale_ms < _STALE_MS_MAX else None
 
     async def run(self) -> None:
-        """Runs until it is cancelled."""
         try:
             while True:
-                # Without an answer from a primary, the data grows older.
+                # While no primary responds, the staleness bound keeps growing.
                 with contextlib.suppress(RaftError, ServiceError):
                     await self.measure()
                 await asyncio.sleep(INTERVAL_S)
@@ -52,8 +50,8 @@ class Freshness:
             await asyncio.gather(*(channel.close() for channel in self._channels.values()))
 
     async def measure(self) -> None:
-        """Raises RaftError and ServiceError."""
-        # If nobody asks for the age, the pending answers would fill up, and newer ones would be left out.
+        """Takes one sample of the staleness. Raises RaftError or ServiceError."""
+        # Drain old samples here too. If nobody reads `stale_ms`, they would pile up and new ones would be dropped.
         self._catch_up()
         status = self._node.status
         asked_at = asyncio.get_running_loop().time()

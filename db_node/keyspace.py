@@ -1,4 +1,4 @@
-"""Keys, each with a typed value and a version; and the copies of each book that undecided orders have reserved."""
+"""The key-value store: typed, versioned values, and the copies of each book that undecided orders have reserved."""
 
 import enum
 from bisect import bisect_left, bisect_right, insort
@@ -13,16 +13,16 @@ from utils.two_phase_commit.messages import Attempt, VoteKind
 from utils.two_phase_commit.participant import HoldResult
 
 KEYS_MAX = 100_000
-# The largest number that a read can answer.
+# The largest stock that fits into the int64 of a read response.
 COPIES_MAX = 2**63 - 1
 
 Value = int | str
-# Copies by title.
+# The number of copies, by title.
 Quantities = dict[str, int]
 
 
 class Entry(msgspec.Struct, frozen=True):
-    """What a read says of a key. `reserved` copies are part of the stock."""
+    """The result of reading a key. For a stock key, `value` includes the `reserved` copies."""
 
     key: str
     value: Value
@@ -32,7 +32,7 @@ class Entry(msgspec.Struct, frozen=True):
 
 class Stored(msgspec.Struct, frozen=True):
     value: Value
-    # 1 after the first write. It grows by one with each further write.
+    # 1 after the first write, and incremented by each further write.
     version: int
 
 
@@ -57,7 +57,7 @@ class RefusalReason(enum.StrEnum):
 
 
 class Refusal(msgspec.Struct, frozen=True, tag=True):
-    """Nothing was changed."""
+    """The result of a write that was refused and changed nothing."""
 
     reason: RefusalReason
     message: str
@@ -67,11 +67,11 @@ WriteResult = Written | StockLeft | Refusal
 
 
 class Keyspace:
-    """Also the ResourceManager of the database as a participant. For every book, 0 <= reserved <= stock."""
+    """The store, and its ResourceManager in two-phase commit. Invariant: 0 <= reserved <= stock for every book."""
 
     def __init__(self, stored: dict[str, Stored], held: Iterable[Quantities] = ()) -> None:
-        """`held` is what each undecided order has reserved."""
-        # By key. Read only.
+        """`held` has the reservations of each undecided order."""
+        # Callers must not modify this dictionary.
         self.stored = stored
         self._keys = sorted(stored)
         self._reserved: Counter[str] = Counter()
@@ -102,7 +102,7 @@ class Keyspace:
         return self._put(key, value)
 
     def write_all(self, values: Mapping[str, Value]) -> Written | Refusal:
-        """Writes all of them, or none. Returns the highest of the new versions."""
+        """Writes all values atomically. Returns the highest of the new versions."""
         refusals = (self._refuse_value(key, value, self.stored.get(key)) for key, value in values.items())
         refusal = next(filter(None, refusals), None) or self._refuse_new(len(values.keys() - self.stored.keys()))
         return refusal or Written(max(self._put(key, value).version for key, value in values.items()))
@@ -120,7 +120,7 @@ class Keyspace:
         return StockLeft(left, self._put(key, left).version)
 
     def restock(self, quantities: Quantities) -> Refusal | None:
-        """Puts all these copies back on the shelf, or none."""
+        """Returns the copies to the inventory atomically."""
         after: dict[str, int] = {}
         for key, quantity in _by_key(quantities).items():
             entry = self.get(key)
@@ -140,7 +140,7 @@ class Keyspace:
                 self._put(key, value)
 
     def hold(self, attempt: Attempt, work: Quantities) -> HoldResult:
-        """Reserves the copies. Says BUSY if they could suffice once other orders give theirs back."""
+        """Reserves the copies. Votes BUSY if the stock is sufficient, but other orders have reserved too much of it."""
         reasons: list[Reason] = []
         busy = False
         for title, quantity in work.items():

@@ -1,4 +1,4 @@
-"""What the database measures."""
+"""The database's metrics."""
 
 import heapq
 from collections.abc import Sequence
@@ -11,12 +11,12 @@ from utils.observe import metrics
 from utils.observe.metrics import Figure
 from utils.raft.consensus import Consensus
 
-# A label for every book would be too many.
+# Only the books with the fewest free copies are reported, to limit label cardinality.
 BOOKS_SHOWN: Final = 10
 
 
 def watch(node: Consensus, machine: DatabaseMachine) -> None:
-    """Only the primary tells of the stock, so that each book is told of once."""
+    """Registers the stock gauges. Only the primary reports values, so that no book is counted twice."""
 
     def books() -> Sequence[Entry]:
         return machine.keyspace.scan(STOCK_PREFIX, "", KEYS_MAX)[0] if node.status.ready else ()

@@ -33,7 +33,7 @@ _WAY_OUT = "nothing moves the stock there; to begin with the catalogue's, stop t
 
 class DatabaseNode:
     def __init__(self, config: DatabaseConfig, books: Sequence[CatalogueBook]) -> None:
-        """Writes the stock and the price of each of the books, unless they were written before."""
+        """`books` provides the initial stock and prices. Existing keys are not overwritten."""
         self._books = books
         self.machine = DatabaseMachine()
         claim(Path(config.data_dir), "engine", "STORE", config.engine, _WAY_OUT)
@@ -74,7 +74,7 @@ class DatabaseNode:
             await self._executors.close()
 
     async def _tell_health(self) -> None:
-        """The node is healthy while it knows a primary."""
+        """Reports the node as healthy while it knows a primary."""
         while True:
             leader_id = self.consensus.status.leader_id
             await self._server.set_serving(leader_id is not None)

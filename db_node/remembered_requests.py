@@ -1,14 +1,13 @@
-"""Remembers the answer to the last request of each client, so that a repeated request is not carried out again.
+"""Deduplicates writes: stores the result of each client's last request, so that a retry is not executed again.
 
-A client has one request at a time in flight under its id. (`DatabaseClient` uses many ids.) So it can only repeat the
-last one.
+Each client id has at most one request in flight (`DatabaseClient` uses many ids), so only the last can be retried.
 """
 
 import msgspec
 
 from db_node.keyspace import Refusal, RefusalReason, WriteResult
 
-# A client is forgotten when so many others have written after it. By then it has long stopped repeating its request.
+# A client is evicted once this many others have written after it. By then it has long stopped retrying.
 CLIENTS_MAX = 10_000
 
 
@@ -25,11 +24,11 @@ class Answered(msgspec.Struct, frozen=True):
 
 class RememberedRequests:
     def __init__(self, clients: dict[str, Answered]) -> None:
-        """`clients` are by client id. The one that wrote longest ago comes first."""
+        """`clients` is keyed by client id, with the least recent writer first."""
         self.clients = clients
 
     def recall(self, request_id: RequestId) -> WriteResult | None:
-        """Returns the answer to a repeated request, and None for a new one."""
+        """Returns the stored result for a retry, a Refusal for an outdated request, and None for a new one."""
         answered = self.clients.get(request_id.client_id)
         if answered is None or request_id.sequence > answered.sequence:
             return None

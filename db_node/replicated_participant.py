@@ -1,4 +1,4 @@
-"""The database as a participant of two-phase commit. Its answers are what the cluster has committed."""
+"""The database as a participant in two-phase commit. It votes and acknowledges only after the command is replicated."""
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
@@ -27,7 +27,7 @@ TIMEOUT_S = 5.0
 class ReplicatedParticipant:
     """A LocalParticipant (utils.two_phase_commit.io.participant_service).
 
-    Raises NotLeader on a replica, and Unavailable if the outcome of a command is not known.
+    Raises NotLeader on a replica, and Unavailable if a command's outcome is unknown.
     """
 
     def __init__(self, node: Consensus, machine: DatabaseMachine) -> None:
@@ -52,7 +52,7 @@ class ReplicatedParticipant:
         return Compensated(story=story)
 
     async def in_doubt(self) -> Sequence[Attempt]:
-        """Only the primary asks about its attempts. It replicates the answers."""
+        """Empty on a replica: only the primary asks about in-doubt attempts, and it replicates the decisions."""
         return self._machine.records.in_doubt if self._node.status.ready else ()
 
     async def story(self, order_id: str) -> EventHistory:
@@ -67,7 +67,7 @@ class ReplicatedParticipant:
 
 
 def _copies(items: Iterable[PricedItem]) -> Quantities:
-    """An order may have several items with the same title."""
+    """Sums the quantities by title, because an order may list a title more than once."""
     quantities: Counter[str] = Counter()
     for item in items:
         quantities[item.title] += item.quantity

@@ -28,13 +28,13 @@ TEXT_LENGTH_MAX = 4_096
 ENTRIES_MAX = 1_000
 RESERVATIONS_MAX = 1_000
 CLIENT_ID_LENGTH_MAX = 64
-# An entry of the log may have twice as much.
+# Half of the size limit of a log entry.
 WRITTEN_BYTES_MAX = 1024 * 1024
 _LAB_KEYS = (price_key(LAB_EDITION), stock_key(LAB_EDITION))
 
 
 class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
-    """Raises NotLeader on a replica, except for stale reads, and Unavailable if the outcome of a write is not known."""
+    """Raises NotLeader on a replica, except for stale reads, and Unavailable if a write's outcome is unknown."""
 
     def __init__(self, node: Consensus, machine: DatabaseMachine, freshness: Freshness) -> None:
         self._node = node
@@ -107,7 +107,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         return result
 
     async def _consistent(self, consistency: pb.Consistency.ValueType, context: Any) -> int | None:
-        """Makes the machine as fresh as asked. Returns how old its data can be."""
+        """Waits until a read would have the requested consistency. Returns the staleness bound in ms, if known."""
         if consistency == pb.CONSISTENCY_STALE:
             return self._freshness.stale_ms
         if consistency != pb.CONSISTENCY_LINEARIZABLE:
@@ -134,13 +134,12 @@ def _entry(entry: Entry) -> pb.Entry:
 
 
 def _check_key(key: str) -> None:
-    """Raises InvalidArgument."""
     if not 1 <= len(key) <= KEY_LENGTH_MAX:
         raise InvalidArgument(f"a key has from 1 to {KEY_LENGTH_MAX} characters")
 
 
 def _check_writer(caller: Identity | None, key: str) -> None:
-    """Raises PermissionDenied if the lab, which runs beside a real shop, writes anything but its own books."""
+    """Raises PermissionDenied if the lab writes a key that is not its own. The lab may run beside a real shop."""
     if caller is not None and caller.service == LAB and not key.startswith(_LAB_KEYS):
         raise PermissionDenied(f"{caller.uri} writes only the price and the copies of its own books, and not {key!r}")
 

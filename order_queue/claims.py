@@ -1,15 +1,14 @@
-"""Which pending orders the executors' leader holds.
+"""Tracks which pending orders the executors' leader has claimed.
 
-Only the queue's leader keeps the claims, and it does not replicate them.
+Claims exist only on the queue's leader, and are not replicated. A new leader rebuilds them from the next poll.
 
-- Only the executor that polled with the highest epoch holds claims. A poll with a lower epoch is refused. A poll with a
-  higher epoch frees all claims of the earlier executor that it does not name.
-- A poll names every order that its executor holds. Exactly these orders are claimed, and then also those that the poll
-  hands out. If an answer is lost, the next poll does not name its orders, and so frees them.
-- Only the latest poll counts. An earlier poll that still waits hands out nothing and returns no orders. A delayed
-  duplicate of an earlier poll also becomes the latest, and can free orders that the executor holds. Nobody reads the
-  duplicate's answer. The executor's waiting poll ends at once, and its next poll names everything again.
-- A new leader of the queue starts without claims, and learns them from the executor's next poll.
+- Only the executor with the highest epoch holds claims. A poll with a lower epoch is refused.
+- Each poll lists the orders that its executor holds, and this list replaces all earlier claims, also those of an
+  earlier epoch. The orders that the poll hands out are then claimed too. If the response is lost, the next poll does
+  not list them, which releases them.
+- Only the latest poll hands out orders. An earlier poll that is still waiting returns an empty response.
+- A delayed duplicate of an earlier poll also becomes the latest, and can release orders that the executor holds. This
+  is harmless: nobody reads its response, the waiting poll returns immediately, and the next poll restores the claims.
 """
 
 from collections.abc import Collection, Iterable
@@ -30,13 +29,13 @@ class Claims:
 
     @property
     def held(self) -> Collection[str]:
-        """The claimed order ids. Some of these orders may have ended."""
+        """The ids of the claimed orders. Some of these orders may already be completed."""
         return self._held
 
     def begin(self, executor_id: str, epoch: int, held: Collection[str]) -> int:
-        """Makes this poll the latest, and returns its number.
+        """Registers a poll as the latest one, and returns its number.
 
-        Raises FailedPrecondition if a later executor leader has polled, or if another executor leads the same epoch.
+        Raises FailedPrecondition if `epoch` is stale, or if another executor has polled with the same epoch.
         """
         if epoch < self.epoch:
             raise FailedPrecondition(
@@ -55,15 +54,14 @@ class Claims:
         return self._poll
 
     def counts(self, poll: int) -> bool:
-        """Whether this poll is the latest."""
         return poll == self._poll
 
     def hand_out(self, poll: int, order_ids: Iterable[str]) -> None:
-        """Claims the orders that the answer to this poll carries."""
+        """Claims the orders that this poll's response will contain."""
         assert self.counts(poll), "only the latest poll hands out"
         self._held.update(order_ids)
 
     def forget(self) -> None:
-        """Frees all orders, and ends the waiting polls. For a node that does not lead the queue."""
+        """Releases all claims and invalidates waiting polls. Call it when this node is not the queue's leader."""
         self._held = set()
         self._poll += 1

@@ -1,6 +1,6 @@
-"""The commands in the queue's Raft log, and the results that the machine returns for them.
+"""The commands in the queue's Raft log, and the results that the state machine returns for them.
 
-docs/formats.md says how the format of a command may change.
+A command's tag and field names are stored. docs/formats.md explains how they may change.
 """
 
 import msgspec
@@ -12,10 +12,7 @@ from utils.formats import Format
 
 
 class Bounds(msgspec.Struct, frozen=True):
-    """How much the queue may hold.
-
-    The command carries the bounds, because nodes with different settings must reach the same result.
-    """
+    """The queue's capacity limits. Commands carry them, so that nodes with different settings get the same result."""
 
     pending_max: int
     unrecorded_max: int
@@ -25,39 +22,38 @@ class Enqueue(msgspec.Struct, frozen=True, tag=True):
     order: QueuedOrder
     fingerprint: bytes
     bounds: Bounds
-    # What happened during verification.
+    # The order's event history from verification.
     story: EventHistory = ()
-    # See OrderRecord.
+    # The encrypted delivery details. See `OrderRecord.delivery`.
     delivery: bytes = b""
 
 
 class RecordRejection(msgspec.Struct, frozen=True, tag=True):
-    """Verification has rejected the order, so it ends without having been pending."""
+    """Records an order that verification rejected. The order is completed without ever being pending."""
 
     order_id: str
     fingerprint: bytes
     reasons: tuple[Reason, ...]
     risk_score: int
     bounds: Bounds
-    # What happened during verification.
+    # The order's event history from verification.
     story: EventHistory = ()
 
 
-# The tag is the name in the log.
 class CompleteOrders(msgspec.Struct, frozen=True, tag="Complete"):
     results: tuple[OrderResult, ...]
 
 
 class MarkRecorded(msgspec.Struct, frozen=True, tag=True):
-    """PostgreSQL has all changes of ended orders up to this log index."""
+    """Notes that PostgreSQL has all changes to completed orders up to this log index."""
 
     up_to_index: int
 
 
 class Forget(msgspec.Struct, frozen=True, tag=True):
-    """Keeps only the ids of orders that ended at or before a log index and that PostgreSQL has.
+    """Evicts the records of orders that were completed by `up_to_index` and are stored in PostgreSQL.
 
-    One command forgets at most `orders_max` orders, the oldest first.
+    The queue keeps their ids. One command evicts at most `orders_max` orders, oldest first.
     """
 
     up_to_index: int
@@ -65,7 +61,7 @@ class Forget(msgspec.Struct, frozen=True, tag=True):
 
 
 class RequestRefund(msgspec.Struct, frozen=True, tag=True):
-    """An operator asks to refund an approved order."""
+    """An operator's request to refund an approved order."""
 
     order_id: str
     operator: str
@@ -73,51 +69,51 @@ class RequestRefund(msgspec.Struct, frozen=True, tag=True):
     restock: bool
     requested_at_ms: int
     bounds: Bounds
-    # The record from PostgreSQL, if the queue has forgotten the order.
+    # The record from PostgreSQL, if the queue has evicted the order.
     archived: OrderRecord | None = None
 
 
 class CompleteRefund(msgspec.Struct, frozen=True, tag=True):
-    """Payment has refunded the order, and the database has restocked the books if that was requested."""
+    """Records that payment has refunded the order, and that the database has restocked it if that was requested."""
 
     order_id: str
     refund_code: str
-    # What happened during the refund.
+    # The events of the refund, to append to the order's event history.
     story: EventHistory = ()
 
 
 class MarkSent(msgspec.Struct, frozen=True, tag=True):
-    """An operator has packed the order, to post it."""
+    """Marks an order as shipped."""
 
     order_id: str
-    # Without the log index, which the machine adds.
+    # The state machine fills in `sent_index`.
     sent: Sent
     bounds: Bounds
-    # The record from PostgreSQL, if the queue has forgotten the order.
+    # The record from PostgreSQL, if the queue has evicted the order.
     archived: OrderRecord | None = None
 
 
 class TakeBackSent(msgspec.Struct, frozen=True, tag=True):
-    """The order was marked as sent by mistake, and still has to be sent."""
+    """Marks an order as not shipped, to undo a mistaken MarkSent."""
 
     order_id: str
     bounds: Bounds
-    # The record from PostgreSQL, if the queue has forgotten the order.
+    # The record from PostgreSQL, if the queue has evicted the order.
     archived: OrderRecord | None = None
-    # Only the mark of this packing list is taken back; "": any mark.
+    # If set, the order is unmarked only if it was shipped with this packing list.
     packing_list: str = ""
 
 
 class ErasePersonalData(msgspec.Struct, frozen=True, tag=True):
-    """Only what the accounts need is kept of the order."""
+    """Erases an order's delivery details and customer hash, and keeps the data needed for accounting."""
 
     order_id: str
     bounds: Bounds
-    # The record from PostgreSQL, if the queue has forgotten the order. Without the data that is to be erased.
+    # The record from PostgreSQL with its personal data already removed, if the queue has evicted the order.
     archived: OrderRecord | None = None
 
 
-# What an operator wants of an order that has ended.
+# An operator's change to a completed order.
 Change = RequestRefund | MarkSent | TakeBackSent | ErasePersonalData
 Command = Enqueue | RecordRejection | CompleteOrders | MarkRecorded | Forget | CompleteRefund | Change
 
@@ -126,18 +122,18 @@ encode = COMMAND.encode
 
 
 class Registered(msgspec.Struct, frozen=True):
-    """The order's record. `is_new` is False if an earlier command made it."""
+    """The order's record. `is_new` is False if an earlier command created it."""
 
     record: OrderRecord
     is_new: bool
 
 
 class InArchive(msgspec.Struct, frozen=True):
-    """The order ended so long ago that only PostgreSQL has its record."""
+    """The order was evicted from the queue, so only PostgreSQL has its record."""
 
 
 class Full(msgspec.Struct, frozen=True):
-    """A new order or refund was refused, because the queue already holds `bound` of `what`."""
+    """The command was refused because the queue is full. `what` names the limit, and `bound` is its value."""
 
     what: str
     bound: int
@@ -168,7 +164,7 @@ class RefundCompleted(msgspec.Struct, frozen=True):
 
 
 class Changed(msgspec.Struct, frozen=True):
-    """The record of the order as the Change wants it. `is_new` is False if it was so before."""
+    """The order's record after a Change. `is_new` is False if the change was a no-op."""
 
     record: OrderRecord
     is_new: bool

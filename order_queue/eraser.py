@@ -1,6 +1,6 @@
 """Erases the personal data of old orders. Only the queue's leader does this.
 
-The age is measured by PostgreSQL's clock, from the moment in which the order's end was written there.
+An order's age is measured by PostgreSQL's clock, from the time when the completed order was written there.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ log = get_logger()
 
 _DAY_S: Final = 86_400.0
 _INTERVAL_S: Final = 60.0
-# For one interval, because the queue holds each of these records again for a while.
+# The limit per interval, because each erasure loads the order's record back into the queue's memory for a while.
 _ORDERS_MAX: Final = 500
 
 
@@ -32,7 +32,6 @@ class Eraser:
         self._age_s = after_days * _DAY_S
 
     async def run(self) -> None:
-        """Runs until it is cancelled."""
         while True:
             if self._node.status.ready:
                 try:

@@ -1,7 +1,6 @@
-"""FulfilmentService: operators list orders, mark them as sent, and erase personal data.
+"""FulfilmentService: operators list orders, mark them as shipped, and erase personal data.
 
-Marks and erasures are commands in the queue's log, as refunds are. So a second mark of an order changes nothing,
-whichever node leads.
+These changes are commands in the queue's log, so they stay idempotent across a change of leader.
 """
 
 import time
@@ -22,17 +21,18 @@ from utils.rpc.errors import FailedPrecondition, NotFound, Unavailable
 
 log = get_logger()
 
-# Keeps an answer well below the largest message. See validation.ORDER_BYTES_MAX.
+# Keeps a response well below the message size limit. See validation.ORDER_BYTES_MAX.
 _LISTED_MAX: Final = 100
-# Each page decodes all of them, and the node does nothing else meanwhile.
+# Listing is refused above this backlog, because each page decodes every unrecorded order and blocks the event loop.
 _UNRECORDED_MAX: Final = 2_000
 
 
 class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServicer):
     async def ListOrders(self, request: pb.ListOrdersRequest, context: Any) -> pb.ListOrdersResponse:
-        """Joins what the queue alone knows with the records in PostgreSQL.
+        """Merges the orders that only the queue has with the records in PostgreSQL.
 
-        The queue is asked first. So an order that PostgreSQL gets in between is in both, and the queue's record counts.
+        The queue is read first, so an order that is written to PostgreSQL in between is not missed. If both have an
+        order, the queue's record wins.
         """
         wanted = Wanted(request.after, request.to_be_sent, request.packing_list)
         await self._confirm_leadership(context)
@@ -40,7 +40,7 @@ class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
             raise Unavailable(f"PostgreSQL still lacks {self._machine.unrecorded_count} orders: try again later")
         unarchived = {record.order_id: record for record in self._machine.unarchived()}
         archived = await self._archived(wanted)
-        # Beyond the last archived record, PostgreSQL may have others that come before those of the queue.
+        # If PostgreSQL returned a full page, it may have more rows, so this page must stop at its last position.
         end = archived[-1].position if len(archived) >= _LISTED_MAX else float("inf")
         found = [record for record in archived if record.order_id not in unarchived]
         found += [record for record in unarchived.values() if wanted.includes(record) and record.position <= end]
@@ -91,10 +91,10 @@ class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
     async def erase(
         self, order_id: str, context: CallContext | None = None
     ) -> commands.Changed | commands.ChangeRefused:
-        """Raises ServiceError."""
+        """Erases the order's personal data if its state allows that. Raises ServiceError."""
 
         def command(archived: OrderRecord | None) -> commands.Change:
-            # What is to be erased must not enter the log again. An order that is to be sent keeps it, and is refused.
+            # Keep personal data out of the log. An unshipped order keeps its data, so that the machine refuses it.
             if archived is not None and not archived.is_to_be_sent:
                 archived = without_personal_data(archived)
             return commands.ErasePersonalData(order_id, self._bounds, archived)

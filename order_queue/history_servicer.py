@@ -1,4 +1,4 @@
-"""StoryService of the queue: what has happened to an order, and which executor holds it."""
+"""The queue's StoryService: returns an order's event history, and the executor that has claimed the order."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""What the queue measures."""
+"""The order queue's metrics."""
 
 import time
 
@@ -13,7 +13,7 @@ def watch(machine: QueueMachine) -> None:
 
 
 def measure(record: OrderRecord) -> None:
-    """Counts an order that was accepted or has ended just now."""
+    """Records the metrics of an order that has just been accepted or completed."""
     if record.state is OrderState.PENDING:
         metrics.record("bookstore.orders.accepted")
         return

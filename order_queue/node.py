@@ -1,4 +1,4 @@
-"""Puts one node of the queue together: machine, consensus, services and recorder."""
+"""Assembles one node of the queue: state machine, consensus, gRPC services and recorder."""
 
 import asyncio
 from collections.abc import Coroutine
@@ -29,7 +29,7 @@ from utils.rpc.server import RpcServer
 log = get_logger()
 
 _CANCEL_AGAIN_AFTER_S = 1.0
-# The advice for an operator who changes QUEUE on a node that has data.
+# Advice for an operator who changes QUEUE on a node that already has data.
 _WAY_OUT = (
     "only a bookstore without orders can change it, because another queue counts from 1 again, and its orders would be "
     "taken for finished ones; there, stop the queue's nodes"
@@ -47,7 +47,7 @@ class QueueNode:
         self._config = config
         self._server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
         self.consensus.add_to(self._server)
-        # The recorder has a connection of its own, so that a long write does not delay a read.
+        # This connection is for reads. The recorder opens its own, so that a long write does not delay them.
         self._archive = RecordStore(config.database_url) if config.database_url else None
         bounds = Bounds(config.pending_max, config.unrecorded_max)
         shared = (self.consensus, self.machine, self.claims, self.wakeups, bounds)
@@ -85,11 +85,11 @@ class QueueNode:
             log.warning("DATABASE_URL is not set: order records are not written to PostgreSQL")
 
     async def stop(self) -> None:
-        """Ends the calls in progress: proposals with an unknown outcome, long polls with a redirect."""
+        """Stops the node. In-flight proposals fail with an unknown outcome, and long polls are redirected."""
         await self._server.set_serving(False)
         await self._end_tasks()
         await self.consensus.stop()
-        # Redirects the waiting callers to another node, so that the server need not wait for them.
+        # Redirect waiting callers to another node, so that the server does not have to wait for them.
         self.claims.forget()
         self.wakeups.wake_all()
         await self._server.stop()
@@ -97,7 +97,7 @@ class QueueNode:
             await self._archive.close()
 
     async def _follow_leadership(self) -> None:
-        """Reports the node as healthy while it knows a leader, and frees all claims when it does not lead."""
+        """Reports the node as healthy while it knows a leader, and releases all claims when it is not the leader."""
         seen: tuple[int, str | None, bool] | None = None
         while True:
             status = self.consensus.status
@@ -106,7 +106,7 @@ class QueueNode:
                 await self.consensus.changed()
                 continue
             seen = now
-            # A new leader may have been polled before it is ready, and that poll counts.
+            # A new leader keeps its claims: an executor may have polled it before it became ready.
             if status.leader_id != status.node_id:
                 self.claims.forget()
             self.wakeups.wake_all()

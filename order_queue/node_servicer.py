@@ -1,4 +1,4 @@
-"""What the servicers of one node have in common."""
+"""The base class of the queue's gRPC servicers."""
 
 import asyncio
 from collections.abc import Callable
@@ -21,14 +21,14 @@ from utils.rpc.errors import ResourceExhausted, Unavailable
 
 log = get_logger()
 
-# The longest time for one proposal or one confirmation of leadership.
+# The timeout for one proposal or one confirmation of leadership.
 RAFT_TIMEOUT_S = 5.0
-# A long poll ends this long before its caller's deadline, to leave time for the answer.
+# A long poll returns this long before the caller's deadline, to leave time for the response.
 ANSWER_RESERVE_S = 1.0
 
 
 class NodeServicer:
-    """Its methods raise NotLeader on a follower, and Unavailable if the outcome of a command is not known."""
+    """Methods raise NotLeader on a follower, and Unavailable if a command's outcome is unknown."""
 
     def __init__(
         self,
@@ -40,7 +40,7 @@ class NodeServicer:
         *,
         archive: RecordStore | None,
     ) -> None:
-        """`archive` is None if orders are not recorded. The queue then never forgets one."""
+        """`archive` is None if there is no PostgreSQL. The queue then never evicts an order."""
         self._node = node
         self._machine = machine
         self._claims = claims
@@ -49,7 +49,7 @@ class NodeServicer:
         self._archive = archive
 
     async def _propose(self, command: commands.Command, context: CallContext | None) -> Any:
-        """Returns the machine's result."""
+        """Commits the command, and returns the state machine's result."""
         with raft_errors():
             return await self._node.propose(commands.encode(command), timeout_s=_raft_timeout_s(context))
 
@@ -58,7 +58,7 @@ class NodeServicer:
             await self._node.read_barrier(timeout_s=_raft_timeout_s(context))
 
     def _leading_term(self) -> int:
-        """Returns the term in which this node leads."""
+        """Returns the current term. Raises NotLeader if this node is not the leader."""
         status = self._node.status
         with raft_errors():
             if status.leader_id != status.node_id:
@@ -68,9 +68,9 @@ class NodeServicer:
     async def _change(
         self, order_id: str, command: Callable[[OrderRecord | None], commands.Change], context: CallContext | None
     ) -> commands.Changed | commands.ChangeRefused:
-        """Proposes the command, which gets the record from PostgreSQL if the queue has forgotten the order.
+        """Proposes `command(archived)`, where `archived` is PostgreSQL's record if the order was evicted.
 
-        `context` is None if no call asks for the change. Raises ResourceExhausted, too.
+        `context` is None for background work. Raises ResourceExhausted if the queue is full.
         """
         archived: OrderRecord | None = None
         while True:
@@ -80,12 +80,12 @@ class NodeServicer:
             result: commands.ChangeResult = await self._propose(command(archived), context)
             if isinstance(result, commands.Full):
                 raise queue_full(result)
-            # Otherwise the queue forgot the order after the check above.
+            # InArchive means that the order was evicted after the check above, so the loop retries.
             if not isinstance(result, commands.InArchive):
                 return result
 
     async def _read_archived(self, order_id: str) -> OrderRecord:
-        """Returns the record of an order that the queue has forgotten. Raises Unavailable."""
+        """Reads an evicted order's record from PostgreSQL. Raises Unavailable."""
         assert self._archive is not None, "only recorded orders are forgotten"
         try:
             record = await self._archive.read(order_id)
@@ -102,7 +102,7 @@ def queue_full(full: commands.Full) -> ResourceExhausted:
 
 
 def poll_deadline(wait_ms: int, context: CallContext) -> float:
-    """Returns when a long poll has to answer, by the event loop's clock."""
+    """Returns the time, on the event loop's clock, by which a long poll must respond."""
     return asyncio.get_running_loop().time() + min(wait_ms / 1_000, context.time_remaining() - ANSWER_RESERVE_S)
 
 

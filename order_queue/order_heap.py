@@ -1,4 +1,4 @@
-"""The pending orders by priority: a binary heap behind a lock."""
+"""The priority queue of pending orders: a binary heap behind a lock."""
 
 import heapq
 import threading
@@ -8,19 +8,18 @@ from collections.abc import Collection
 # Rank, position, order id. The smallest entry has the highest priority.
 _HeapEntry = tuple[int, int, str]
 
-# The heap is rebuilt when it holds this many more removed entries than present ones.
+# The heap is rebuilt when its removed entries outnumber its live entries by more than this.
 _REMOVED_SURPLUS_MAX = 64
 
 
 class OrderHeap:
-    """Orders with the most books come first. Of equal ones, the earliest arrival comes first. Thread-safe.
+    """Orders with the most books come first, and ties go to the earliest arrival. Thread-safe.
 
-    With `ageing`, an order comes before an order of one more book that arrived at least `ageing` log positions later.
-    All orders age at the same rate, so the priority between two orders never changes.
+    With `ageing`, an order comes before one that has one more book but arrived at least `ageing` log positions later.
+    All orders age at the same rate, so the relative priority of two orders never changes.
 
-    A removed entry stays in the heap until it reaches the top or the heap is rebuilt. Removing an order therefore takes
-    amortised O(log n) steps. A sorted list beside the heap counts the orders ahead of another one, which every waiting
-    customer asks for.
+    Deletion is lazy: an entry stays in the heap until it reaches the top or the heap is rebuilt, so removal takes
+    amortised O(log n) steps. A sorted list beside the heap makes `ahead_of` fast, which every waiting customer calls.
     """
 
     def __init__(self, *, ageing: int = 0) -> None:
@@ -47,7 +46,7 @@ class OrderHeap:
                 self._heap = self._sorted.copy()
 
     def first(self, count: int, *, excluding: Collection[str] = ()) -> list[str]:
-        """Returns up to `count` order ids by priority, without the ids in the set `excluding`. Removes none."""
+        """Returns up to `count` order ids by priority, skipping those in `excluding`. Does not remove them."""
         chosen: list[str] = []
         with self._lock:
             popped: list[_HeapEntry] = []
@@ -64,10 +63,7 @@ class OrderHeap:
         return chosen
 
     def ahead_of(self, order_id: str, *, excluding: Collection[str] = ()) -> int:
-        """Counts the orders before this one, without the ids in the set `excluding`.
-
-        Raises KeyError if the order is not in the heap.
-        """
+        """Counts the orders ahead of this one, skipping those in `excluding`. Raises KeyError if it is absent."""
         with self._lock:
             own = self._present[order_id]
             excluded = sum(self._present.get(other, own) < own for other in excluding)

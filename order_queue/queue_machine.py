@@ -1,13 +1,13 @@
-"""The replicated queue. Every node applies the same commands in the same order, and so holds the same orders.
+"""The queue's replicated state machine. Every node applies the same commands in the same order.
 
-- The first Enqueue or RecordRejection for an order id counts, and so does the first result. Both are final.
+- For each order id, the first Enqueue or RecordRejection wins, and so does the first result. Both are final.
 - An order's position is the log index of its Enqueue. Orders with the most books come first, then the lowest position.
-- Handing out an order does not change the machine. The order stays pending until its result is committed (claims.py).
-- An approved order can be refunded once. The first request counts, and is handed out until the refund is complete.
-- An approved order can be marked as sent once, unless it is refunded before. A mark by mistake can be taken back.
-- Personal data is erased from an ended order on request, unless it is to be sent. A rejected order keeps no address.
-- The machine keeps a result until PostgreSQL has it, and then until the recorder has the order forgotten (recorder.py).
-  It keeps the id of a forgotten order, because an order must never run twice.
+- Handing out an order does not change the state. The order stays pending until its result is committed (claims.py).
+- An approved order can be refunded once. The first request wins, and is handed out until the refund is complete.
+- An approved order can be marked as shipped once, unless it was refunded first. A mistaken mark can be undone.
+- A completed order's personal data can be erased, unless it awaits shipping. A rejected order keeps no address.
+- A completed order stays in memory until PostgreSQL has it and the recorder evicts it (recorder.py). The id of an
+  evicted order is kept, because an order must never run twice.
 - When too many orders are pending or unrecorded, new orders and refunds are refused. Results are always accepted.
 """
 
@@ -29,13 +29,13 @@ from utils.formats import Format
 
 
 class _QueueState(msgspec.Struct, frozen=True):
-    # By position.
+    # Sorted by position.
     pending: list[OrderRecord]
-    # Encoded records, in the order in which the orders ended or were brought back for a refund.
+    # The encoded records of completed orders, in order of completion or of reloading from PostgreSQL.
     ended: list[bytes]
     # Log index and order id of each change that PostgreSQL may not have yet.
     unrecorded: list[tuple[int, str]]
-    # See OrderIds.dump.
+    # The ids of evicted orders, from OrderIds.dump.
     forgotten: bytes = b""
 
 
@@ -43,19 +43,16 @@ SNAPSHOT: Format[_QueueState] = Format("a snapshot of the order queue", _QueueSt
 
 
 class QueueMachine:
-    """A `utils.raft.state_machine.StateMachine`.
-
-    The parameters named `excluding` are sets of order ids.
-    """
+    """The queue's `utils.raft.state_machine.StateMachine`. Parameters named `excluding` are sets of order ids."""
 
     def __init__(self, *, ageing: int = 0) -> None:
         self._heap = OrderHeap(ageing=ageing)
         self._pending: dict[str, OrderRecord] = {}
-        # Ended orders are kept encoded. They take a third of the memory, and the garbage collector skips them.
+        # Completed orders are kept encoded: they take a third of the memory, and the garbage collector skips them.
         self._ended: dict[str, bytes] = {}
-        # The latest change of each order that PostgreSQL may not have yet.
+        # Log index and order id of each order's latest change that PostgreSQL may not have yet.
         self._unrecorded: deque[tuple[int, str]] = deque()
-        # A set that keeps the order of the requests.
+        # An ordered set of order ids, oldest refund request first.
         self._unfinished_refunds: dict[str, None] = {}
         self._forgotten = OrderIds()
         self._encoder = msgspec.msgpack.Encoder()
@@ -81,22 +78,22 @@ class QueueMachine:
                 return self._change(index, change)
 
     def snapshot(self) -> bytes:
-        """Equal states give equal bytes."""
+        """Deterministic: equal states give equal bytes."""
         pending = sorted(self._pending.values(), key=lambda record: record.position)
         ended, unrecorded = list(self._ended.values()), list(self._unrecorded)
         return SNAPSHOT.encode(_QueueState(pending, ended, unrecorded, self._forgotten.dump()))
 
     def restore(self, snapshot: bytes) -> None:
-        """Raises FormatTooNewError, and then changes nothing."""
+        """Raises FormatTooNewError, without changing the state, if a later version wrote the snapshot."""
         state = SNAPSHOT.decode(snapshot)
         self._pending = {record.order_id: record for record in state.pending}
         self._ended = {}
         requested: list[tuple[int, str]] = []
-        # Replaces one record at a time. All of them at once would take several times the memory.
+        # Convert one record at a time. Decoding them all together would take several times the memory.
         state.ended.reverse()
         while state.ended:
             record = self._decoder.decode(state.ended.pop())
-            # An earlier version may have encoded it in another way, but nodes with equal states need equal bytes.
+            # Re-encode: an earlier version may have used another encoding, and equal states must give equal bytes.
             self._ended[record.order_id] = self._encoder.encode(record)
             if record.refund is not None and not record.refund.done_index:
                 requested.append((record.refund.requested_index, record.order_id))
@@ -108,7 +105,7 @@ class QueueMachine:
             self._push(record)
 
     def record(self, order_id: str) -> OrderRecord | None:
-        """Returns None if the queue never had the order, or has forgotten it."""
+        """Returns None if the queue never had the order, or has evicted it."""
         if (pending := self._pending.get(order_id)) is not None:
             return pending
         if (ended := self._ended.get(order_id)) is not None:
@@ -116,7 +113,7 @@ class QueueMachine:
         return None
 
     def is_forgotten(self, order_id: str) -> bool:
-        """Whether the order has ended and only PostgreSQL has its record."""
+        """Whether the order is completed and only PostgreSQL has its record."""
         return order_id in self._forgotten
 
     def is_pending(self, order_id: str) -> bool:
@@ -131,13 +128,13 @@ class QueueMachine:
         return self._heap.ahead_of(order_id, excluding=excluding)
 
     def first_pending_position(self) -> int | None:
-        # The dictionary keeps the order in which orders arrived, so its first record has the lowest position.
+        # Dictionaries keep insertion order, so the first record has the lowest position.
         return next((record.position for record in self._pending.values()), None)
 
     def first_unrecorded(self, count: int) -> list[OrderRecord]:
-        """Returns ended orders whose latest change PostgreSQL may not have, the earliest change first.
+        """Returns `count` completed orders whose latest change PostgreSQL may not have, earliest change first.
 
-        Returns more than `count` if several orders changed at the last log index, because MarkRecorded marks them all.
+        Returns more if several orders changed at the last log index, because MarkRecorded marks all of them.
         """
         chosen: list[OrderRecord] = []
         for index, order_id in self._unrecorded:
@@ -147,7 +144,7 @@ class QueueMachine:
         return chosen
 
     def unarchived(self) -> list[OrderRecord]:
-        """Returns the pending orders, and the ended ones whose latest change PostgreSQL may not have."""
+        """Returns the pending orders, and the completed ones whose latest change PostgreSQL may not have."""
         return [*self._pending.values(), *(self._decoder.decode(self._ended[name]) for _, name in self._unrecorded)]
 
     def unfinished_refunds(self, count: int, *, excluding: Collection[str] = ()) -> list[OrderRecord]:
@@ -161,12 +158,12 @@ class QueueMachine:
 
     @property
     def remembered_count(self) -> int:
-        """The number of ended orders that are not forgotten."""
+        """The number of completed orders that are still in memory."""
         return len(self._ended)
 
     @property
     def ended_count(self) -> int:
-        """The number of ended orders, with the forgotten ones."""
+        """The number of completed orders, including evicted ones."""
         return len(self._ended) + len(self._forgotten)
 
     @property
@@ -174,7 +171,7 @@ class QueueMachine:
         return len(self._unrecorded)
 
     def full(self, bounds: commands.Bounds) -> commands.Full | None:
-        """Returns the bound for which a new order would be refused, if there is one."""
+        """Returns the limit that a new order would exceed, or None if there is room."""
         if len(self._pending) >= bounds.pending_max:
             return commands.Full("pending orders", bounds.pending_max)
         if len(self._unrecorded) >= bounds.unrecorded_max:
@@ -231,7 +228,7 @@ class QueueMachine:
                 story = (*record.story, *result.story)
                 record = replace(
                     record,
-                    # Nobody has to deliver a rejected order.
+                    # A rejected order is never shipped, so its address is dropped.
                     delivery=record.delivery if result.approved else b"",
                     state=result.state,
                     reasons=result.reasons,
@@ -315,10 +312,7 @@ class QueueMachine:
 
 
 def _changed(record: OrderRecord, command: commands.Change, index: int) -> OrderRecord | None:
-    """Returns the changed record, or None if the order's state does not allow that.
-
-    Returns `record` itself if it is already as the command wants it.
-    """
+    """Returns the changed record, `record` itself for a no-op, or None if the order's state forbids the change."""
     match command:
         case commands.RequestRefund():
             if record.refund is not None:

@@ -1,4 +1,4 @@
-"""The table of ended orders in PostgreSQL: for people and reports, and for orders that the queue has forgotten."""
+"""The PostgreSQL table of completed orders. It serves reports, and lookups of orders that the queue has evicted."""
 
 import asyncio
 import contextlib
@@ -22,7 +22,7 @@ CONNECT_TIMEOUT_S: Final = 5
 TIMEOUT_S: Final = 10.0
 
 COMPONENT: Final = "order_records"
-# See utils.schema.
+# Schema migrations (see utils.schema). Released steps must not change, not even their comments.
 STEPS: Final = (
     b"""
 CREATE TABLE IF NOT EXISTS order_records (
@@ -50,7 +50,7 @@ CREATE TABLE IF NOT EXISTS order_records (
     accepted_at        timestamptz,
     recorded_at        timestamptz NOT NULL DEFAULT now()
 );
--- Packed events (utils.clocks.history).
+-- Packed events (utils.clocks.story).
 ALTER TABLE order_records ADD COLUMN IF NOT EXISTS story bytea[] NOT NULL DEFAULT '{}';
 CREATE INDEX IF NOT EXISTS order_records_by_age ON order_records (recorded_at, ended_index);
 -- Suggestions ask for a customer's latest orders.
@@ -77,20 +77,20 @@ CREATE INDEX order_records_with_customer ON order_records (recorded_at) WHERE cu
 """,
 )
 
-# As OrderRecord.is_to_be_sent. The index of the last step has the same condition.
+# The SQL form of OrderRecord.is_to_be_sent. The index order_records_to_be_sent has the same condition.
 _TO_BE_SENT: Final = SQL("state = 'approved' AND refund IS NULL AND sent IS NULL AND delivery <> ''")
 
-# The texts and numbers of an order have columns of the same names.
+# Each string or integer field of an order is stored in the column of the same name.
 _COLUMNS: Final = (
     "order_id", "state", "position", "ended_index", "fingerprint", "risk_score", "reasons", "confirmation_code",
     "items", "shipping_cents", "amount_cents", "payment_method", "payment_brand", "payment_last_four",
     "suggested_books", "discount_code", "clock", "customer_hash", "accepted_at", "story", "refund", "changed_index",
     "delivery", "sent", "erased_index",
 )  # fmt: skip
-# After an order has ended, only these change.
+# The only columns that change after an order is completed.
 _CHANGING: Final = ("refund", "story", "changed_index", "delivery", "customer_hash", "sent", "erased_index")
 
-# `changed_index` keeps a deposed leader from overwriting a later record.
+# The `changed_index` check stops a deposed leader from overwriting a newer record.
 _INSERT: Final = SQL("""
 INSERT INTO order_records ({}) VALUES ({}) ON CONFLICT (order_id) DO UPDATE SET {}
 WHERE EXCLUDED.changed_index > EXCLUDED.ended_index AND order_records.changed_index < EXCLUDED.changed_index
@@ -100,7 +100,7 @@ WHERE EXCLUDED.changed_index > EXCLUDED.ended_index AND order_records.changed_in
     SQL(", ").join(SQL("{0} = EXCLUDED.{0}").format(Identifier(name)) for name in _CHANGING),
 )
 
-# Whole groups of equal positions: a queue that lost its data began to count again.
+# WITH TIES, because positions can repeat: a queue that lost its data starts counting from 1 again.
 _LIST: Final = SQL("""
 SELECT * FROM order_records
 WHERE position > %(after)s
@@ -109,7 +109,7 @@ WHERE position > %(after)s
 ORDER BY position FETCH FIRST %(count)s ROWS WITH TIES
 """).format(_TO_BE_SENT)
 
-# Orders that ended long ago, and were sent long ago if they were sent.
+# Orders with personal data that were completed, and shipped if at all, more than `age_s` seconds ago.
 _ERASABLE: Final = SQL("""
 SELECT order_id FROM order_records
 WHERE recorded_at < now() - make_interval(secs => %(age_s)s)
@@ -126,7 +126,7 @@ ORDER BY recorded_at DESC, ended_index DESC LIMIT 1
 
 
 class Wanted(msgspec.Struct, frozen=True):
-    """Which orders to list: those after a position, and only those that meet each condition that is set."""
+    """A filter for listing orders. It matches orders after position `after` that meet every condition that is set."""
 
     after: int = 0
     to_be_sent: bool = False
@@ -141,9 +141,9 @@ class Wanted(msgspec.Struct, frozen=True):
 
 
 class RecordStore:
-    """Connects when it is first used, and again after any failure. Calls share the connection one after the other.
+    """Connects on first use, and reconnects after any failure. Calls are serialized on one connection.
 
-    Every method raises psycopg.Error, OSError or TimeoutError.
+    Every method may raise psycopg.Error, OSError or TimeoutError.
     """
 
     def __init__(self, dsn: str) -> None:
@@ -163,13 +163,13 @@ class RecordStore:
         return None if row is None else _record(row)
 
     async def find(self, wanted: Wanted, count: int) -> list[OrderRecord]:
-        """Returns at least the first `count` records that are wanted, by position, or all if there are fewer."""
+        """Returns the first `count` matching records by position, and any that tie with the last one."""
         async with self._cursor() as cursor:
             rows = await (await cursor.execute(_LIST, {**asdict(wanted), "count": count})).fetchall()
         return [_record(row) for row in rows]
 
     async def erasable(self, age_s: float, count: int) -> list[str]:
-        """Returns orders that are older, need not be sent any more, and still hold personal data."""
+        """Returns the ids of orders older than `age_s` that hold personal data and are not waiting to be shipped."""
         async with self._cursor() as cursor:
             rows = await (await cursor.execute(_ERASABLE, {"age_s": age_s, "count": count})).fetchall()
         return [row["order_id"] for row in rows]
@@ -204,7 +204,7 @@ class RecordStore:
 
 
 def _row(record: OrderRecord) -> dict[str, Any]:
-    """Returns at least the columns."""
+    """Returns a value for every column. The result also has other keys, which the query ignores."""
     row = dict.fromkeys(_COLUMNS) | asdict(record)
     if (order := record.order) is not None:
         row |= asdict(order) | {
@@ -231,7 +231,7 @@ def _json_list(values: Sequence[Reason | PricedItem | Book]) -> Jsonb:
 
 
 def _record(row: dict[str, Any]) -> OrderRecord:
-    # An earlier program knew fewer fields. Those have their defaults.
+    # Rows from earlier versions have NULL in newer columns. Dropping the NULLs gives those fields their defaults.
     values = {name: value for name, value in row.items() if value is not None}
     if "items" in values:
         values["order"] = values | {

@@ -1,12 +1,12 @@
-"""Writes ended orders to PostgreSQL, and has the queue forget old ones. Only the queue's leader does this.
+"""Writes completed orders to PostgreSQL, and evicts old ones from the queue. Only the queue's leader does this.
 
-The recorder works like an outbox. The machine keeps a result until the log says that it is recorded, and the recorder
-proposes that only after PostgreSQL has the result. If a leader dies in between, the next leader writes the same rows
-again, which changes nothing.
+This is the outbox pattern. The state machine keeps a result until a MarkRecorded command covers it, and the recorder
+proposes that command only after PostgreSQL has the result. If the leader crashes in between, the next leader writes the
+same rows again, which is idempotent.
 
-The queue forgets an order when PostgreSQL has had it for `keys_remembered_s`, or earlier if the queue holds more than
-`remembered_max` ended orders. The age is measured by PostgreSQL's clock, because leaders change. If that clock is
-wrong, the queue only asks PostgreSQL about an order sooner or later than intended.
+An order is evicted once it has been in PostgreSQL for `keys_remembered_s`, or earlier if the queue holds more than
+`remembered_max` completed orders. Age is measured by PostgreSQL's clock, because leaders change. A wrong clock only
+makes eviction happen earlier or later than intended.
 """
 
 import asyncio
@@ -26,16 +26,16 @@ log = get_logger()
 
 BATCH_MAX: Final = 500
 PROPOSE_TIMEOUT_S: Final = 5.0
-# For one Forget command, because the node does nothing else while it applies one.
+# The limit per Evict command, because applying one blocks the event loop.
 FORGOTTEN_MAX: Final = 500
-# The shortest time between two searches for orders that are old enough.
+# The minimum interval between two searches for orders that are old enough to evict.
 _FORGET_INTERVAL_S: Final = 60.0
 
 
 class OrderRecorder:
-    """Collects ended orders for `interval_s`, and then writes them in one transaction and marks them in one log entry.
+    """Collects completed orders for `interval_s`, then writes them in one transaction and marks them in one log entry.
 
-    If PostgreSQL fails, the recorder tries again after `interval_s`, and doubles the pause up to `backoff_s_max`.
+    If PostgreSQL fails, the recorder retries with exponential backoff from `interval_s` up to `backoff_s_max`.
     """
 
     def __init__(
@@ -62,12 +62,11 @@ class OrderRecorder:
         self._recorded_up_to = 0
 
     async def run(self) -> None:
-        """Runs until it is cancelled."""
         backoff_s = self._interval_s
         task = asyncio.current_task()
         assert task is not None
         try:
-            # If PostgreSQL fails at the moment of the cancellation, only the failure is raised.
+            # A PostgreSQL error that coincides with a cancellation hides the CancelledError, so check explicitly.
             while not task.cancelling():
                 if not self._node.status.ready:
                     # A change of leadership wakes every topic.
@@ -79,7 +78,7 @@ class OrderRecorder:
                     backoff_s = self._interval_s
                     await self._forget()
                     if self._machine.unrecorded_count < BATCH_MAX:
-                        # Otherwise a busy queue would write its orders one by one.
+                        # Let a batch build up. Otherwise a busy queue would write its orders one by one.
                         await asyncio.sleep(self._interval_s)
                 else:
                     await asyncio.sleep(backoff_s)
@@ -105,7 +104,7 @@ class OrderRecorder:
         return True
 
     async def _forget(self) -> None:
-        """Has the queue forget some old orders, if any are due. After a failure, the next batch tries again."""
+        """Proposes the eviction of old orders, if any are due. A failed eviction is retried after a later batch."""
         now = asyncio.get_running_loop().time()
         surplus = self._machine.remembered_count - self._remembered_max
         if now < self._forget_again_at and surplus <= 0:

@@ -1,8 +1,8 @@
-"""RefundService: an operator has an approved order refunded, and the executors carry the refund out.
+"""RefundService: an operator requests a refund of an approved order, and the executors carry it out.
 
-A refund stays in the queue until it is complete, and every poll returns it. So after a change of leaders, in the queue
-or among the executors, the new leader finishes the refund. Refunds need no claims and no epochs: if two executors carry
-out the same refund, each participant still acts once.
+A refund stays in the queue, and polls keep returning it, until it is complete. It therefore survives a change of leader
+in the queue or among the executors. Refunds need no claims or epochs, because the participants are idempotent: if two
+executors carry out the same refund, each participant still acts once.
 """
 
 import time
@@ -30,8 +30,8 @@ class RefundServicer(NodeServicer, refund_pb2_grpc.RefundServiceServicer):
         while record.refund is not None and not record.refund.done_index and (left_s := remaining_s(deadline)) > 0:
             self._leading_term()
             await self._wakeups.wait(refund_of(record.order_id), left_s)
-            # If the queue has forgotten the order meanwhile, the refund is complete. The answer then has the older
-            # record, and the next request gets the complete one from PostgreSQL.
+            # If the order was evicted meanwhile, its refund is complete. This response then has the older record, and a
+            # retry gets the current one from PostgreSQL.
             record = self._machine.record(record.order_id) or record
         return pb.RequestRefundResponse(record=order_record_to_proto(record))
 
@@ -66,7 +66,7 @@ class RefundServicer(NodeServicer, refund_pb2_grpc.RefundServiceServicer):
         return pb.CompleteRefundResponse()
 
     async def _requested(self, request: pb.RequestRefundRequest, context: Any) -> OrderRecord:
-        """Returns the order's record once the log has a request for its refund."""
+        """Commits the refund request, and returns the order's record."""
         order_id = validation.order_id(request.order_id)
         operator = validation.required_text("operator", request.operator)
         reason = validation.required_text("reason", request.reason, TEXT_LENGTH_MAX)

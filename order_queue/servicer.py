@@ -1,4 +1,4 @@
-"""OrderQueueService: enqueues orders, hands them out to the executors, and says how they ended."""
+"""OrderQueueService: enqueues orders, hands them out to the executors, and reports their outcomes."""
 
 import contextlib
 from collections.abc import Iterable, Sequence
@@ -21,7 +21,7 @@ log = get_logger()
 
 
 class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceServicer):
-    """Every method is idempotent, because ClusterChannel may repeat a call."""
+    """Every method is idempotent, because ClusterChannel may retry a call."""
 
     async def Enqueue(self, request: pb.EnqueueRequest, context: Any) -> pb.EnqueueResponse:
         order = validation.queued_order(request.order)
@@ -30,7 +30,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         deadline = poll_deadline(request.wait_ms, context)
         record = await self._register(order.order_id, command, context)
         if request.wait_ms and not record.ended_index:
-            # The order is accepted, also if this node stops leading while it waits.
+            # The order is already committed, so the call succeeds even if this node loses leadership while it waits.
             with contextlib.suppress(NotLeader):
                 record = await self._until_ended(order.order_id, deadline) or record
         return pb.EnqueueResponse(record=order_record_to_proto(record))
@@ -48,7 +48,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         return pb.RecordRejectionResponse(record=order_record_to_proto(record))
 
     async def GetOrder(self, request: pb.GetOrderRequest, context: Any) -> pb.GetOrderResponse:
-        """Any node may say how an order ended, because that is final. Only the leader may say anything else."""
+        """Any node can return a completed order, because its outcome is final. Other cases need the leader."""
         order_id = validation.order_id(request.order_id)
         deadline = poll_deadline(request.wait_ms, context)
         is_known = self._machine.record(order_id) is not None or self._machine.is_forgotten(order_id)
@@ -61,7 +61,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             await self._confirm_leadership(context)
             record = self._machine.record(order_id)
         if record is None:
-            # Looks again, because a restarted leader applies old entries while its leadership is confirmed.
+            # Check again: a restarted leader may have replayed the eviction while it confirmed its leadership.
             if not self._machine.is_forgotten(order_id):
                 raise NotFound(f"order {order_id} is not known")
             record = await self._read_archived(order_id)
@@ -72,7 +72,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         return response
 
     async def Dequeue(self, request: pb.DequeueRequest, context: Any) -> pb.DequeueResponse:
-        """claims.py has the rules."""
+        """A long poll for orders. claims.py explains how they are claimed."""
         executor_id = validation.required_text("executor_id", request.executor_id)
         epoch = validation.epoch(request.epoch)
         held = validation.held_order_ids(request.held_order_ids)
@@ -80,7 +80,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         deadline = poll_deadline(request.wait_ms, context)
         term = self._leading_term()
         poll = self._claims.begin(executor_id, epoch, held)
-        # Ends the earlier poll, if it still waits.
+        # Wake the previous poll, if it is still waiting, so that it returns.
         self._wakeups.wake(WORK)
         while True:
             if self._machine.first_pending(1, excluding=self._claims.held):
@@ -144,7 +144,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         )
 
     async def _until_ended(self, order_id: str, deadline: float) -> OrderRecord | None:
-        """Returns the record when the order has ended or the deadline is over. Raises NotLeader."""
+        """Returns the record once the order is completed or the deadline has passed. Raises NotLeader."""
         record = self._machine.record(order_id)
         while record is not None and not record.ended_index and (remaining := remaining_s(deadline)) > 0:
             self._leading_term()
@@ -155,7 +155,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
     async def _register(
         self, order_id: str, command: commands.Enqueue | commands.RecordRejection, context: CallContext
     ) -> OrderRecord:
-        # A full queue refuses a new order before it reaches the log. Only the leader knows whether the queue is full.
+        # Refuse a new order before it reaches the log if the queue is full. Only the leader's count is up to date.
         full = self._machine.full(self._bounds) if self._node.status.ready else None
         if full is None or self._machine.record(order_id) is not None or self._machine.is_forgotten(order_id):
             result = await self._propose(command, context)
@@ -172,7 +172,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         raise queue_full(full)
 
     def _polled(self, records: Sequence[OrderRecord]) -> pb.DequeueResponse:
-        """`ended_below` also holds if this node is deposed: what has ended stays ended, and new orders come later."""
+        """Even a deposed leader's `ended_below` is safe: completion is final, and new orders get higher positions."""
         first_pending = self._machine.first_pending_position()
         ended_below = first_pending if first_pending is not None else self._node.status.last_applied + 1
         return pb.DequeueResponse(orders=_claimed_orders(records), ended_below=ended_below)
@@ -181,9 +181,9 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         return self._claims.counts(poll) and self._node.status.term == term
 
     def _hand_out(self, poll: int, orders_max: int) -> list[OrderRecord]:
-        """Returns no orders if they have all ended in the meantime.
+        """Claims and returns the next orders, or none if they were all completed in the meantime.
 
-        Does not wait between choosing the orders and claiming them, so no other poll can get the same ones.
+        There is no await between choosing and claiming the orders, so no other poll can get the same ones.
         """
         records = self._machine.first_pending(orders_max, excluding=self._claims.held)
         if records:

@@ -1,7 +1,7 @@
-"""Checks the requests to the queue, and converts them. Nothing enters the log without passing here.
+"""Validates and converts requests to the queue, before anything from them enters the log.
 
-Every function raises InvalidArgument. Whatever passes also fits into PostgreSQL: numbers fit its bigint, and no text
-holds a NUL. A single order that did not fit would keep all later orders from being recorded.
+Every function raises InvalidArgument for invalid input. Valid input always fits into PostgreSQL: numbers fit a bigint,
+and no string contains NUL. One order that did not fit would block the recording of all later orders.
 """
 
 import re
@@ -25,14 +25,14 @@ from utils.domain.order_record import OrderResult
 from utils.pb import convert, order_pb2, order_queue_pb2
 from utils.rpc.errors import InvalidArgument
 
-# These two keep the largest answer to a poll well below the largest message.
+# These two limits keep the largest poll response well below the message size limit.
 ORDER_BYTES_MAX: Final = 64 * 1024
 HANDED_OUT_MAX: Final = 128
 HELD_MAX: Final = 10_000
 RESULTS_MAX: Final = 1_000
 
 _FINGERPRINT_BYTES: Final = 32
-# Each text of an order may have TEXT_LENGTH_MAX characters, of up to four bytes.
+# Each delivery field may have TEXT_LENGTH_MAX characters of up to four bytes each.
 _DELIVERY_BYTES_MAX: Final = 24 * 1024
 _SUGGESTED_BOOKS_MAX: Final = 50
 _CLOCK_ENTRIES_MAX: Final = 16
@@ -41,7 +41,7 @@ _RISK_SCORE_MAX: Final = 100
 # The last millisecond of the year 9999.
 _TIME_MS_MAX: Final = 253_402_300_799_999
 _BIGINT_MAX: Final = 2**63 - 1
-# The most that the queue may learn of a card or an account number.
+# The queue may store at most the last four characters of a card or account number.
 _LAST_FOUR: Final = re.compile(r"[0-9A-Z]{0,4}")
 _CUSTOMER_HASH: Final = re.compile(r"([0-9a-f]{32})?")
 
@@ -118,7 +118,7 @@ def held_order_ids(values: Sequence[str]) -> frozenset[str]:
 
 
 def handed_out_max(name: str, value: int) -> int:
-    """Returns how many orders to hand out: what the caller asks for, or as many as fit into one answer."""
+    """Returns how many orders to hand out: the requested number, capped at what fits into one response."""
     _require(value > 0, f"{name} must be at least 1")
     return min(value, HANDED_OUT_MAX)
 
@@ -157,7 +157,7 @@ def _bounded(name: str, values: Sequence[object], shortest: int, longest: int) -
 
 
 def _storable(message: Message, length_max: int = TEXT_LENGTH_MAX) -> None:
-    """Checks all texts and numbers of the message itself. Stricter limits are checked one by one."""
+    """Checks that the message's top-level strings and integers fit into PostgreSQL. Callers check stricter limits."""
     for field, value in message.ListFields():
         if isinstance(value, str):
             _text(f"{message.DESCRIPTOR.name}.{field.name}", value, length_max)

@@ -1,4 +1,4 @@
-"""Wakes the calls that wait on this node, after the commands that they wait for."""
+"""Wakes this node's waiting calls when the commands that they wait for are applied."""
 
 import asyncio
 from typing import Final
@@ -6,11 +6,11 @@ from typing import Final
 from order_queue.commands import Changed, CommandResult, Completed, RefundCompleted, Registered
 from order_queue.queue_machine import QueueMachine
 
-# A poll for orders waits until one arrives or a later poll begins.
+# Wakes a poll for orders when an order arrives or a newer poll begins.
 WORK: Final = "work"
-# The recorder waits until orders end or their refunds change.
+# Wakes the recorder when an order is completed or a completed order changes.
 ENDED: Final = "ended"
-# A poll for refunds waits until one is requested.
+# Wakes a poll for refunds when a refund may have been requested.
 REFUNDS: Final = "refunds"
 
 
@@ -23,7 +23,7 @@ def refund_of(order_id: str) -> str:
 
 
 class Wakeups:
-    """Waiting by topic. A woken caller has to check for itself whether anything has changed."""
+    """Lets tasks wait on named topics. Wakeups can be spurious, so a woken task must recheck its condition."""
 
     def __init__(self) -> None:
         self._waiting: dict[str, set[asyncio.Future[None]]] = {}
@@ -34,7 +34,7 @@ class Wakeups:
         try:
             await asyncio.wait((woken,), timeout=timeout_s)
         finally:
-            # `wake` removes the topic's set, and another caller may have made a new one since.
+            # Look the set up again: `wake` removes it, and another task may have created a new one since.
             waiting = self._waiting.get(topic, set())
             waiting.discard(woken)
             if not waiting:
@@ -54,7 +54,7 @@ class Wakeups:
 
 
 class WakingMachine:
-    """A `utils.raft.state_machine.StateMachine` that wakes the callers after each command of the queue's machine."""
+    """Wraps the queue's state machine, and wakes the waiting calls after each applied command."""
 
     def __init__(self, machine: QueueMachine, wakeups: Wakeups) -> None:
         self._machine = machine

@@ -1,4 +1,4 @@
-"""Chooses the engine that keeps the log of a service: our own Raft, or etcd."""
+"""Selects the consensus engine that stores a service's log: our own Raft, or etcd."""
 
 from pathlib import Path
 from typing import Final
@@ -25,10 +25,10 @@ def consensus_node(engine: str, config: EtcdConfig, machine: StateMachine) -> Co
 
 
 def claim(data_dir: Path, file: str, variable: str, kind: str, way_out: str) -> None:
-    """Writes `kind`, the value of the setting `variable`, into `file` at the first start of a node.
+    """Pins the setting `variable` to `kind`, by writing it to `file` when a node first starts.
 
-    One kind does not know what the other has kept, so nobody must change it by accident. At a later start with another
-    kind this raises ConfigError, which tells the operator the `way_out`.
+    One engine cannot read another's state, so the setting must not change by accident. A later start with a different
+    `kind` raises ConfigError, whose message includes `advice` for the operator.
     """
     path = data_dir / file
     has_log = (data_dir / "raft").exists()

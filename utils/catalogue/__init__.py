@@ -1,4 +1,4 @@
-"""The books that a shop sells: samples from a data file, and those that the shopkeeper adds (`details`)."""
+"""The shop's catalogue: sample books from a data file, and the books that the shopkeeper adds (see `details`)."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,10 +17,10 @@ _Line = Annotated[str, msgspec.Meta(min_length=1, max_length=TITLE_LENGTH_MAX, p
 
 
 class CatalogueBook(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A book as the shop knows it before the first sale. Orders, stock and prices name it by its title.
+    """A book with its initial price and stock. Orders, stock and prices refer to a book by its title.
 
-    The limits are those of the data file. Of a shopkeeper's own book, the author, the subjects and the description may
-    be empty, and the year may be 0, which means that it is not known.
+    The constraints apply only to the data file. For a book that the shopkeeper added, the author, subjects and
+    description may be empty, and the year may be 0 (unknown).
     """
 
     book_id: Annotated[str, msgspec.Meta(max_length=64, pattern=r"^[a-z0-9]+(-[a-z0-9]+)*$")]
@@ -38,7 +38,7 @@ class CatalogueBook(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def book(self) -> Book:
-        """What an order or a suggestion says about it."""
+        """The fields that identify this book in an order or a suggestion."""
         return Book(self.book_id, self.title, self.author)
 
 
@@ -48,7 +48,7 @@ class _Samples:
 
 
 def sample_books() -> tuple[CatalogueBook, ...]:
-    """Returns the books of the data file, or none in a shop that started empty. Raises ConfigError."""
+    """Returns the books of the data file, or none if SAMPLE_BOOKS is off. Raises ConfigError."""
     return load_catalogue() if from_environment(_Samples).wanted == "on" else ()
 
 

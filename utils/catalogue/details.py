@@ -1,7 +1,7 @@
-"""What the shopkeeper says about books. It is in the replicated database, beside their prices and copies.
+"""Book details that the shopkeeper enters. They are stored in the replicated database, beside prices and stock.
 
-A reader looks at these texts again only when the version of DETAILS_CHANGED has grown. So whoever changes some of them
-writes that key last, and all changes are seen together.
+Readers reload the details only when the version of the key DETAILS_CHANGED has increased. A writer must therefore write
+that key last, so that readers see all of its changes together.
 """
 
 import hashlib
@@ -20,45 +20,45 @@ from utils.rpc.errors import ServiceError
 log = get_logger()
 
 VERSION: Final = 1
-# The fields in which the shopkeeper describes a book. Lists, details and the catalogue have the same names for them.
+# The descriptive fields of a book. They have the same names in imported lists, BookDetails and CatalogueBook.
 SAID: Final = ("author", "year", "subjects", "description", "isbn")
 
 
 class BookDetails(msgspec.Struct, frozen=True, omit_defaults=True):
-    """See docs/formats.md. An empty text, or the year 0, means that it is not known."""
+    """A stored format (see docs/formats.md). An empty string, or the year 0, means unknown."""
 
     author: str = ""
     year: int = 0
     subjects: tuple[str, ...] = ()
     description: str = ""
     isbn: str = ""
-    # No longer sold. Orders may still name it.
+    # True if the book is no longer sold. Existing orders may still refer to it.
     removed: bool = False
-    # Of this format. Without it, 1.
+    # The version of this format. It is omitted from the JSON when it is 1.
     version: int = 1
 
 
 class DetailsReader:
-    """Belongs to one event loop."""
+    """Caches the book details, and reloads them when they change. Use it from one event loop."""
 
     def __init__(self, database: DatabaseClient) -> None:
         self._database = database
-        # The version of DETAILS_CHANGED before the last reading. None: no primary has answered yet.
+        # The version of DETAILS_CHANGED before the last load, or None before the first load.
         self._seen: int | None = None
         self._details: Mapping[str, BookDetails] = {}
 
     @property
     def is_known(self) -> bool:
-        """Whether a primary has told the details."""
+        """Whether the details have been loaded from a primary at least once."""
         return self._seen is not None
 
     async def read(self, *, timeout_s: float) -> Mapping[str, BookDetails]:
-        """Returns the details by title. Without a primary, they may be older. Raises ServiceError."""
+        """Returns the details by title, from the cache if no primary is available. Raises ServiceError."""
         changes = await self._database.read_all_stale(DETAILS_CHANGED, timeout_s=timeout_s)
         changed = max((entry.version for entry in changes.entries), default=0)
         if self._seen is None or changed > self._seen:
             try:
-                # The node that told of the change may be ahead of the others, but not of the primary.
+                # Read from the primary: another replica may lag behind the node that reported the change.
                 entries = await self._database.read_all(DETAILS_PREFIX, timeout_s=timeout_s)
             except ServiceError as error:
                 log.warning("new details of books cannot be read yet", error=error.message)
@@ -73,7 +73,7 @@ def encode(details: BookDetails) -> str:
 
 
 def read_details(texts: Mapping[str, str]) -> dict[str, BookDetails]:
-    """Returns the details by title. `texts` are by key. Leaves out what this program cannot read, and logs it."""
+    """Decodes JSON values by database key into details by title. Logs and skips those that it cannot decode."""
     details = {}
     for key, text in texts.items():
         try:
@@ -88,7 +88,7 @@ def read_details(texts: Mapping[str, str]) -> dict[str, BookDetails]:
 
 
 def catalogue_with(samples: Sequence[CatalogueBook], details: Mapping[str, BookDetails]) -> tuple[CatalogueBook, ...]:
-    """Returns all books that are sold: the shopkeeper's own first, then the samples as edited."""
+    """Returns all books for sale: first those that the shopkeeper added, then the samples with any edits applied."""
     own = dict(details)
     edited = [(sample, own.pop(sample.title, None)) for sample in samples]
     books = [_edited(_new(title), said) for title, said in own.items() if not said.removed]
@@ -109,6 +109,6 @@ def _edited(book: CatalogueBook, details: BookDetails) -> CatalogueBook:
 
 
 def _new(title: str) -> CatalogueBook:
-    """Its price and stock are in keys of their own."""
+    """Returns a blank book. Its real price and stock are stored under separate database keys."""
     book_id = f"own-{hashlib.sha256(title.encode()).hexdigest()[:24]}"
     return CatalogueBook(book_id, title, author="", year=0, price_cents=0, stock=0, subjects=(), description="")

@@ -20,7 +20,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unavailable
 from utils.rpc.transport import Credentials
 
-# A stale read asks the next node if an answer, or one page of it, takes longer.
+# A stale read moves on to the next node if a response, or one page of it, takes longer than this.
 STALE_TRY_TIMEOUT_S = 1.0
 WRITES_IN_FLIGHT_MAX = 64
 _PAGE = 1_000
@@ -29,7 +29,7 @@ _T = TypeVar("_T")
 
 
 class DatabaseEntry(msgspec.Struct, frozen=True):
-    """For stock, `reserved` copies are part of the value."""
+    """A key with its value and version. For a stock key, `value` includes the `reserved` copies."""
 
     key: str
     value: int | str
@@ -38,21 +38,21 @@ class DatabaseEntry(msgspec.Struct, frozen=True):
 
 
 class StaleEntries(msgspec.Struct, frozen=True):
-    """The answer of any node. `stale_ms` is the greatest age that it can have; None if the node did not know."""
+    """The result of a stale read. `stale_ms` is an upper bound on its staleness, or None if that is unknown."""
 
     entries: tuple[DatabaseEntry, ...]
     stale_ms: int | None
 
 
 class DatabaseClient:
-    """Belongs to one event loop. Every method raises ServiceError (utils.rpc.errors).
+    """Use it from one event loop. Every method may raise ServiceError (utils.rpc.errors).
 
-    Writes and linearizable reads go to the primary. A write is repeated until a primary answers, and has an effect only
-    once. After DeadlineExceeded and Unavailable its outcome is not known. Stale reads go to the nodes in turn.
+    Writes and linearizable reads go to the primary. A write is retried until a primary responds, and takes effect at
+    most once. After DeadlineExceeded or Unavailable, its outcome is unknown. Stale reads are sent round-robin.
     """
 
     def __init__(self, addresses: Sequence[str], *, credentials: Credentials | None = None) -> None:
-        """`addresses` are host:port of the nodes."""
+        """`addresses` has the host:port of each node."""
         if isinstance(addresses, str):
             raise TypeError(f"the addresses are a list, not one text: [{addresses!r}]")
         self._primary_channel = ClusterChannel(addresses, credentials)
@@ -63,8 +63,8 @@ class DatabaseClient:
             for address, channel in self._channels.items()
         }
         self._turn = 0
-        # Client ids, each with the numbers of its next requests. The database remembers only the last request of an id,
-        # so each write in flight has an id of its own. Last in, first out: a client that writes little uses few ids.
+        # A pool of client ids, each with its sequence counter. The database deduplicates only the last request of an
+        # id, so each in-flight write needs its own. The pool is LIFO, so that a client with few writes uses few ids.
         self._ids: asyncio.LifoQueue[tuple[str, Iterator[int]]] = asyncio.LifoQueue()
         client_id = secrets.token_hex(16)
         for number in reversed(range(WRITES_IN_FLIGHT_MAX)):
@@ -83,12 +83,15 @@ class DatabaseClient:
         return _entry(response.entry)
 
     async def read_all(self, prefix: str, *, timeout_s: float) -> tuple[DatabaseEntry, ...]:
-        """Returns every key that begins with `prefix`, sorted. Each page is linearizable, but not all together."""
+        """Returns every key that begins with `prefix`, sorted.
+
+        Each page is linearizable, but the scan is not atomic.
+        """
         entries, _ = await _pages(self._primary, prefix, pb.CONSISTENCY_LINEARIZABLE, timeout_s)
         return entries
 
     async def node_statuses(self, *, timeout_s: float) -> dict[str, pb.GetDatabaseStatusResponse | ServiceError]:
-        """Returns the answer of each node, or its error, by the node's address."""
+        """Returns each node's status, or the error from requesting it, by address."""
 
         async def ask(node: database_pb2_grpc.DatabaseServiceStub) -> pb.GetDatabaseStatusResponse | ServiceError:
             try:
@@ -99,7 +102,7 @@ class DatabaseClient:
         return dict(zip(self._nodes, await asyncio.gather(*map(ask, self._nodes.values())), strict=True))
 
     async def read_stale(self, key: str, *, timeout_s: float) -> StaleEntries:
-        """Returns one entry from any node. Raises NotFound for a key that the node does not know."""
+        """Returns one entry from any node. Raises NotFound if that node does not have the key."""
         request = pb.ReadRequest(key=key, consistency=pb.CONSISTENCY_STALE)
 
         async def ask(node: database_pb2_grpc.DatabaseServiceStub, timeout: float) -> StaleEntries:
@@ -118,9 +121,9 @@ class DatabaseClient:
         return await self._ask_in_turn(ask, timeout_s)
 
     async def write(self, key: str, value: int | str, *, expected_version: int | None = None, timeout_s: float) -> int:
-        """Returns the new version. Writes only if the key has the `expected_version`; 0 means that the key is new.
+        """Writes the value, and returns the new version. An `expected_version` of 0 requires that the key is new.
 
-        Raises FailedPrecondition at another version, and InvalidArgument for a value that the key cannot hold.
+        Raises FailedPrecondition on a version mismatch, and InvalidArgument for a value that the key cannot hold.
         """
 
         async def send(request_id: pb.RequestId, timeout: float) -> int:
@@ -133,7 +136,7 @@ class DatabaseClient:
         return await self._send_once(send, timeout_s)
 
     async def write_all(self, values: Mapping[str, int | str], *, timeout_s: float) -> None:
-        """Writes all values, which together have at most 1 MiB, or none. Costs little more than a single write."""
+        """Writes all values (at most 1 MiB in total) atomically. Costs little more than a single write."""
         kinds = {key: _value(value) for key, value in values.items()}
 
         async def send(request_id: pb.RequestId, timeout: float) -> None:
@@ -152,7 +155,7 @@ class DatabaseClient:
         return await self._send_once(send, timeout_s)
 
     async def _send_once(self, send: Callable[[pb.RequestId, float], Awaitable[_T]], timeout_s: float) -> _T:
-        """Sends a write, with one request id for all its tries."""
+        """Sends a write, using the same request id for all its retries."""
         deadline = asyncio.get_running_loop().time() + timeout_s
         try:
             async with asyncio.timeout_at(deadline):
@@ -168,7 +171,7 @@ class DatabaseClient:
     async def _ask_in_turn(
         self, ask: Callable[[database_pb2_grpc.DatabaseServiceStub, float], Awaitable[StaleEntries]], timeout_s: float
     ) -> StaleEntries:
-        """Returns the first answer whose age is known, or else any answer. Raises the last error if there is none."""
+        """Tries each node until a response has a staleness bound. Falls back to any response, then the last error."""
         deadline = asyncio.get_running_loop().time() + timeout_s
         nodes = list(self._nodes.values())
         self._turn = (self._turn + 1) % len(nodes)
@@ -193,7 +196,7 @@ class DatabaseClient:
 async def _pages(
     node: database_pb2_grpc.DatabaseServiceStub, prefix: str, consistency: pb.Consistency.ValueType, timeout_s: float
 ) -> tuple[tuple[DatabaseEntry, ...], int | None]:
-    """Returns all entries and the greatest age that a page of them can have (None: not known)."""
+    """Returns all entries, and the highest staleness bound among the pages (None if one is unknown)."""
     deadline = asyncio.get_running_loop().time() + timeout_s
     entries: list[DatabaseEntry] = []
     oldest: int | None = 0

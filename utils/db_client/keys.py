@@ -1,24 +1,24 @@
-"""How the keys of the database cluster are named."""
+"""The names of the keys in the database cluster."""
 
 STOCK_PREFIX = "stock:"
 PRICE_PREFIX = "price:"
 DETAILS_PREFIX = "book:"
-# Its version grows after each change of a book's details.
+# Written after each change to book details, so that readers can detect changes from its version.
 DETAILS_CHANGED = "books:changed"
-# The lab's customers buy books whose titles begin so. They are not the shop's.
+# The title prefix of the books that the lab's simulated customers buy. They are not part of the shop's catalogue.
 LAB_EDITION = "Lab Edition"
 
 
 def stock_key(title: str) -> str:
-    """Holds the copies of a book, reserved ones included."""
+    """The key for a book's number of copies, including reserved ones."""
     return STOCK_PREFIX + title
 
 
 def price_key(title: str) -> str:
-    """Holds the price of a book in cents."""
+    """The key for a book's price in cents."""
     return PRICE_PREFIX + title
 
 
 def details_key(title: str) -> str:
-    """Holds what the shopkeeper says about a book: its author, its description and so on."""
+    """The key for a book's details, such as its author and description."""
     return DETAILS_PREFIX + title

@@ -1,4 +1,4 @@
-"""What the shop needs to pack and post an order, and nothing else does."""
+"""The personal data that is needed only to pack and ship an order."""
 
 import msgspec
 
@@ -6,9 +6,9 @@ from utils.domain.order import Address, Confidential, Customer
 
 
 class Delivery(Confidential, frozen=True):
-    """Seal it (utils/sealing.py) before it leaves the process.
+    """Encrypt it (utils/sealing.py) before it leaves the process.
 
-    A new field needs a default, because earlier orders do not have it.
+    A new field needs a default, because stored orders do not have it.
     """
 
     customer: Customer

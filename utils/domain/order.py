@@ -1,6 +1,6 @@
-"""The parts of an order, as all services know them.
+"""The parts of an order, shared by all services.
 
-They are immutable msgspec structs, because logs and disks hold them. Protobuf messages are only for calls.
+They are immutable msgspec structs, because they are stored in logs and on disk. Protobuf messages are only for RPCs.
 """
 
 import enum
@@ -11,15 +11,15 @@ import msgspec
 
 ORDER_ID: Final = re.compile(r"[0-9a-f]{32}")
 
-# The limits of one order. A request beyond them is an error (INVALID_ARGUMENT or 400), not a rejected order.
+# The limits of one order. A request that exceeds them is an error (INVALID_ARGUMENT or 400), not a rejected order.
 ITEMS_MAX: Final = 100
 QUANTITY_MAX: Final = 10_000
 TITLE_LENGTH_MAX: Final = 200
 TEXT_LENGTH_MAX: Final = 500
-# A rejected order has at most so many reasons.
+# The maximum number of reasons for one rejection.
 REASONS_MAX: Final = 50
 
-# The version of the queue's commands and snapshots, which hold orders. Raise it for every new field.
+# The format version of the queue's commands and snapshots, which contain orders. Increment it for every new field.
 QUEUE_VERSION: Final = 6
 
 
@@ -42,7 +42,7 @@ class PricedItem(msgspec.Struct, frozen=True):
 
 
 class Confidential(msgspec.Struct, frozen=True):
-    """Data of customers. Never log it. Its repr hides the fields."""
+    """Customer data, which must never be logged. The repr hides the fields."""
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}(...)"
@@ -62,7 +62,7 @@ class Address(Confidential, frozen=True):
 
 
 class PaymentCard(Confidential, frozen=True):
-    """Never store a card."""
+    """Card details. They must never be stored."""
 
     number: str
     expiration_date: str
@@ -70,19 +70,19 @@ class PaymentCard(Confidential, frozen=True):
 
 
 class BankAccount(Confidential, frozen=True):
-    """Never store an account."""
+    """Bank account details. They must never be stored."""
 
     iban: str
 
 
-# The brands of the published test cards. The simulated bank always approves or always declines them. Payment does not
-# get card numbers, so it knows these cards by their brand.
+# The brands given to the published test cards, which the simulated gateway always approves or always declines. The
+# payment service never sees card numbers, so it recognizes these cards by brand.
 BRAND_TEST_APPROVED: Final = "test-approved"
 BRAND_TEST_DECLINED: Final = "test-declined"
 
 
 class PaymentInstrument(msgspec.Struct, frozen=True):
-    """All that is kept of a card or an account after verification."""
+    """The only details of a card or bank account that are kept after verification."""
 
     method: PaymentMethod
     brand: str

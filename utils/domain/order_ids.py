@@ -1,18 +1,18 @@
-"""A compact set of order ids, for example of the orders that only PostgreSQL still remembers."""
+"""A compact set of order ids, used for example for the orders that the queue has evicted."""
 
 from array import array
 from bisect import bisect_left
 
-# Of an id, only the first 16 hexadecimal digits are kept, which are eight bytes. Ids are keyed hashes or random, so two
-# orders share them with a probability of 2**-64.
+# Only the first 16 hexadecimal digits (eight bytes) of an id are kept. Ids are keyed hashes or random, so two orders
+# collide with a probability of 2**-64.
 _DIGITS = 16
-# The ids are in many small sorted arrays, because an insertion moves half of an array.
+# The ids are split over many small sorted arrays, because an insertion shifts half of an array on average.
 _BUCKET_DIGITS = 3
 
 
 class OrderIds:
     def __init__(self, dump: bytes = b"") -> None:
-        """Restores a set from what `dump()` returned. Raises ValueError if an id is incomplete."""
+        """Restores a set from the output of `dump()`. Raises ValueError if the bytes are truncated."""
         self._buckets: dict[int, array[int]] = {}
         self._count = 0
         ids = array("Q")

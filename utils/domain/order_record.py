@@ -1,7 +1,6 @@
-"""The queue's record of an order, and the result by which an executor ends the order.
+"""The queue's record of an order, and the result with which an executor completes the order.
 
-Only the queue has all fields. Calls carry the fields of utils/pb/order_queue.proto, so in other services the rest have
-their defaults.
+RPCs carry only the fields in utils/pb/order_queue.proto. Outside the queue, the other fields have their defaults.
 """
 
 import enum
@@ -19,41 +18,41 @@ class OrderState(enum.StrEnum):
 
 
 class Refund(msgspec.Struct, frozen=True, omit_defaults=True):
-    """An operator's request to take back an approved order. The first request of an order counts."""
+    """An operator's request to refund an approved order. Only the first request for an order takes effect."""
 
     operator: str
     reason: str
-    # Whether the copies return to the stock.
+    # Whether the copies are returned to the inventory.
     restock: bool
-    # By a wall clock, so only for people.
+    # Wall-clock time, for display only.
     requested_at_ms: int
     # The log index of the request.
     requested_index: int = 0
-    # Payment's code. It is empty until the refund is done.
+    # The payment service's code for the refund. Empty until the refund is complete.
     refund_code: str = ""
-    # The log index at which the refund was done, or 0.
+    # The log index at which the refund was completed, or 0.
     done_index: int = 0
 
 
 class Sent(msgspec.Struct, frozen=True, omit_defaults=True):
-    """An operator has packed the order, to post it. The first mark of an order counts."""
+    """Records that an operator has marked the order as shipped. Only the first mark takes effect."""
 
     operator: str
-    # Names the page of packing slips that has this order.
+    # The id of the packing list that includes this order.
     packing_list: str
-    # By a wall clock, so only for people.
+    # Wall-clock time, for display only.
     sent_at_ms: int
-    # The log index of the mark, or of taking it back.
+    # The log index at which the order was marked as shipped, or unmarked.
     sent_index: int = 0
-    # It was a mistake, and the order is not sent. Only the queue keeps such a mark, for its index.
+    # True if the order was marked as not shipped again. Only the queue keeps such a mark, for its `sent_index`.
     taken_back: bool = False
 
 
 class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
-    """An order ends once. After that it may be refunded and sent, and its personal data may be erased.
+    """An order is completed exactly once. Afterwards it may be refunded, shipped, or have its personal data erased.
 
-    `position` is the log index at which the order arrived. `ended_index` is the one at which it ended, or 0. If
-    verification rejected the order, it was never enqueued. Then `order` is None, and both indexes are the same.
+    `position` is the log index at which the order arrived. `ended_index` is the index at which it was completed, or 0.
+    An order that verification rejected was never enqueued, so its `order` is None and both indexes are equal.
     """
 
     order_id: str
@@ -65,21 +64,21 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     reasons: tuple[Reason, ...] = ()
     confirmation_code: str = ""
     ended_index: int = 0
-    # The events of verification and of the queue. When the order has ended, those of all services.
+    # The event history: the events of verification and the queue, and those of all services once completed.
     story: EventHistory = ()
     refund: Refund | None = None
-    # A `utils.domain.delivery.Delivery`, sealed for the order's id. Empty for a rejected order, for one that an earlier
-    # orchestrator has accepted, and once it is erased.
+    # A `utils.domain.delivery.Delivery`, encrypted and bound to the order id. Empty if the order was rejected, was
+    # accepted by an orchestrator version that stored no addresses, or had its personal data erased.
     delivery: bytes = b""
     sent: Sent | None = None
     # The log index at which the customer's data was erased, or 0.
     erased_index: int = 0
-    # Only in answers about a pending order, never stored. So many orders are carried out before this one.
+    # The number of orders that will be executed before this pending one. Set only in responses, and never stored.
     orders_ahead: int | None = None
 
     @property
     def changed_index(self) -> int:
-        """The log index of the last change to the record of an ended order."""
+        """The log index of the latest change to a completed order's record."""
         refunded = (self.refund.requested_index, self.refund.done_index) if self.refund else ()
         return max(self.ended_index, self.erased_index, self.sent.sent_index if self.sent else 0, *refunded)
 
@@ -89,18 +88,18 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def packing_list(self) -> str:
-        """Empty if the order is not sent."""
+        """Empty if the order has not been shipped."""
         return self.sent.packing_list if self.sent is not None and not self.sent.taken_back else ""
 
     @property
     def is_to_be_sent(self) -> bool:
-        """Whether the shop owes the customer a parcel, and knows where to send it."""
+        """Whether the order awaits shipping: it is approved, not refunded, not yet shipped, and has an address."""
         is_owed = self.state is OrderState.APPROVED and self.refund is None and not self.is_sent
         return is_owed and self.delivery != b""
 
 
 class OrderResult(msgspec.Struct, frozen=True):
-    """How an order ended, as the executors' leader of `epoch` reports it."""
+    """An order's outcome, as reported by the executors' leader of `epoch`."""
 
     order_id: str
     epoch: int
@@ -109,7 +108,7 @@ class OrderResult(msgspec.Struct, frozen=True):
     reasons: tuple[Reason, ...] = ()
     # The events of the executors and the participants.
     story: EventHistory = ()
-    # The clock after all of these events.
+    # The vector clock after all events in `story`.
     clock: PackedClock = b""
 
     @property
@@ -117,7 +116,7 @@ class OrderResult(msgspec.Struct, frozen=True):
         return OrderState.APPROVED if self.approved else OrderState.REJECTED
 
     def agrees_with(self, record: OrderRecord) -> bool:
-        """Returns whether `record` ended in the same way. The epoch does not matter."""
+        """Returns whether `record` has the same outcome. The epoch is not compared."""
         return (
             record.state == self.state
             and record.confirmation_code == self.confirmation_code

@@ -1,19 +1,19 @@
 """Normalizes text that people type or paste.
 
-Notes, mails and spreadsheets add invisible characters and other dashes and spaces. Many keyboards type other digits
-than ASCII. So normalize a value before you check it: words with `line`, numbers and email addresses with `code`.
+Pasted text often has invisible characters and non-ASCII dashes or spaces, and many keyboards produce non-ASCII digits.
+Normalize a value before validating it: use `line` for words, and `code` for numbers and email addresses.
 """
 
 import re
 import unicodedata
 from typing import Final
 
-# Direction marks, soft hyphens, byte order marks and the like. Joiners are not among them: some scripts need them.
+# Direction marks, soft hyphens, byte order marks and the like. Joiners are excluded, because some scripts need them.
 _INVISIBLE: Final = re.compile("[\u00ad\u061c\u180e\u200b\u200e\u200f\u202a-\u202e\u2060-\u206f\ufeff]")
 _JOINERS: Final = re.compile("[\u200c\u200d]")
-# Substitutes of ASCII characters that their Unicode category does not show as dashes, spaces or digits.
+# Lookalikes of ASCII characters that cannot be recognized by their Unicode category.
 _SIGNS: Final = str.maketrans({"−": "-", "ー": "-", "⁄": "/", "∕": "/", "‘": "'", "’": "'", "ʼ": "'"})
-# Letters that Unicode does not decompose, and how people write them in plain letters.
+# Letters that Unicode does not decompose, with their usual ASCII spellings.
 _PLAIN: Final = str.maketrans({
     "ł": "l", "Ł": "L", "ø": "o", "Ø": "O", "đ": "d", "Đ": "D", "ð": "d", "Ð": "D", "þ": "th", "Þ": "Th", "ß": "ss",
     "æ": "ae", "Æ": "Ae", "œ": "oe", "Œ": "Oe", "ı": "i", "ħ": "h", "Ħ": "H", "ŧ": "t", "Ŧ": "T", "ŋ": "n", "Ŋ": "N",
@@ -22,7 +22,7 @@ _SEPARATORS: Final = re.compile(r"[\s.-]+")
 
 
 def line(text: str) -> str:
-    """Normalizes words to one line of composed characters without invisible ones."""
+    """Normalizes text to NFC, strips it, removes invisible characters, and replaces tabs with spaces."""
     if not text.isascii():
         text = unicodedata.normalize("NFC", _INVISIBLE.sub("", text))
     return text.strip().replace("\t", " ")

@@ -1,8 +1,8 @@
-"""A client of etcd that finds a member which answers.
+"""An etcd client that fails over between the cluster's members.
 
-All calls go to one member until it fails, and then to the next. A member that is stopped or cut off accepts calls but
-does not answer. So each attempt has a short timeout, and is repeated at another member. A request may therefore be
-carried out more than once, and every transaction must allow for that.
+All calls go to one member until it fails, and then to the next. A paused or partitioned member accepts calls but never
+responds, so each attempt has a short timeout and is retried on another member. A request may therefore be executed more
+than once, and every transaction must tolerate that.
 """
 
 import asyncio
@@ -16,21 +16,21 @@ from utils.etcd.errors import EtcdRefusedError, EtcdUnavailableError
 from utils.pb import etcd_pb2 as pb, etcd_pb2_grpc
 from utils.rpc.transport import CHANNEL_OPTIONS, backoff_s, open_channel, own_credentials
 
-# A healthy member with a slow disk answers sooner, and a lease leaves time for a second attempt.
+# Long enough for a healthy member with a slow disk, and short enough for a second attempt within one lease.
 TRY_TIMEOUT_S = 1.0
 
-# After these, another member may answer.
+# The status codes after which a call is retried on another member.
 _ELSEWHERE = (
     grpc.StatusCode.UNAVAILABLE,
     grpc.StatusCode.DEADLINE_EXCEEDED,
     grpc.StatusCode.CANCELLED,
-    # A member whose disk or queue is broken.
+    # A member returns UNKNOWN or INTERNAL if its disk or queue is broken.
     grpc.StatusCode.UNKNOWN,
     grpc.StatusCode.INTERNAL,
-    # The member is a learner. Until etcd 3.5 it answers UNAVAILABLE instead.
+    # A learner returns FAILED_PRECONDITION. Older versions of etcd (until 3.5) return UNAVAILABLE instead.
     grpc.StatusCode.FAILED_PRECONDITION,
 )
-# etcd says this when it accepts no writes until an operator makes room.
+# etcd's error message when it refuses writes until an operator frees space.
 _NO_SPACE = "database space exceeded"
 
 _Response = TypeVar("_Response")
@@ -45,11 +45,11 @@ class _EtcdMember:
         self._open()
 
     def check(self) -> None:
-        """Opens a new connection if the certificate of this process was renewed. Raises EtcdUnavailableError."""
+        """Reconnects if this process's certificate was renewed. Raises EtcdUnavailableError if it is unusable."""
         if self._given is not None:
             return
         if self._version is not self._own.version:
-            # Calls in progress may finish on the old connection. A watch does not finish, and begins again.
+            # In-flight calls get a grace period on the old connection. Watches are cancelled, and then restarted.
             task = asyncio.create_task(self._channel.close(TRY_TIMEOUT_S))
             self._ending.add(task)
             task.add_done_callback(self._ending.discard)
@@ -72,33 +72,33 @@ class _EtcdMember:
 
 
 class EtcdClient:
-    """Lives in one event loop. Every method raises EtcdUnavailableError and EtcdRefusedError."""
+    """Use it from one event loop. Every method may raise EtcdUnavailableError or EtcdRefusedError."""
 
     def __init__(self, endpoints: tuple[str, ...], credentials: grpc.ChannelCredentials | None = None) -> None:
-        """`endpoints` has the host:port of each member. By default it uses the credentials of this process."""
+        """`endpoints` has the host:port of each member. `credentials` defaults to those of this process."""
         self._members = [_EtcdMember(address, credentials) for address in endpoints]
         self._current = 0
         self._watches: set[Any] = set()
 
     async def txn(self, request: pb.TxnRequest, *, timeout_s: float) -> pb.TxnResponse:
-        """Linearizable, even if it only reads. After EtcdUnavailableError it may still be carried out."""
+        """Linearizable, even if it only reads. After EtcdUnavailableError, the transaction may still take effect."""
         return await self._anywhere(lambda member, try_s: member.kv.Txn(request, timeout=try_s), timeout_s)
 
     async def grant_lease(self, ttl_s: int, *, timeout_s: float) -> pb.LeaseGrantResponse:
-        """If an answer is lost, etcd has a lease that nobody extends. It ends by itself."""
+        """A lost response leaves an unused lease in etcd, which expires by itself."""
         request = pb.LeaseGrantRequest(TTL=ttl_s)
         return await self._anywhere(lambda member, try_s: member.lease.LeaseGrant(request, timeout=try_s), timeout_s)
 
     async def revoke_lease(self, lease_id: int, *, timeout_s: float) -> None:
-        """Does nothing if the lease is over."""
+        """Does nothing if the lease has expired."""
         request = pb.LeaseRevokeRequest(ID=lease_id)
         with contextlib.suppress(EtcdRefusedError):
             await self._anywhere(lambda member, try_s: member.lease.LeaseRevoke(request, timeout=try_s), timeout_s)
 
     async def keep_lease_alive(self, lease_id: int, *, timeout_s: float) -> int:
-        """Returns how many seconds the lease lasts from now on, or 0 if it is over.
+        """Renews the lease. Returns its new TTL in seconds, or 0 if it has expired.
 
-        It asks one member only. If that one does not answer within `timeout_s`, the next call goes to another.
+        Tries only one member. If that member does not respond within `timeout_s`, the next call goes to another.
         """
 
         async def ask(member: _EtcdMember) -> int:
@@ -115,7 +115,7 @@ class EtcdClient:
         return await self._at(self._current, ask)
 
     async def watch(self, key: bytes, range_end: bytes) -> AsyncGenerator[None, None]:
-        """Yields once it has begun, and then at every change between the keys. Use it inside contextlib.aclosing."""
+        """Yields once the watch is established, then on each change in the key range. Use with contextlib.aclosing."""
 
         async def begin(member: _EtcdMember) -> Any:
             stream = member.watch.Watch()
@@ -141,7 +141,7 @@ class EtcdClient:
             stream.cancel()
 
     async def close(self) -> None:
-        """Ends the calls in progress with EtcdUnavailableError."""
+        """Fails the in-flight calls with EtcdUnavailableError."""
         await asyncio.gather(*(member.close() for member in self._members))
 
     async def _anywhere(
@@ -179,7 +179,7 @@ class EtcdClient:
             self._give_up(asked)
             raise EtcdUnavailableError(f"{member.address}: {error}") from error
         except asyncio.CancelledError:
-            # gRPC also raises this for a stream that `_give_up` has cancelled. Then nobody has cancelled this task.
+            # gRPC also raises CancelledError for a stream that `_fail_over` cancelled, although this task was not.
             if (task := asyncio.current_task()) is None or task.cancelling():
                 raise
             raise EtcdUnavailableError(f"{member.address} was given up") from None
@@ -187,7 +187,7 @@ class EtcdClient:
             raise EtcdUnavailableError("the client is closed") from error
 
     def _give_up(self, asked: int) -> None:
-        """Moves to the next member. The watches move as well, because a silent member tells them nothing."""
+        """Switches to the next member. Also cancels the watches, which get no events from an unresponsive member."""
         if self._current == asked:
             self._current = (asked + 1) % len(self._members)
             for stream in self._watches:
@@ -195,9 +195,9 @@ class EtcdClient:
 
 
 async def _heeding_cancellation(call: Awaitable[_Response]) -> _Response:
-    """Ends with CancelledError if this task is cancelled meanwhile.
+    """Awaits `call`, and raises CancelledError if this task was cancelled meanwhile.
 
-    gRPC loses a cancellation that comes when a stream reaches its deadline. Then this task would never end.
+    gRPC swallows a cancellation that arrives just as a stream reaches its deadline. The task would then never stop.
     """
     task = asyncio.current_task()
     assert task is not None

@@ -12,16 +12,16 @@ from utils.raft.config import RaftConfig
 class EtcdConfig(RaftConfig):
     # The host:port of each member of etcd.
     etcd_endpoints: tuple[str, ...] = variable("ETCD_ENDPOINTS", default=())
-    # How long a leader that falls silent stays the leader. etcd grants at least 1.5 of its own election timeouts.
+    # How long an unresponsive leader keeps its leadership. etcd grants at least 1.5 times its own election timeout.
     etcd_lease_s: int = variable("ETCD_LEASE_S", default=2, minimum=1, maximum=60)
-    # PEM, for an etcd with another authority than our processes have. Usually given as ETCD_CA_FILE and so on.
+    # PEM data, for an etcd that uses a different CA than our services. Usually set through ETCD_CA_FILE and so on.
     etcd_ca: str = variable("ETCD_CA", default="")
     etcd_certificate: str = variable("ETCD_CERTIFICATE", default="")
     etcd_key: str = variable("ETCD_KEY", default="", secret=True)
 
     @property
     def etcd_credentials(self) -> grpc.ChannelCredentials | None:
-        """None stands for the credentials that this process uses everywhere else."""
+        """None means that the process's own credentials are used."""
         if not self.etcd_ca:
             return None
         certificate, key = self.etcd_certificate.encode() or None, self.etcd_key.encode() or None

@@ -2,12 +2,12 @@
 
 
 class EtcdError(Exception):
-    """The base of both."""
+    """The base class of all etcd errors."""
 
 
 class EtcdUnavailableError(EtcdError):
-    """No member has answered in time. The request may still be carried out."""
+    """No member responded in time. The request may still take effect."""
 
 
 class EtcdRefusedError(EtcdError):
-    """A member has refused the request, for example because it has no space."""
+    """A member refused the request, for example because etcd is out of space."""

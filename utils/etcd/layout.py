@@ -1,18 +1,18 @@
-"""The keys in etcd, and all transactions on them.
+"""The layout of the keys in etcd, and all transactions on them.
 
 The keys begin with `/bookstore/v1/<cluster id>/`, where v1 is the version of this format:
 
-    now/leader                who leads, under the leader's lease; its create revision is the term
+    now/leader                the current leader, attached to its lease; the key's create revision is the term
     now/head                  the index of the last command in the log
-    log/<index>               commands, the first of which has this index, and the term in which they were appended
-    snapshot                  the index and the number of chunks of the newest snapshot
-    snapshots/<index>/<n>     its chunks
+    log/<index>               a batch of commands that starts at this index, and the term in which it was appended
+    snapshot                  the index and the number of chunks of the latest snapshot
+    snapshots/<index>/<n>     the chunks of a snapshot
 
-A transaction writes only if the leader's key is still the one of the writer's term. etcd checks this in the same step,
-so a deposed leader writes nothing, whatever it believes.
+Writes are fenced: a transaction writes only if the leader key still belongs to the writer's term. etcd checks this
+atomically with the write, so a deposed leader cannot write, even if it still believes that it leads.
 
-A node that has applied nothing yet also looks for keys of a later version. Otherwise it would begin an empty log beside
-them.
+A node that has applied nothing yet also checks for keys of a later format version. Otherwise it would start an empty
+log beside them.
 """
 
 import msgspec
@@ -23,18 +23,18 @@ from utils.pb import etcd_pb2 as pb
 VERSION = 1
 _ROOT = b"/bookstore/v"
 
-# How many appends one read returns at most. Even with the longest commands they fit into one gRPC message.
+# The most batches that one read returns. Even with the largest commands, they fit into one gRPC message.
 APPENDS_PER_READ = 12
 
 
 class EtcdLeader(msgspec.Struct, frozen=True, array_like=True):
     node_id: str
-    # host:port, where the node serves.
+    # The host:port on which the leader serves.
     address: str
 
 
 class CommandBatch(msgspec.Struct, frozen=True, array_like=True):
-    """Commands that were appended together. Their key has the index of the first one."""
+    """Commands that were appended together. Their etcd key contains the log index of the first one."""
 
     term: int
     commands: tuple[bytes, ...]
@@ -46,15 +46,15 @@ class SnapshotPointer(msgspec.Struct, frozen=True, array_like=True):
 
 
 class View(msgspec.Struct, frozen=True):
-    """Everything that one look has found."""
+    """The state of the cluster in etcd, as returned by one `Layout.look` transaction."""
 
     revision: int
-    # 0 if nobody leads.
+    # 0 if there is no leader.
     term: int
     leader: EtcdLeader | None
     head: int
     snapshot: SnapshotPointer | None
-    # The next appends, each with the index of its first command. There may be more.
+    # The next batches in the log, each with the index of its first command. More may follow.
     entries: tuple[tuple[int, CommandBatch], ...]
 
 
@@ -67,21 +67,21 @@ _snapshot_decoder = msgspec.msgpack.Decoder(SnapshotPointer)
 class Layout:
     def __init__(self, cluster_id: str) -> None:
         root = b"%b%d/%b/" % (_ROOT, VERSION, cluster_id.encode())
-        # One of these keys changes whenever there is something new to read.
+        # The key range that followers watch. It changes whenever the leader changes or the log grows.
         self.news, self.news_end = root + b"now/", root + b"now0"
         self._leader, self._head = self.news + b"leader", self.news + b"head"
         self._log, self._log_end = root + b"log/", root + b"log0"
         self._snapshot, self._chunks = root + b"snapshot", root + b"snapshots/"
 
     def look(self, after: int) -> pb.TxnRequest:
-        """Reads everything, with the commands from index `after` + 1 on. `view` decodes the response."""
+        """Reads the leader, head, snapshot pointer and commands after index `after`. `view` decodes the response."""
         key, end = self._log_key(after + 1), self._log_end
         log = pb.RequestOp(request_range=pb.RangeRequest(key=key, range_end=end, limit=APPENDS_PER_READ))
         reads = [_get(self._leader), _get(self._head), _get(self._snapshot), log]
         return pb.TxnRequest(success=reads if after else [*reads, _first_of_a_later_version()])
 
     def view(self, response: pb.TxnResponse) -> View:
-        """Decodes the response to `look`, or to an `append` that has failed. Raises FormatTooNewError."""
+        """Decodes the response to `look`, or to a failed `append`. Raises FormatTooNewError."""
         leader, head, snapshot, log, *later = (answer.response_range for answer in response.responses)
         if later and later[0].kvs:
             key = later[0].kvs[0].key.decode()
@@ -104,18 +104,18 @@ class Layout:
         )
 
     def term_won(self, response: pb.TxnResponse, lease_id: int) -> int | None:
-        """Returns the term that was won, or None if another node leads. `campaign` may have been sent twice."""
+        """Returns the term that was won, or None if another node leads. Handles a `campaign` that was retried."""
         if response.succeeded:
             return response.header.revision
         found = response.responses[0].response_range.kvs
         return found[0].create_revision if found and found[0].lease == lease_id else None
 
     def depose(self, term: int) -> pb.TxnRequest:
-        """Ends `term` if it is not over yet."""
+        """Deletes the leader key if it still belongs to `term`."""
         return pb.TxnRequest(compare=[self._leads(term)], success=[_delete(self._leader, b"")])
 
     def append(self, term: int, index: int, commands: tuple[bytes, ...]) -> pb.TxnRequest:
-        """Appends commands if `index` is the next one. Otherwise it reads what `look` reads."""
+        """Appends the commands if `term` is current and `index` is the next index. Otherwise acts like `look`."""
         head = index - 1
         is_end = _is_absent(self._head) if head == 0 else _has_value(self._head, str(head).encode())
         last = str(index + len(commands) - 1).encode()
@@ -126,7 +126,7 @@ class Layout:
         )
 
     def confirm(self, term: int) -> pb.TxnRequest:
-        """Reads the end of the log if `term` is not over. `confirmed` decodes the response."""
+        """Reads the last log index if `term` is still current. `confirmed` decodes the response."""
         return pb.TxnRequest(compare=[self._leads(term)], success=[_get(self._head)])
 
     def confirmed(self, response: pb.TxnResponse) -> int | None:
@@ -140,7 +140,7 @@ class Layout:
         return pb.TxnRequest(compare=[self._leads(term)], success=[_put(self._chunk_key(index, number), chunk)])
 
     def adopt_snapshot(self, term: int, pointer: SnapshotPointer, keep_after: int) -> pb.TxnRequest:
-        """Makes the written chunks the newest snapshot. Removes older chunks, and commands up to `keep_after`."""
+        """Publishes the written chunks as the latest snapshot. Deletes older chunks, and commands to `keep_after`."""
         return pb.TxnRequest(
             compare=[self._leads(term)],
             success=[
@@ -151,11 +151,11 @@ class Layout:
         )
 
     def read_chunk(self, pointer: SnapshotPointer, number: int) -> pb.TxnRequest:
-        """`chunk` decodes the response."""
+        """Reads one chunk of a snapshot. `chunk` decodes the response."""
         return pb.TxnRequest(success=[_get(self._chunk_key(pointer.last_included_index, number))])
 
     def chunk(self, response: pb.TxnResponse) -> bytes | None:
-        """Returns None if there is a newer snapshot by now."""
+        """Returns None if a newer snapshot has replaced the one being read."""
         found = response.responses[0].response_range.kvs
         return found[0].value if found else None
 
@@ -163,7 +163,7 @@ class Layout:
         return pb.Compare(target=pb.Compare.CREATE, key=self._leader, create_revision=term)
 
     def _log_key(self, index: int) -> bytes:
-        # etcd orders keys as bytes.
+        # Zero-padded, because etcd sorts keys bytewise.
         return self._log + b"%016x" % index
 
     def _index_of(self, log_key: bytes) -> int:
@@ -178,7 +178,7 @@ def _get(key: bytes) -> pb.RequestOp:
 
 
 def _first_of_a_later_version() -> pb.RequestOp:
-    # In etcd's order a slash comes before all digits, and a colon after them: v1/, v10/, v2/, v:.
+    # A slash sorts before all digits and a colon after them, so the order is v1/, v10/, v2/, v:.
     key, end = b"%b%d0" % (_ROOT, VERSION), _ROOT + b":"
     return pb.RequestOp(request_range=pb.RangeRequest(key=key, range_end=end, limit=1))
 

@@ -1,8 +1,8 @@
-"""One term in which this node leads. It appends commands to the log in etcd, and confirms reads.
+"""One term of this node's leadership: appends commands to the log in etcd, and confirms reads.
 
-Appends go one after the other. Each holds everything that was proposed meanwhile. If the answer to an append is lost,
-the node sends it again. It then finds its own entry, or room for it, or that the term is over. Each append needs the
-leader's key of this term. So a term that is over stays over, and a command that is not in the log then never will be.
+Appends are sequential, and each one batches the commands proposed since the last. If the response is lost, the append
+is retried. The retry finds its own entry, a free slot, or that the term is over. Every append is conditional on this
+term's leader key, so a command that is not in the log when the term ends can never be appended later.
 """
 
 import asyncio
@@ -20,17 +20,17 @@ from utils.rpc.transport import backoff_s
 
 log = get_logger()
 
-# The commands of one append, unless a single one is larger. etcd accepts requests of up to 1.5 MiB.
+# The size limit of one batch, unless a single command is larger. etcd accepts requests of up to 1.5 MiB.
 APPEND_BYTES_MAX = 256 * 1024
 CHUNK_BYTES = 512 * 1024
 
 
 class TermOverError(Exception):
-    """Another node leads, or nobody does."""
+    """This node's term has ended: another node leads, or none does."""
 
 
 class LeaderTerm:
-    """Lasts as long as `lease` is held. Create it after the replica has applied everything of earlier terms."""
+    """Lasts as long as `lease` is held. Create it after the replica has applied all entries of earlier terms."""
 
     def __init__(self, client: EtcdClient, layout: Layout, replica: Replica, lease: Lease, term: int) -> None:
         self._client = client
@@ -39,7 +39,7 @@ class LeaderTerm:
         self.lease = lease
         self.term = term
         self.is_resigning = False
-        # Set it to end the term.
+        # Setting this event ends the term.
         self.resigned = asyncio.Event()
         self._proposals = Proposals()
         self._readers: list[asyncio.Future[None]] = []
@@ -50,21 +50,21 @@ class LeaderTerm:
         self._saving: asyncio.Task[None] | None = None
 
     def propose(self, command: bytes) -> asyncio.Future[Any]:
-        """Raises ProposalRefusedError."""
+        """Returns a future for the state machine's result. Raises ProposalRefusedError."""
         proposal = self._proposals.add(command, self.term)
         self._idle.clear()
         self._proposed.set()
         return proposal.future
 
     def confirm_read(self) -> asyncio.Future[None]:
-        """Ends once etcd has confirmed the term, and the replica has applied everything that was appended before."""
+        """The future resolves once etcd has confirmed the term and the replica has applied all earlier appends."""
         reader: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._readers.append(reader)
         self._asked.set()
         return reader
 
     async def drained(self) -> None:
-        """Returns once every proposal has its outcome."""
+        """Waits until no proposal is in flight."""
         await self._idle.wait()
 
     async def run(self) -> None:
@@ -85,7 +85,7 @@ class LeaderTerm:
                 raise error
 
     def close(self, error: NotLeaderError) -> None:
-        """Ends everybody who still waits. Call it after `run`."""
+        """Fails all waiting proposals and reads. Call it after `run` has returned."""
         self._proposals.close(error)
         for reader in self._readers:
             if not reader.done():
@@ -104,7 +104,7 @@ class LeaderTerm:
                 self._idle.set()
 
     async def _write(self, first_index: int, batch: list[Proposal]) -> None:
-        """Raises TermOverError."""
+        """Appends the batch to the log, and applies it. Raises TermOverError."""
         for index, proposal in enumerate(batch, first_index):
             self._proposals.follow(index, self.term, proposal)
         commands = tuple(proposal.command for proposal in batch)
@@ -112,7 +112,7 @@ class LeaderTerm:
         if not response.succeeded:
             view = self._layout.view(response)
             found = dict(view.entries).get(first_index)
-            # Nobody else appends in this term. So an entry of this term is from an earlier try of this append.
+            # Only this node appends in this term, so an entry of this term comes from an earlier try of this append.
             if found is None or found.term != self.term:
                 assert view.term != self.term, f"the log ends at {view.head}, but {first_index} was to be appended"
                 if found is not None or view.head < first_index:
@@ -123,7 +123,7 @@ class LeaderTerm:
             self._proposals.committed(index, self.term, result)
 
     async def _confirm(self) -> None:
-        """One answer of etcd confirms all reads that came before the question."""
+        """Confirms reads in batches: one etcd response covers all reads that arrived before the request was sent."""
         while True:
             await self._asked.wait()
             self._asked.clear()
@@ -131,7 +131,7 @@ class LeaderTerm:
             head = self._layout.confirmed(await self._txn(self._layout.confirm(self.term)))
             if head is None:
                 raise TermOverError
-            # The log is ahead of the replica while the answer to an append is on its way.
+            # The log is ahead of the replica while the response to an append is in flight.
             await self._replica.applied(head)
             del self._readers[: len(readers)]
             for reader in readers:
@@ -156,7 +156,7 @@ class LeaderTerm:
         log.info("this node has written a snapshot", index=index, size_bytes=len(data), term=self.term)
 
     async def _txn(self, request: Any) -> Any:
-        """Tries until etcd answers. The end of the term cancels it."""
+        """Retries until etcd responds, or until the end of the term cancels the task."""
         failures = 0
         while True:
             try:

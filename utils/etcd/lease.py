@@ -9,27 +9,27 @@ from utils.rpc.transport import backoff_s
 
 log = get_logger()
 
-# etcd counts a lease from the moment it hears of it. The holder counts from before it asked, and its clock may be
-# slower than etcd's by this part.
+# etcd starts a lease's TTL when it receives the request, but the holder counts from before sending it. The holder also
+# shortens the TTL by this fraction, in case its clock runs slower than etcd's.
 CLOCK_DRIFT_MAX = 0.1
 _KEEP_ALIVES_PER_LEASE = 4
 _REVOKE_TIMEOUT_S = 1.0
 
 
 class Lease:
-    """Ends here before it ends in etcd, and never begins again."""
+    """Expires locally before it expires in etcd. Once expired, it is never held again."""
 
     def __init__(self, client: EtcdClient, lease_id: int, granted_s: int, asked_at: float) -> None:
         self._client = client
         self.id = lease_id
         self._loop = asyncio.get_running_loop()
         self._granted_s = granted_s
-        # By the clock of the event loop.
+        # The local expiry time, on the event loop's clock.
         self.ends_at = self._end(granted_s, asked_at)
 
     @classmethod
     async def grant(cls, client: EtcdClient, ttl_s: int) -> "Lease":
-        """Raises EtcdError."""
+        """Requests a new lease from etcd. Raises EtcdError."""
         asked_at = asyncio.get_running_loop().time()
         granted = await client.grant_lease(ttl_s, timeout_s=ttl_s)
         return cls(client, granted.ID, granted.TTL, asked_at)
@@ -39,13 +39,13 @@ class Lease:
         return self._loop.time() < self.ends_at
 
     async def keep_alive(self) -> None:
-        """Extends the lease, and returns when it is over."""
+        """Keeps renewing the lease, and returns when it has expired."""
         interval_s = self._granted_s / _KEEP_ALIVES_PER_LEASE
         failures = 0
         while self.is_held:
             asked_at = self._loop.time()
             try:
-                # If this member is late, another one may answer.
+                # A short timeout leaves time to try another member.
                 timeout_s = min(self.ends_at - asked_at, interval_s)
                 ttl_s = await self._client.keep_lease_alive(self.id, timeout_s=timeout_s)
             except EtcdError as error:
@@ -54,7 +54,7 @@ class Lease:
                 await asyncio.sleep(min(backoff_s(failures), interval_s))
                 continue
             failures = 0
-            # A process that was stopped may read the answer after the lease has ended here. Then the lease is over.
+            # A paused process may read the response after the local expiry time. The lease then stays expired.
             if ttl_s == 0 or not self.is_held:
                 self.ends_at = min(self.ends_at, asked_at)
                 return
@@ -62,7 +62,7 @@ class Lease:
             await asyncio.sleep(interval_s)
 
     async def revoke(self) -> None:
-        """Ends the lease, so that others need not wait for its end. If etcd does not answer, they have to."""
+        """Releases the lease, so that other nodes need not wait for it to expire. Best effort."""
         self.ends_at = min(self.ends_at, self._loop.time())
         try:
             await self._client.revoke_lease(self.id, timeout_s=_REVOKE_TIMEOUT_S)

@@ -1,8 +1,8 @@
-"""A node of a replicated state machine whose log is in etcd. It does what RaftNode does, on another engine.
+"""A node of a replicated state machine whose log is in etcd. It is an alternative to RaftNode.
 
-All nodes follow the log. If nobody leads, each of them tries to create the leader's key under a lease of its own. The
-create revision of that key is the term. A new leader first reads the log to its end, because nothing is appended in
-earlier terms any more. A node keeps nothing on its own disk.
+All nodes follow the log. If there is no leader, each tries to create the leader key under its own lease. The key's
+create revision is the term. A new leader first reads the log to its end, which is final because earlier terms can no
+longer append. A node stores nothing on its own disk.
 """
 
 import asyncio
@@ -36,14 +36,14 @@ from utils.rpc.transport import backoff_s
 
 log = get_logger()
 
-# How often a follower reads the log during a lease, even without news. A watch at a member that is cut off is silent.
+# A follower also polls the log this many times per lease, because a watch on a partitioned member reports nothing.
 _LOOKS_PER_LEASE = 3
 
 
 class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
-    """Lives in one event loop. Stop it before the server that it was added to.
+    """Use it from one event loop, and stop it before the server that it was added to.
 
-    Of RaftService it serves only the part that tells who leads. Nodes on etcd send each other no messages.
+    It implements only GetRaftStatus of RaftService, because nodes on etcd send each other no messages.
     """
 
     def __init__(self, config: EtcdConfig, machine: StateMachine) -> None:
@@ -55,11 +55,11 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         self._self = EtcdLeader(config.node_id, config.peers[config.node_id])
         # None unless this node leads.
         self._leading: LeaderTerm | None = None
-        # The highest term that this node has heard of, its leader, and when etcd said so.
+        # The highest term that this node has seen, its leader, and the time of the last successful read from etcd.
         self._term = 0
         self._leader: EtcdLeader | None = None
         self._heard_at = float("-inf")
-        # This node does not campaign while it waits for another one to take over.
+        # True during a leadership transfer, when this node must not campaign.
         self._abstains = False
         self._news = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
@@ -73,7 +73,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         self._publish()
 
     async def stop(self) -> None:
-        """Gives leadership up. Proposals in flight end with OutcomeUnknownError."""
+        """Gives up leadership. In-flight proposals fail with OutcomeUnknownError."""
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
@@ -93,10 +93,10 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         await within(timeout_s, self._active().confirm_read(), "leadership was not confirmed")
 
     async def transfer_leadership(self, *, timeout_s: float) -> None:
-        """Gives leadership up once every proposal has its outcome. Returns when another node leads.
+        """Resigns once no proposal is in flight, and returns when another node leads.
 
-        Raises NotLeaderError, and TransferFailedError if nobody takes over within a lease. Then this node may lead
-        again, in a later term.
+        Raises NotLeaderError, or TransferFailedError if no node takes over within one lease period. This node may then
+        be elected again in a later term.
         """
         leading = self._active()
         leading.is_resigning = True
@@ -117,7 +117,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
 
     @property
     def status(self) -> RaftStatus:
-        """A node that has not heard from etcd for a lease knows no leader."""
+        """Reports no leader if etcd has been unreachable for a whole lease period."""
         leads, is_ready = False, False
         leader, term = self._leader, self._term
         if (leading := self._leading) is not None:
@@ -143,7 +143,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         return self._watch.changed()
 
     async def _own(self) -> None:
-        """Follows the log, and campaigns when nobody leads."""
+        """Follows the log, and campaigns when there is no leader."""
         failures = 0
         while True:
             try:
@@ -163,14 +163,14 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
                 end_process(INVARIANT_BROKEN, "this node on etcd cannot continue", error)
 
     async def _follow(self) -> None:
-        """Returns when nobody leads, everything is applied, and this node may campaign."""
+        """Applies the log until there is no leader, the replica is up to date, and this node may campaign."""
         while True:
             self._news.clear()
             view = await self._look()
             if view.head > self._replica.last_applied:
                 continue
             if view.leader == self._self:
-                # An earlier process led under this name, and could not tell etcd that it stopped.
+                # The leader key is left over from an earlier process of this node, which exited without revoking it.
                 await self._client.txn(self._layout.depose(view.term), timeout_s=CALL_TIMEOUT_S)
                 continue
             if view.leader is None and not self._abstains:
@@ -188,7 +188,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         return view
 
     async def _campaign(self) -> None:
-        """Tries to become the leader. If it does, it leads until the term is over."""
+        """Tries to become the leader, and on success leads until the term is over."""
         lease = await Lease.grant(self._client, self._config.etcd_lease_s)
         try:
             request = self._layout.campaign(self._self, lease.id)
@@ -203,7 +203,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
             await lease.revoke()
 
     async def _catch_up(self, lease: Lease) -> None:
-        """Applies everything of earlier terms."""
+        """Applies all entries of earlier terms, while keeping the lease alive."""
         keeping = asyncio.create_task(lease.keep_alive())
         try:
             while lease.is_held and (await self._look()).head > self._replica.last_applied:
@@ -225,7 +225,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
             log.info("this node no longer leads", term=term)
 
     async def _listen(self) -> None:
-        """Sets `_news` whenever the log or its leader changes."""
+        """Sets `_etcd_changed` whenever the log grows or the leader changes."""
         failures = 0
         while True:
             try:
@@ -238,7 +238,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
                 await asyncio.sleep(backoff_s(failures))
 
     def _active(self) -> LeaderTerm:
-        """Raises NotLeaderError."""
+        """Returns the term that this node is leading. Raises NotLeaderError."""
         leading = self._leading
         if leading is None or leading.is_resigning or not leading.lease.is_held:
             raise self._not_leader()
@@ -247,7 +247,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
     def _not_leader(self) -> NotLeaderError:
         status = self.status
         if status.leader_id == status.node_id:
-            # This node hands leadership over, so it names nobody.
+            # This node is transferring leadership, so there is no leader to redirect to.
             return NotLeaderError(None, None)
         return NotLeaderError(status.leader_id, status.leader_address)
 

@@ -1,4 +1,4 @@
-"""The state machine of a node, which follows the log in etcd."""
+"""Applies the log in etcd to a node's state machine."""
 
 import asyncio
 from typing import Any
@@ -16,7 +16,7 @@ CALL_TIMEOUT_S = 5.0
 
 
 class LogLostError(Exception):
-    """The log in etcd is shorter than what this node has applied: it is another etcd, or was put back to a backup."""
+    """etcd's log is shorter than what this node has applied, so etcd was replaced or restored from a backup."""
 
 
 class Replica:
@@ -29,9 +29,9 @@ class Replica:
         self._progress = asyncio.Event()
 
     async def look(self) -> View:
-        """Reads the log linearizably and applies new commands. If `head` is not applied then, there are more.
+        """Reads the log linearizably and applies new commands. Call it again if `last_applied` is still below `head`.
 
-        Raises EtcdError and LogLostError.
+        Raises EtcdError or LogLostError.
         """
         response = await self._client.txn(self._layout.look(self.last_applied), timeout_s=CALL_TIMEOUT_S)
         view = self._layout.view(response)
@@ -41,7 +41,7 @@ class Replica:
             )
         has_next = bool(view.entries) and view.entries[0][0] == self.last_applied + 1
         if view.head > self.last_applied and not has_next:
-            # A snapshot has replaced the next command.
+            # The next command has been compacted into a snapshot.
             await self._restore(view)
         else:
             for index, batch in view.entries:
@@ -49,7 +49,7 @@ class Replica:
         return view
 
     def apply(self, first_index: int, commands: tuple[bytes, ...]) -> list[Any]:
-        """Returns what the machine returned for each command."""
+        """Applies the commands, and returns the state machine's result for each."""
         assert first_index == self.last_applied + 1, f"{first_index} came after {self.last_applied}"
         results = [self.machine.apply(index, command) for index, command in enumerate(commands, first_index)]
         count("raft.entries_applied", len(commands))
@@ -72,7 +72,7 @@ class Replica:
             response = await self._client.txn(self._layout.read_chunk(pointer, number), timeout_s=CALL_TIMEOUT_S)
             chunk = self._layout.chunk(response)
             if chunk is None:
-                # There is a newer snapshot by now. The next look finds it.
+                # A newer snapshot has replaced this one. The next call of `look` will find it.
                 return
             chunks.append(chunk)
         data = b"".join(chunks)

@@ -40,9 +40,9 @@ _STATES_TO_PROTO = {
     OrderState.REJECTED: order_queue_pb2.OrderRecord.STATE_REJECTED,
 }
 _STATES_FROM_PROTO = {number: state for state, number in _STATES_TO_PROTO.items()}
-# The texts and numbers of an order. They have the same names in its message.
+# The scalar fields of QueuedOrder, which have the same names in the protobuf message.
 _SAME_IN_MESSAGE = [field.name for field in fields(QueuedOrder) if field.type in (str, int, bool)]
-# Far more than the clock and the story of any order need.
+# These limits are far above what any order's vector clock and event history need.
 _CLOCK_ENTRIES_MAX = 16
 _EVENTS_MAX = 64
 _EVENT_BYTES_MAX = 1_024
@@ -108,7 +108,7 @@ def history_from_proto(messages: Sequence[vector_clock_pb2.StoryEvent]) -> tuple
 
 
 def packed_history_from_proto(packed: Sequence[bytes]) -> EventHistory:
-    """Raises InvalidArgument if the story is malformed or too large."""
+    """Raises InvalidArgument if the event history is malformed or too large."""
     if len(packed) > _EVENTS_MAX or any(len(data) > _EVENT_BYTES_MAX for data in packed):
         raise InvalidArgument(f"a story has at most {_EVENTS_MAX} events of at most {_EVENT_BYTES_MAX} bytes")
     try:
@@ -130,7 +130,7 @@ def _bounded_clock(message: vector_clock_pb2.VectorClock) -> VectorClock:
 
 
 def items_from_proto(messages: Sequence[order_pb2.OrderItem]) -> tuple[OrderItem, ...]:
-    """Raises InvalidArgument beyond the limits of an order."""
+    """Raises InvalidArgument if the items exceed the limits of an order."""
     if len(messages) > ITEMS_MAX:
         raise InvalidArgument(f"an order has at most {ITEMS_MAX} items, not {len(messages)}")
     titles_from_proto([message.title for message in messages])
@@ -140,7 +140,7 @@ def items_from_proto(messages: Sequence[order_pb2.OrderItem]) -> tuple[OrderItem
 
 
 def titles_from_proto(titles: Sequence[str]) -> tuple[str, ...]:
-    """Raises InvalidArgument beyond the limits of an order."""
+    """Raises InvalidArgument if the titles exceed the limits of an order."""
     if len(titles) > ITEMS_MAX or any(len(title) > TITLE_LENGTH_MAX for title in titles):
         raise InvalidArgument(f"at most {ITEMS_MAX} titles of at most {TITLE_LENGTH_MAX} characters")
     return tuple(titles)
@@ -155,13 +155,13 @@ def priced_item_from_proto(message: order_pb2.PricedItem) -> PricedItem:
 
 
 def customer_from_proto(message: order_pb2.Customer) -> Customer:
-    """Raises InvalidArgument if a text is too long."""
+    """Raises InvalidArgument if a field is too long."""
     _check_length("customer", message.name, message.contact)
     return Customer(message.name, message.contact)
 
 
 def address_from_proto(message: order_pb2.Address) -> Address:
-    """Raises InvalidArgument if a text is too long."""
+    """Raises InvalidArgument if a field is too long."""
     _check_length("billing_address", message.street, message.city, message.state, message.zip, message.country)
     return Address(message.street, message.city, message.state, message.zip, message.country)
 
@@ -173,13 +173,13 @@ def card_to_proto(card: PaymentCard, *, with_cvv: bool) -> order_pb2.PaymentCard
 
 
 def card_from_proto(message: order_pb2.PaymentCard) -> PaymentCard:
-    """Raises InvalidArgument if a text is too long. The error does not quote the card."""
+    """Raises InvalidArgument if a field is too long. The error contains no card data."""
     _check_length("card", message.number, message.expiration_date, message.cvv)
     return PaymentCard(message.number, message.expiration_date, message.cvv)
 
 
 def bank_account_from_proto(message: order_pb2.BankAccount) -> BankAccount:
-    """Raises InvalidArgument if the IBAN is too long. The error does not quote it."""
+    """Raises InvalidArgument if the IBAN is too long. The error does not contain the IBAN."""
     _check_length("bank_account", message.iban)
     return BankAccount(message.iban)
 
@@ -237,7 +237,7 @@ def queued_order_from_proto(message: order_queue_pb2.QueuedOrder) -> QueuedOrder
 
 
 def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
-    """Only the shop's operators need to know how to deliver the order."""
+    """Omits the encrypted delivery details unless `with_delivery` is set, because only operators need them."""
     return order_queue_pb2.OrderRecord(
         order_id=record.order_id,
         state=_STATES_TO_PROTO[record.state],

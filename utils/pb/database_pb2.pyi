@@ -26,16 +26,16 @@ class _Consistency:
 class _ConsistencyEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Consistency.ValueType], _builtins.type):
     DESCRIPTOR: _descriptor.EnumDescriptor
     CONSISTENCY_LINEARIZABLE: _Consistency.ValueType  # 0
-    """The primary answers, after it has confirmed that it still is the primary."""
+    """The primary responds, after confirming that it is still the primary."""
     CONSISTENCY_STALE: _Consistency.ValueType  # 1
-    """Any node answers. `stale_ms` limits how old the data can be."""
+    """Any node responds. `stale_ms` is an upper bound on the data's staleness."""
 
 class Consistency(_Consistency, metaclass=_ConsistencyEnumTypeWrapper): ...
 
 CONSISTENCY_LINEARIZABLE: Consistency.ValueType  # 0
-"""The primary answers, after it has confirmed that it still is the primary."""
+"""The primary responds, after confirming that it is still the primary."""
 CONSISTENCY_STALE: Consistency.ValueType  # 1
-"""Any node answers. `stale_ms` limits how old the data can be."""
+"""Any node responds. `stale_ms` is an upper bound on the data's staleness."""
 Global___Consistency: _TypeAlias = Consistency  # noqa: Y015
 
 @_typing.final
@@ -78,7 +78,7 @@ class Entry(_message.Message):
     version: _builtins.int
     """The number of committed writes of the key."""
     reserved: _builtins.int
-    """Only for stock keys: the copies that undecided transactions have reserved. They still count as stock."""
+    """Only for stock keys: the copies that undecided transactions have reserved. `value` includes them."""
     @_builtins.property
     def value(self) -> Global___Value: ...
     def __init__(
@@ -99,8 +99,8 @@ Global___Entry: _TypeAlias = Entry  # noqa: Y015
 
 @_typing.final
 class RequestId(_message.Message):
-    """Identifies a write, so that a repeated one is recognised. A client makes one write at a time. A write with a lower
-    sequence than the last one fails with FAILED_PRECONDITION.
+    """Identifies a write, so that retries are deduplicated. A client id has one write in flight at a time. A write with a
+    lower sequence than the client's last one fails with FAILED_PRECONDITION.
     """
 
     DESCRIPTOR: _descriptor.Descriptor
@@ -152,7 +152,7 @@ class ReadResponse(_message.Message):
     ENTRY_FIELD_NUMBER: _builtins.int
     STALE_MS_FIELD_NUMBER: _builtins.int
     stale_ms: _builtins.int
-    """The answer is at most so old. 0 for a linearizable read. Absent if the node does not know."""
+    """An upper bound on the entry's staleness. 0 for a linearizable read, and absent if unknown."""
     @_builtins.property
     def entry(self) -> Global___Entry: ...
     def __init__(
@@ -181,7 +181,7 @@ class WriteRequest(_message.Message):
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     key: _builtins.str
     expected_version: _builtins.int
-    """The write fails if the key has another version. 0 stands for a new key. Absent: the version does not matter."""
+    """If set, the write fails unless the key has this version. 0 requires that the key is new."""
     @_builtins.property
     def value(self) -> Global___Value: ...
     @_builtins.property
@@ -225,7 +225,7 @@ Global___WriteResponse: _TypeAlias = WriteResponse  # noqa: Y015
 
 @_typing.final
 class WriteAllRequest(_message.Message):
-    """Writes all of these values, or none."""
+    """Writes all values atomically."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -343,7 +343,7 @@ class ReadAllRequest(_message.Message):
     CONSISTENCY_FIELD_NUMBER: _builtins.int
     prefix: _builtins.str
     after_key: _builtins.str
-    """The last key of the page before. Empty for the first page."""
+    """The last key of the previous page. Empty for the first page."""
     max_entries: _builtins.int
     consistency: Global___Consistency.ValueType
     def __init__(
@@ -455,10 +455,10 @@ class GetDatabaseStatusResponse(_message.Message):
     last_applied: _builtins.int
     keys: _builtins.int
     stale_ms: _builtins.int
-    """The data of this node is at most so old. Absent if the node does not know."""
+    """An upper bound on the staleness of this node's data. Absent if unknown."""
     @_builtins.property
     def reservations(self) -> _containers.RepeatedCompositeFieldContainer[Global___Reservation]:
-        """At most 1,000."""
+        """Truncated to 1,000 reservations."""
 
     def __init__(
         self,

@@ -77,21 +77,21 @@ class DatabaseServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def Write(self, request, context):
-        """FAILED_PRECONDITION if the key has another version than expected_version. A replica answers NotLeader.
+        """FAILED_PRECONDITION if the key's version is not expected_version. A replica responds with NotLeader.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def WriteAll(self, request, context):
-        """FAILED_PRECONDITION if more copies of a book are reserved than would be left.
+        """FAILED_PRECONDITION if a book's new stock would be less than its reserved copies.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def DecrementStock(self, request, context):
-        """FAILED_PRECONDITION if not so many copies are free.
+        """FAILED_PRECONDITION if fewer than `quantity` copies are unreserved.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

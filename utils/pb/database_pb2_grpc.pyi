@@ -17,11 +17,11 @@ class DatabaseServiceStub:
     Read: _aio.UnaryUnaryMultiCallable[_database_pb2.ReadRequest, _database_pb2.ReadResponse]
     """NOT_FOUND if the key was never written."""
     Write: _aio.UnaryUnaryMultiCallable[_database_pb2.WriteRequest, _database_pb2.WriteResponse]
-    """FAILED_PRECONDITION if the key has another version than expected_version. A replica answers NotLeader."""
+    """FAILED_PRECONDITION if the key's version is not expected_version. A replica responds with NotLeader."""
     WriteAll: _aio.UnaryUnaryMultiCallable[_database_pb2.WriteAllRequest, _database_pb2.WriteAllResponse]
-    """FAILED_PRECONDITION if more copies of a book are reserved than would be left."""
+    """FAILED_PRECONDITION if a book's new stock would be less than its reserved copies."""
     DecrementStock: _aio.UnaryUnaryMultiCallable[_database_pb2.DecrementStockRequest, _database_pb2.DecrementStockResponse]
-    """FAILED_PRECONDITION if not so many copies are free."""
+    """FAILED_PRECONDITION if fewer than `quantity` copies are unreserved."""
     ReadAll: _aio.UnaryUnaryMultiCallable[_database_pb2.ReadAllRequest, _database_pb2.ReadAllResponse]
     GetDatabaseStatus: _aio.UnaryUnaryMultiCallable[_database_pb2.GetDatabaseStatusRequest, _database_pb2.GetDatabaseStatusResponse]
 
@@ -40,7 +40,7 @@ class DatabaseServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _database_pb2.WriteRequest,
         context: _aio.ServicerContext[_database_pb2.WriteRequest, _abc.Awaitable[_database_pb2.WriteResponse]],
     ) -> _abc.Awaitable[_database_pb2.WriteResponse]:
-        """FAILED_PRECONDITION if the key has another version than expected_version. A replica answers NotLeader."""
+        """FAILED_PRECONDITION if the key's version is not expected_version. A replica responds with NotLeader."""
 
     @_abc_1.abstractmethod
     def WriteAll(
@@ -48,7 +48,7 @@ class DatabaseServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _database_pb2.WriteAllRequest,
         context: _aio.ServicerContext[_database_pb2.WriteAllRequest, _abc.Awaitable[_database_pb2.WriteAllResponse]],
     ) -> _abc.Awaitable[_database_pb2.WriteAllResponse]:
-        """FAILED_PRECONDITION if more copies of a book are reserved than would be left."""
+        """FAILED_PRECONDITION if a book's new stock would be less than its reserved copies."""
 
     @_abc_1.abstractmethod
     def DecrementStock(
@@ -56,7 +56,7 @@ class DatabaseServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _database_pb2.DecrementStockRequest,
         context: _aio.ServicerContext[_database_pb2.DecrementStockRequest, _abc.Awaitable[_database_pb2.DecrementStockResponse]],
     ) -> _abc.Awaitable[_database_pb2.DecrementStockResponse]:
-        """FAILED_PRECONDITION if not so many copies are free."""
+        """FAILED_PRECONDITION if fewer than `quantity` copies are unreserved."""
 
     @_abc_1.abstractmethod
     def ReadAll(

@@ -27,7 +27,7 @@ class ResponseHeader(_message.Message):
 
     REVISION_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
-    """Grows by one with each transaction that writes."""
+    """Incremented by each transaction that writes."""
     def __init__(
         self,
         *,
@@ -89,7 +89,7 @@ class RangeRequest(_message.Message):
     """Exclusive. If it is empty, the range is only `key`."""
     limit: _builtins.int
     revision: _builtins.int
-    """Reads the keys as they were at this revision. 0 stands for the latest."""
+    """Reads the keys as of this revision. 0 means the latest."""
     def __init__(
         self,
         *,
@@ -139,7 +139,7 @@ class PutRequest(_message.Message):
     key: _builtins.bytes
     value: _builtins.bytes
     lease: _builtins.int
-    """etcd deletes the key when this lease ends. 0 stands for no lease."""
+    """etcd deletes the key when this lease expires. 0 means no lease."""
     def __init__(
         self,
         *,
@@ -346,11 +346,11 @@ class TxnRequest(_message.Message):
     def compare(self) -> _containers.RepeatedCompositeFieldContainer[Global___Compare]: ...
     @_builtins.property
     def success(self) -> _containers.RepeatedCompositeFieldContainer[Global___RequestOp]:
-        """Carried out if all comparisons are true."""
+        """Executed if all comparisons are true."""
 
     @_builtins.property
     def failure(self) -> _containers.RepeatedCompositeFieldContainer[Global___RequestOp]:
-        """Carried out otherwise."""
+        """Executed if any comparison is false."""
 
     def __init__(
         self,
@@ -566,7 +566,7 @@ class LeaseKeepAliveResponse(_message.Message):
     TTL_FIELD_NUMBER: _builtins.int
     ID: _builtins.int
     TTL: _builtins.int
-    """0 if the lease has ended."""
+    """0 if the lease has expired."""
     def __init__(
         self,
         *,

@@ -21,9 +21,7 @@ DESCRIPTOR: _descriptor.FileDescriptor
 
 @_typing.final
 class ListOrdersRequest(_message.Message):
-    """An operator lists orders, marks them as sent, and erases what they hold of their customers. Served by the leader of
-    order_queue.
-    """
+    """Lets operators list orders, mark them as shipped, and erase personal data. Served by the leader of order_queue."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -31,11 +29,11 @@ class ListOrdersRequest(_message.Message):
     TO_BE_SENT_FIELD_NUMBER: _builtins.int
     PACKING_LIST_FIELD_NUMBER: _builtins.int
     after: _builtins.int
-    """Begins after this index of the queue's log: 0, and then the `next` of the answer before."""
+    """The page starts after this index of the queue's log. Pass 0 first, and then `next` from the previous response."""
     to_be_sent: _builtins.bool
-    """Only orders that have to be packed and posted."""
+    """If true, lists only the orders that are waiting to be shipped."""
     packing_list: _builtins.str
-    """Only orders of this packing list."""
+    """If set, lists only the orders on this packing list."""
     def __init__(
         self,
         *,
@@ -58,10 +56,10 @@ class ListOrdersResponse(_message.Message):
     ORDERS_FIELD_NUMBER: _builtins.int
     NEXT_FIELD_NUMBER: _builtins.int
     next: _builtins.int
-    """0 if there are no more."""
+    """The `after` for the next page, or 0 if this is the last page."""
     @_builtins.property
     def orders(self) -> _containers.RepeatedCompositeFieldContainer[_order_queue_pb2.OrderRecord]:
-        """In the order in which they arrived."""
+        """Sorted by arrival."""
 
     def __init__(
         self,
@@ -109,7 +107,7 @@ class MarkSentResponse(_message.Message):
     RECORD_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def record(self) -> _order_queue_pb2.OrderRecord:
-        """It has the first mark of the order, which may be that of another packing list."""
+        """If the order was already marked as shipped, the record keeps that mark, which may name another packing list."""
 
     def __init__(
         self,
@@ -134,7 +132,7 @@ class TakeBackSentRequest(_message.Message):
     order_id: _builtins.str
     operator: _builtins.str
     packing_list: _builtins.str
-    """If set, the mark of any other packing list stays."""
+    """If set, the order is unmarked only if it was shipped with this packing list."""
     def __init__(
         self,
         *,

@@ -26,7 +26,7 @@ if _version_not_supported:
 
 
 class FulfilmentServiceStub:
-    """Every method is idempotent. UNAVAILABLE if PostgreSQL would have to answer and does not.
+    """Every method is idempotent, and fails with UNAVAILABLE if it needs PostgreSQL while that is down.
     """
 
     def __init__(self, channel):
@@ -58,7 +58,7 @@ class FulfilmentServiceStub:
 
 
 class FulfilmentServiceServicer:
-    """Every method is idempotent. UNAVAILABLE if PostgreSQL would have to answer and does not.
+    """Every method is idempotent, and fails with UNAVAILABLE if it needs PostgreSQL while that is down.
     """
 
     def ListOrders(self, request, context):
@@ -68,22 +68,21 @@ class FulfilmentServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def MarkSent(self, request, context):
-        """FAILED_PRECONDITION if the order is not to be sent: pending, rejected, refunded, or without an address.
+        """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected or refunded, or has no address.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def TakeBackSent(self, request, context):
-        """The order was marked by mistake, and is to be sent again. FAILED_PRECONDITION if it cannot be sent: refunded, or its
-        address is erased.
+        """Marks an order as not shipped. FAILED_PRECONDITION if it was refunded or its address was erased.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ErasePersonalData(self, request, context):
-        """FAILED_PRECONDITION if the order is pending or still has to be sent.
+        """FAILED_PRECONDITION if the order is pending or is waiting to be shipped.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -121,7 +120,7 @@ def add_FulfilmentServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class FulfilmentService:
-    """Every method is idempotent. UNAVAILABLE if PostgreSQL would have to answer and does not.
+    """Every method is idempotent, and fails with UNAVAILABLE if it needs PostgreSQL while that is down.
     """
 
     @staticmethod

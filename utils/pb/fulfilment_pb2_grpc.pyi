@@ -13,21 +13,19 @@ GRPC_GENERATED_VERSION: str
 GRPC_VERSION: str
 
 class FulfilmentServiceStub:
-    """Every method is idempotent. UNAVAILABLE if PostgreSQL would have to answer and does not."""
+    """Every method is idempotent, and fails with UNAVAILABLE if it needs PostgreSQL while that is down."""
 
     def __init__(self, channel: _aio.Channel) -> None: ...
     ListOrders: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.ListOrdersRequest, _fulfilment_pb2.ListOrdersResponse]
     MarkSent: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.MarkSentRequest, _fulfilment_pb2.MarkSentResponse]
-    """FAILED_PRECONDITION if the order is not to be sent: pending, rejected, refunded, or without an address."""
+    """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected or refunded, or has no address."""
     TakeBackSent: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.TakeBackSentRequest, _fulfilment_pb2.TakeBackSentResponse]
-    """The order was marked by mistake, and is to be sent again. FAILED_PRECONDITION if it cannot be sent: refunded, or its
-    address is erased.
-    """
+    """Marks an order as not shipped. FAILED_PRECONDITION if it was refunded or its address was erased."""
     ErasePersonalData: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.ErasePersonalDataRequest, _fulfilment_pb2.ErasePersonalDataResponse]
-    """FAILED_PRECONDITION if the order is pending or still has to be sent."""
+    """FAILED_PRECONDITION if the order is pending or is waiting to be shipped."""
 
 class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
-    """Every method is idempotent. UNAVAILABLE if PostgreSQL would have to answer and does not."""
+    """Every method is idempotent, and fails with UNAVAILABLE if it needs PostgreSQL while that is down."""
 
     @_abc_1.abstractmethod
     def ListOrders(
@@ -42,7 +40,7 @@ class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _fulfilment_pb2.MarkSentRequest,
         context: _aio.ServicerContext[_fulfilment_pb2.MarkSentRequest, _abc.Awaitable[_fulfilment_pb2.MarkSentResponse]],
     ) -> _abc.Awaitable[_fulfilment_pb2.MarkSentResponse]:
-        """FAILED_PRECONDITION if the order is not to be sent: pending, rejected, refunded, or without an address."""
+        """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected or refunded, or has no address."""
 
     @_abc_1.abstractmethod
     def TakeBackSent(
@@ -50,9 +48,7 @@ class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _fulfilment_pb2.TakeBackSentRequest,
         context: _aio.ServicerContext[_fulfilment_pb2.TakeBackSentRequest, _abc.Awaitable[_fulfilment_pb2.TakeBackSentResponse]],
     ) -> _abc.Awaitable[_fulfilment_pb2.TakeBackSentResponse]:
-        """The order was marked by mistake, and is to be sent again. FAILED_PRECONDITION if it cannot be sent: refunded, or its
-        address is erased.
-        """
+        """Marks an order as not shipped. FAILED_PRECONDITION if it was refunded or its address was erased."""
 
     @_abc_1.abstractmethod
     def ErasePersonalData(
@@ -60,6 +56,6 @@ class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _fulfilment_pb2.ErasePersonalDataRequest,
         context: _aio.ServicerContext[_fulfilment_pb2.ErasePersonalDataRequest, _abc.Awaitable[_fulfilment_pb2.ErasePersonalDataResponse]],
     ) -> _abc.Awaitable[_fulfilment_pb2.ErasePersonalDataResponse]:
-        """FAILED_PRECONDITION if the order is pending or still has to be sent."""
+        """FAILED_PRECONDITION if the order is pending or is waiting to be shipped."""
 
 def add_FulfilmentServiceServicer_to_server(servicer: FulfilmentServiceServicer, server: _aio.Server) -> None: ...

@@ -139,7 +139,7 @@ Global___Address: _TypeAlias = Address  # noqa: Y015
 
 @_typing.final
 class PaymentCard(_message.Message):
-    """Never log or store it."""
+    """Card details. They must never be logged or stored."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -150,7 +150,7 @@ class PaymentCard(_message.Message):
     expiration_date: _builtins.str
     """"MM/YY"."""
     cvv: _builtins.str
-    """Only transaction verification receives it."""
+    """Only the transaction verification service receives the CVV."""
     def __init__(
         self,
         *,
@@ -187,9 +187,7 @@ Global___BankAccount: _TypeAlias = BankAccount  # noqa: Y015
 
 @_typing.final
 class PaymentInstrument(_message.Message):
-    """All that is kept of a card or an account after verification. Payment, the queue and the records see nothing else of
-    it.
-    """
+    """The only details of a card or bank account that payment, the queue and the order records get after verification."""
 
     DESCRIPTOR: _descriptor.Descriptor
 

@@ -45,7 +45,7 @@ class QueuedOrder(_message.Message):
     risk_score: _builtins.int
     discount_code: _builtins.str
     accepted_at_ms: _builtins.int
-    """Unix milliseconds by the clock of the orchestrator. Only for people: nothing is ordered by it."""
+    """Unix milliseconds on the orchestrator's clock. For display only: it never determines ordering."""
     customer_hash: _builtins.str
     """A keyed hash of the customer, 32 hexadecimal digits."""
     @_builtins.property
@@ -81,7 +81,7 @@ Global___QueuedOrder: _TypeAlias = QueuedOrder  # noqa: Y015
 
 @_typing.final
 class OrderRecord(_message.Message):
-    """The state of an order. The first Enqueue or RecordRejection of an order counts, and so does its first result."""
+    """The state of an order. Only the first Enqueue or RecordRejection, and the first result, take effect."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -119,14 +119,14 @@ class OrderRecord(_message.Message):
     position: _builtins.int
     """The index in the queue's log at which the order arrived."""
     fingerprint: _builtins.bytes
-    """A keyed hash (32 bytes) of the body of the request. It tells a retry from another order with the same key."""
+    """A keyed hash (32 bytes) of the request body. It distinguishes a retry from a different order with the same key."""
     confirmation_code: _builtins.str
     """Set when approved."""
     risk_score: _builtins.int
     erased: _builtins.bool
     """Whether the customer's data was erased."""
     delivery: _builtins.bytes
-    """As in EnqueueRequest. Only in answers to operators."""
+    """The encrypted delivery details from EnqueueRequest. Only responses to operators include them."""
     @_builtins.property
     def order(self) -> Global___QueuedOrder:
         """Set for orders that were enqueued."""
@@ -137,11 +137,11 @@ class OrderRecord(_message.Message):
 
     @_builtins.property
     def refund(self) -> Global___Refund:
-        """Set when an operator has taken an approved order back."""
+        """Set once an operator has requested a refund."""
 
     @_builtins.property
     def sent(self) -> Global___Sent:
-        """Set when an operator has sent the order."""
+        """Set once an operator has marked the order as shipped."""
 
     def __init__(
         self,
@@ -176,9 +176,9 @@ class Sent(_message.Message):
     SENT_AT_MS_FIELD_NUMBER: _builtins.int
     operator: _builtins.str
     packing_list: _builtins.str
-    """Names the page of packing slips that has this order."""
+    """The id of the packing list that includes this order."""
     sent_at_ms: _builtins.int
-    """Unix milliseconds by the clock of the queue's leader. Only for people."""
+    """Unix milliseconds on the queue leader's clock. For display only."""
     def __init__(
         self,
         *,
@@ -206,11 +206,11 @@ class Refund(_message.Message):
     operator: _builtins.str
     reason: _builtins.str
     restock: _builtins.bool
-    """Whether the copies return to the stock."""
+    """Whether the copies are returned to the inventory."""
     requested_at_ms: _builtins.int
-    """Unix milliseconds by the clock of the queue's leader. Only for people."""
+    """Unix milliseconds on the queue leader's clock. For display only."""
     refund_code: _builtins.str
-    """Payment's code. Empty until the refund is done."""
+    """The payment service's code for the refund. Empty until the refund is complete."""
     def __init__(
         self,
         *,
@@ -239,14 +239,14 @@ class EnqueueRequest(_message.Message):
     WAIT_MS_FIELD_NUMBER: _builtins.int
     fingerprint: _builtins.bytes
     delivery: _builtins.bytes
-    """What is needed to pack and post the order, sealed with a key of the shop (utils/sealing.py)."""
+    """The details needed to pack and ship the order, encrypted with one of the shop's keys (utils/sealing.py)."""
     wait_ms: _builtins.int
-    """How long to wait for the end of the order, once it is accepted. With 0 the answer comes at once."""
+    """How long to wait for the order to complete once it is accepted. 0 responds immediately."""
     @_builtins.property
     def order(self) -> Global___QueuedOrder: ...
     @_builtins.property
     def story(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
-        """The events of the order so far, packed as in utils.clocks.history."""
+        """The order's event history so far, packed as in utils.clocks.history."""
 
     def __init__(
         self,
@@ -303,7 +303,7 @@ class RecordRejectionRequest(_message.Message):
     def reasons(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.Reason]: ...
     @_builtins.property
     def story(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
-        """The events of the order so far, packed as in utils.clocks.history."""
+        """The order's event history so far, packed as in utils.clocks.history."""
 
     def __init__(
         self,
@@ -352,11 +352,11 @@ class GetOrderRequest(_message.Message):
     MAY_BE_STALE_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     wait_ms: _builtins.int
-    """How long to wait for the end of the order. With 0 the answer comes at once."""
+    """How long to wait for the order to complete. 0 responds immediately."""
     with_delivery: _builtins.bool
     """Whether to return OrderRecord.delivery, too."""
     may_be_stale: _builtins.bool
-    """The leader need not make sure that it still leads. So an order that was accepted a moment ago may not be found."""
+    """If true, the leader does not confirm its leadership, so an order that was just accepted may not be found."""
     def __init__(
         self,
         *,
@@ -380,7 +380,7 @@ class GetOrderResponse(_message.Message):
     RECORD_FIELD_NUMBER: _builtins.int
     ORDERS_AHEAD_FIELD_NUMBER: _builtins.int
     orders_ahead: _builtins.int
-    """Only for a pending order: the number of orders that will be executed before it. 0 if an executor has the order."""
+    """Only for a pending order: the number of orders that will be executed before it. 0 if an executor has claimed it."""
     @_builtins.property
     def record(self) -> Global___OrderRecord: ...
     def __init__(
@@ -416,7 +416,7 @@ class DequeueRequest(_message.Message):
     """How long to wait if there is no order."""
     @_builtins.property
     def held_order_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """The orders that this executor has in hand. It keeps its claim on exactly these."""
+        """The orders that this executor is processing. It keeps its claim on exactly these."""
 
     def __init__(
         self,
@@ -447,7 +447,7 @@ class ClaimedOrder(_message.Message):
     def order(self) -> Global___QueuedOrder: ...
     @_builtins.property
     def clock(self) -> _vector_clock_pb2.VectorClock:
-        """The clock of the queue after the order arrived."""
+        """The queue's vector clock after the order was enqueued."""
 
     def __init__(
         self,
@@ -471,10 +471,10 @@ class DequeueResponse(_message.Message):
     ENDED_BELOW_FIELD_NUMBER: _builtins.int
     ORDERS_FIELD_NUMBER: _builtins.int
     ended_below: _builtins.int
-    """Every order below this index of the queue's log has ended."""
+    """Every order whose position is below this index of the queue's log is completed."""
     @_builtins.property
     def orders(self) -> _containers.RepeatedCompositeFieldContainer[Global___ClaimedOrder]:
-        """The order with the largest number of books comes first. With equal numbers the lower position does."""
+        """Sorted by number of books, largest first. Ties go to the lower position."""
 
     def __init__(
         self,
@@ -513,7 +513,7 @@ class OrderResult(_message.Message):
 
     @_builtins.property
     def clock(self) -> _vector_clock_pb2.VectorClock:
-        """The clock of the executor after every participant has acknowledged."""
+        """The executor's vector clock after every participant has acknowledged the decision."""
 
     def __init__(
         self,
@@ -596,7 +596,7 @@ class GetQueueStatsResponse(_message.Message):
     claimed: _builtins.int
     completed: _builtins.int
     unrecorded: _builtins.int
-    """The ended orders that PostgreSQL does not have yet."""
+    """The number of completed orders that are not yet in PostgreSQL."""
     def __init__(
         self,
         *,
@@ -644,7 +644,7 @@ class PendingOrder(_message.Message):
     books: _builtins.int
     position: _builtins.int
     claimed: _builtins.bool
-    """An executor has the order in hand."""
+    """Whether an executor is processing the order."""
     def __init__(
         self,
         *,
@@ -671,10 +671,10 @@ class ListPendingOrdersResponse(_message.Message):
     pending: _builtins.int
     """The number of all pending orders."""
     ended: _builtins.int
-    """The number of all orders that have ended."""
+    """The total number of completed orders."""
     @_builtins.property
     def orders(self) -> _containers.RepeatedCompositeFieldContainer[Global___PendingOrder]:
-        """In the order in which they are executed."""
+        """Sorted in the order of execution."""
 
     def __init__(
         self,

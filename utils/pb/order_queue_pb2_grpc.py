@@ -75,21 +75,21 @@ class OrderQueueServiceServicer:
     """Missing associated documentation comment in .proto file."""
 
     def Enqueue(self, request, context):
-        """Answers after the order is committed. Idempotent by order id. RESOURCE_EXHAUSTED if the queue is full.
+        """Responds once the order is in the replicated log. Idempotent by order id. RESOURCE_EXHAUSTED if the queue is full.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def RecordRejection(self, request, context):
-        """Records a rejection by verification, so that a retry gets the same answer. Idempotent by order id.
+        """Records that verification rejected an order, so that a retry gets the same outcome. Idempotent by order id.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def GetOrder(self, request, context):
-        """Linearizable, except that a follower may learn of a refund later. NOT_FOUND if the queue does not know the order.
+        """Linearizable, except that a follower may not show a recent refund yet. NOT_FOUND for an unknown order.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -103,8 +103,7 @@ class OrderQueueServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def Complete(self, request, context):
-        """Accepts results of any epoch. The first result of an order counts. A different one succeeds too, but raises an
-        alarm.
+        """Accepts results from any epoch. An order's first result wins. A conflicting one returns OK but raises an alarm.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -117,7 +116,7 @@ class OrderQueueServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ListPendingOrders(self, request, context):
-        """The first pending orders as the leader knows them, which may have been deposed a moment ago.
+        """Returns the first pending orders. They may be stale, because the leader does not confirm its leadership.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -15,20 +15,18 @@ GRPC_VERSION: str
 class OrderQueueServiceStub:
     def __init__(self, channel: _aio.Channel) -> None: ...
     Enqueue: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.EnqueueRequest, _order_queue_pb2.EnqueueResponse]
-    """Answers after the order is committed. Idempotent by order id. RESOURCE_EXHAUSTED if the queue is full."""
+    """Responds once the order is in the replicated log. Idempotent by order id. RESOURCE_EXHAUSTED if the queue is full."""
     RecordRejection: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.RecordRejectionRequest, _order_queue_pb2.RecordRejectionResponse]
-    """Records a rejection by verification, so that a retry gets the same answer. Idempotent by order id."""
+    """Records that verification rejected an order, so that a retry gets the same outcome. Idempotent by order id."""
     GetOrder: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.GetOrderRequest, _order_queue_pb2.GetOrderResponse]
-    """Linearizable, except that a follower may learn of a refund later. NOT_FOUND if the queue does not know the order."""
+    """Linearizable, except that a follower may not show a recent refund yet. NOT_FOUND for an unknown order."""
     Dequeue: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.DequeueRequest, _order_queue_pb2.DequeueResponse]
     """FAILED_PRECONDITION if the queue has seen a higher epoch."""
     Complete: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.CompleteRequest, _order_queue_pb2.CompleteResponse]
-    """Accepts results of any epoch. The first result of an order counts. A different one succeeds too, but raises an
-    alarm.
-    """
+    """Accepts results from any epoch. An order's first result wins. A conflicting one returns OK but raises an alarm."""
     GetQueueStats: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.GetQueueStatsRequest, _order_queue_pb2.GetQueueStatsResponse]
     ListPendingOrders: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.ListPendingOrdersRequest, _order_queue_pb2.ListPendingOrdersResponse]
-    """The first pending orders as the leader knows them, which may have been deposed a moment ago."""
+    """Returns the first pending orders. They may be stale, because the leader does not confirm its leadership."""
 
 class OrderQueueServiceServicer(metaclass=_abc_1.ABCMeta):
     @_abc_1.abstractmethod
@@ -37,7 +35,7 @@ class OrderQueueServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _order_queue_pb2.EnqueueRequest,
         context: _aio.ServicerContext[_order_queue_pb2.EnqueueRequest, _abc.Awaitable[_order_queue_pb2.EnqueueResponse]],
     ) -> _abc.Awaitable[_order_queue_pb2.EnqueueResponse]:
-        """Answers after the order is committed. Idempotent by order id. RESOURCE_EXHAUSTED if the queue is full."""
+        """Responds once the order is in the replicated log. Idempotent by order id. RESOURCE_EXHAUSTED if the queue is full."""
 
     @_abc_1.abstractmethod
     def RecordRejection(
@@ -45,7 +43,7 @@ class OrderQueueServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _order_queue_pb2.RecordRejectionRequest,
         context: _aio.ServicerContext[_order_queue_pb2.RecordRejectionRequest, _abc.Awaitable[_order_queue_pb2.RecordRejectionResponse]],
     ) -> _abc.Awaitable[_order_queue_pb2.RecordRejectionResponse]:
-        """Records a rejection by verification, so that a retry gets the same answer. Idempotent by order id."""
+        """Records that verification rejected an order, so that a retry gets the same outcome. Idempotent by order id."""
 
     @_abc_1.abstractmethod
     def GetOrder(
@@ -53,7 +51,7 @@ class OrderQueueServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _order_queue_pb2.GetOrderRequest,
         context: _aio.ServicerContext[_order_queue_pb2.GetOrderRequest, _abc.Awaitable[_order_queue_pb2.GetOrderResponse]],
     ) -> _abc.Awaitable[_order_queue_pb2.GetOrderResponse]:
-        """Linearizable, except that a follower may learn of a refund later. NOT_FOUND if the queue does not know the order."""
+        """Linearizable, except that a follower may not show a recent refund yet. NOT_FOUND for an unknown order."""
 
     @_abc_1.abstractmethod
     def Dequeue(
@@ -69,9 +67,7 @@ class OrderQueueServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _order_queue_pb2.CompleteRequest,
         context: _aio.ServicerContext[_order_queue_pb2.CompleteRequest, _abc.Awaitable[_order_queue_pb2.CompleteResponse]],
     ) -> _abc.Awaitable[_order_queue_pb2.CompleteResponse]:
-        """Accepts results of any epoch. The first result of an order counts. A different one succeeds too, but raises an
-        alarm.
-        """
+        """Accepts results from any epoch. An order's first result wins. A conflicting one returns OK but raises an alarm."""
 
     @_abc_1.abstractmethod
     def GetQueueStats(
@@ -86,6 +82,6 @@ class OrderQueueServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _order_queue_pb2.ListPendingOrdersRequest,
         context: _aio.ServicerContext[_order_queue_pb2.ListPendingOrdersRequest, _abc.Awaitable[_order_queue_pb2.ListPendingOrdersResponse]],
     ) -> _abc.Awaitable[_order_queue_pb2.ListPendingOrdersResponse]:
-        """The first pending orders as the leader knows them, which may have been deposed a moment ago."""
+        """Returns the first pending orders. They may be stale, because the leader does not confirm its leadership."""
 
 def add_OrderQueueServiceServicer_to_server(servicer: OrderQueueServiceServicer, server: _aio.Server) -> None: ...

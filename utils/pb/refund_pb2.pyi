@@ -23,9 +23,9 @@ DESCRIPTOR: _descriptor.FileDescriptor
 
 @_typing.final
 class RequestRefundRequest(_message.Message):
-    """An operator takes back an approved order. The request is kept in the queue's log. Then the leader of the executors
-    has payment refund the amount and the database restock the copies, and a new leader continues if it dies. Served by
-    the leader of order_queue.
+    """Refunds of approved orders, served by the leader of order_queue. An operator's request is stored in the queue's log.
+    The executors' leader then has payment refund the amount and the database restock the copies. If that leader crashes,
+    the next one resumes the refund.
     """
 
     DESCRIPTOR: _descriptor.Descriptor
@@ -39,9 +39,9 @@ class RequestRefundRequest(_message.Message):
     operator: _builtins.str
     reason: _builtins.str
     restock: _builtins.bool
-    """Whether the copies return to the stock. Otherwise they are lost."""
+    """Whether the copies are returned to the inventory. Otherwise they are written off."""
     wait_ms: _builtins.int
-    """How long to wait until the refund is done. With 0 the answer comes at once."""
+    """How long to wait for the refund to complete. 0 responds immediately."""
     def __init__(
         self,
         *,
@@ -66,7 +66,7 @@ class RequestRefundResponse(_message.Message):
     RECORD_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def record(self) -> _order_queue_pb2.OrderRecord:
-        """It has the first refund that was requested for the order."""
+        """If a refund had already been requested, the record shows that earlier request."""
 
     def __init__(
         self,
@@ -93,7 +93,7 @@ class PollRefundsRequest(_message.Message):
     """How long to wait if there is no refund."""
     @_builtins.property
     def held_order_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """The orders whose refunds the executor has in hand."""
+        """The orders whose refunds the executor is already processing."""
 
     def __init__(
         self,
@@ -129,7 +129,7 @@ class UnfinishedRefund(_message.Message):
     def items(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.PricedItem]: ...
     @_builtins.property
     def clock(self) -> _vector_clock_pb2.VectorClock:
-        """The clock of the queue after the request."""
+        """The queue's vector clock after the refund was requested."""
 
     def __init__(
         self,
@@ -156,7 +156,7 @@ class PollRefundsResponse(_message.Message):
     REFUNDS_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def refunds(self) -> _containers.RepeatedCompositeFieldContainer[Global___UnfinishedRefund]:
-        """In the order in which they were requested."""
+        """Oldest request first."""
 
     def __init__(
         self,

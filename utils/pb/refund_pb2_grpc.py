@@ -57,8 +57,8 @@ class RefundServiceServicer:
     """
 
     def RequestRefund(self, request, context):
-        """Answers after the request is committed. NOT_FOUND if the order is not known, FAILED_PRECONDITION if it is not
-        approved, and UNAVAILABLE if only PostgreSQL could know it but does not answer.
+        """Responds once the request is in the replicated log. NOT_FOUND for an unknown order, FAILED_PRECONDITION if it is
+        not approved, and UNAVAILABLE if it was evicted from the queue and PostgreSQL is down.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -71,7 +71,7 @@ class RefundServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def CompleteRefund(self, request, context):
-        """The first refund code counts. Another one raises an alarm.
+        """The first refund code wins. A different one raises an alarm.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

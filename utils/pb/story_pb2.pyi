@@ -50,23 +50,23 @@ class GetStoryResponse(_message.Message):
     CLAIMED_IN_EPOCH_FIELD_NUMBER: _builtins.int
     UNDER_WAY_FIELD_NUMBER: _builtins.int
     claimed_by: _builtins.str
-    """Only from the queue: the executor that has the order in hand. Empty if the queue's leader does not know, because
-    this is not replicated.
+    """Set only by the queue: the executor that has claimed the order. May be empty after a change of leader, because
+    claims are not replicated.
     """
     claimed_in_epoch: _builtins.int
     @_builtins.property
     def events(self) -> _containers.RepeatedCompositeFieldContainer[_vector_clock_pb2.StoryEvent]:
-        """The events of the called service, in the order in which they happened. The queue also has those of verification,
-        and those of all services once the order has ended.
+        """The called service's events for the order, oldest first. The queue also returns the events of verification, and
+        those of all services once the order is completed.
         """
 
     @_builtins.property
     def record(self) -> _order_queue_pb2.OrderRecord:
-        """Only from the queue."""
+        """Set only by the queue."""
 
     @_builtins.property
     def under_way(self) -> _two_phase_commit_pb2.Attempt:
-        """Only from the leader of the executors: the present attempt of an undecided order."""
+        """Set only by the executors' leader: the current attempt of an undecided order."""
 
     def __init__(
         self,

@@ -26,7 +26,7 @@ if _version_not_supported:
 
 
 class StoryServiceStub:
-    """Served by the leaders of order_queue and order_executor, the primary of db_node, and payment.
+    """Returns an order's event history. Served by payment and by the leaders of order_queue, order_executor and db_node.
     """
 
     def __init__(self, channel):
@@ -43,12 +43,11 @@ class StoryServiceStub:
 
 
 class StoryServiceServicer:
-    """Served by the leaders of order_queue and order_executor, the primary of db_node, and payment.
+    """Returns an order's event history. Served by payment and by the leaders of order_queue, order_executor and db_node.
     """
 
     def GetStory(self, request, context):
-        """Answers from replicated or durable data, except for the fields that say otherwise. Only the queue answers
-        NOT_FOUND.
+        """Responds from replicated or durable data, unless a field says otherwise. Only the queue returns NOT_FOUND.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -71,7 +70,7 @@ def add_StoryServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class StoryService:
-    """Served by the leaders of order_queue and order_executor, the primary of db_node, and payment.
+    """Returns an order's event history. Served by payment and by the leaders of order_queue, order_executor and db_node.
     """
 
     @staticmethod

@@ -13,16 +13,14 @@ GRPC_GENERATED_VERSION: str
 GRPC_VERSION: str
 
 class StoryServiceStub:
-    """Served by the leaders of order_queue and order_executor, the primary of db_node, and payment."""
+    """Returns an order's event history. Served by payment and by the leaders of order_queue, order_executor and db_node."""
 
     def __init__(self, channel: _aio.Channel) -> None: ...
     GetStory: _aio.UnaryUnaryMultiCallable[_story_pb2.GetStoryRequest, _story_pb2.GetStoryResponse]
-    """Answers from replicated or durable data, except for the fields that say otherwise. Only the queue answers
-    NOT_FOUND.
-    """
+    """Responds from replicated or durable data, unless a field says otherwise. Only the queue returns NOT_FOUND."""
 
 class StoryServiceServicer(metaclass=_abc_1.ABCMeta):
-    """Served by the leaders of order_queue and order_executor, the primary of db_node, and payment."""
+    """Returns an order's event history. Served by payment and by the leaders of order_queue, order_executor and db_node."""
 
     @_abc_1.abstractmethod
     def GetStory(
@@ -30,8 +28,6 @@ class StoryServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _story_pb2.GetStoryRequest,
         context: _aio.ServicerContext[_story_pb2.GetStoryRequest, _abc.Awaitable[_story_pb2.GetStoryResponse]],
     ) -> _abc.Awaitable[_story_pb2.GetStoryResponse]:
-        """Answers from replicated or durable data, except for the fields that say otherwise. Only the queue answers
-        NOT_FOUND.
-        """
+        """Responds from replicated or durable data, unless a field says otherwise. Only the queue returns NOT_FOUND."""
 
 def add_StoryServiceServicer_to_server(servicer: StoryServiceServicer, server: _aio.Server) -> None: ...

@@ -62,7 +62,7 @@ Global___VectorClock: _TypeAlias = VectorClock  # noqa: Y015
 
 @_typing.final
 class StoryEvent(_message.Message):
-    """An event in the story of an order."""
+    """One event in an order's event history."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -72,14 +72,14 @@ class StoryEvent(_message.Message):
     EPOCH_FIELD_NUMBER: _builtins.int
     NUMBER_FIELD_NUMBER: _builtins.int
     host: _builtins.str
-    """A service. A cluster counts as one host."""
+    """The service where the event happened. A cluster counts as one host."""
     name: _builtins.str
     epoch: _builtins.int
     """The attempt that the event belongs to. `epoch` and `number` are 0 if it belongs to none."""
     number: _builtins.int
     @_builtins.property
     def clock(self) -> Global___VectorClock:
-        """It counts this event too."""
+        """The host's clock after it ticked for this event."""
 
     def __init__(
         self,
