@@ -6,7 +6,7 @@ from typing import assert_never
 import msgspec
 
 from db_node.keyspace import Keyspace, Quantities, Refusal, RefusalReason, Stored, Value, WriteResult
-from db_node.remembered_requests import Answered, RememberedRequests, RequestId
+from db_node.remembered_requests import LastRequest, RememberedRequests, RequestId
 from utils.clocks.history import DATABASE, EventHistory, PackedClock, append_event, unpack_clock
 from utils.domain.order_ids import OrderIds
 from utils.formats import Format
@@ -99,7 +99,7 @@ class _State(msgspec.Struct):
     """The content of a snapshot. Reservations are rebuilt from the records of prepared orders."""
 
     stored: dict[str, Stored]
-    clients: dict[str, Answered]
+    clients: dict[str, LastRequest]
     records: dict[str, Record[Quantities]]
     finished_below: int
     # `epoch` and `decisions` are used only if the executors elect their leader by Bully.
@@ -129,7 +129,7 @@ class DatabaseMachine:
         self._participant = ParticipantCore(self.keyspace, self.records, host=DATABASE)
         self._requests = RememberedRequests(state.clients)
         self._highest_epoch = state.highest_epoch
-        self._see(record.attempt for record in state.records.values())
+        self._note_epochs(record.attempt for record in state.records.values())
         # Never garbage-collected, because a refund may be retried at any time.
         self._restocked = OrderIds(state.restocked)
 
@@ -162,13 +162,13 @@ class DatabaseMachine:
                 return None
             case Prepare(orders, finished_below):
                 self.records.finish_below(finished_below)
-                self._see(order.attempt for order in orders)
+                self._note_epochs(order.attempt for order in orders)
                 return tuple(
                     self._participant.prepare(order.attempt, order.position, order.quantities, order.clock)
                     for order in orders
                 )
             case Decide(decisions):
-                self._see(decision.attempt for decision in decisions)
+                self._note_epochs(decision.attempt for decision in decisions)
                 return tuple(self._participant.decide(decision) for decision in decisions)
             case Restock():
                 return self._restock(command)
@@ -180,8 +180,8 @@ class DatabaseMachine:
         assert_never(command)
 
     def _write_once(self, command: Write | WriteAll | DecrementStock) -> WriteResult:
-        if (answered := self._requests.recall(command.request_id)) is not None:
-            return answered
+        if (stored := self._requests.recall(command.request_id)) is not None:
+            return stored
         result: WriteResult
         match command:
             case Write():
@@ -210,5 +210,5 @@ class DatabaseMachine:
             return 0 < position < self.records.finished_below
         return record.phase is Phase.COMMITTED
 
-    def _see(self, attempts: Iterable[Attempt]) -> None:
+    def _note_epochs(self, attempts: Iterable[Attempt]) -> None:
         self._highest_epoch = max([self._highest_epoch, *(attempt.epoch for attempt in attempts)])

@@ -16,7 +16,7 @@ from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 
 INTERVAL_S = 0.5
-ASK_TIMEOUT_S = 1.0
+RPC_TIMEOUT_S = 1.0
 # The limit on samples that this replica has not caught up with. New ones are dropped, as the oldest is reached first.
 _PENDING_MAX = 16
 _STALE_MS_MAX = 2**32 - 1
@@ -54,17 +54,17 @@ class Freshness:
         # Drain old samples here too. If nobody reads `stale_ms`, they would pile up and new ones would be dropped.
         self._catch_up()
         status = self._node.status
-        asked_at = asyncio.get_running_loop().time()
+        started_at = asyncio.get_running_loop().time()
         if status.ready:
-            await self._node.read_barrier(timeout_s=ASK_TIMEOUT_S)
-            self._fresh_at = max(self._fresh_at, asked_at)
+            await self._node.read_barrier(timeout_s=RPC_TIMEOUT_S)
+            self._fresh_at = max(self._fresh_at, started_at)
         elif status.leader_address is not None and status.leader_id != status.node_id:
             if status.leader_address not in self._channels:
                 self._channels[status.leader_address] = Channel(status.leader_address)
             stub = database_pb2_grpc.DatabaseServiceStub(self._channels[status.leader_address])  # type: ignore[arg-type]
-            answer = await stub.GetDatabaseStatus(database_pb2.GetDatabaseStatusRequest(), timeout=ASK_TIMEOUT_S)
-            if answer.is_primary and answer.HasField("stale_ms") and len(self._pending) < _PENDING_MAX:
-                self._pending.append((asked_at - answer.stale_ms / 1_000, answer.last_applied))
+            response = await stub.GetDatabaseStatus(database_pb2.GetDatabaseStatusRequest(), timeout=RPC_TIMEOUT_S)
+            if response.is_primary and response.HasField("stale_ms") and len(self._pending) < _PENDING_MAX:
+                self._pending.append((started_at - response.stale_ms / 1_000, response.last_applied))
 
     def _catch_up(self) -> None:
         while self._pending and self._pending[0][1] <= self._node.status.last_applied:

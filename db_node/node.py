@@ -28,7 +28,7 @@ log = get_logger()
 
 SEED_TIMEOUT_S = 5.0
 SEED_PAUSE_S = 0.2
-_WAY_OUT = "nothing moves the stock there; to begin with the catalogue's, stop the database's nodes"
+_ENGINE_CHANGE_ADVICE = "the stock is not migrated; to start over with the catalogue's stock, stop the database's nodes"
 
 
 class DatabaseNode:
@@ -36,7 +36,7 @@ class DatabaseNode:
         """`books` provides the initial stock and prices. Existing keys are not overwritten."""
         self._books = books
         self.machine = DatabaseMachine()
-        claim(Path(config.data_dir), "engine", "STORE", config.engine, _WAY_OUT)
+        claim(Path(config.data_dir), "engine", "STORE", config.engine, _ENGINE_CHANGE_ADVICE)
         self.consensus = consensus_node(config.engine, config.consensus, self.machine)
         measures.watch(self.consensus, self.machine)
         self._freshness = Freshness(self.consensus)
@@ -56,7 +56,7 @@ class DatabaseNode:
         await self.consensus.start()
         await self._server.start()
         parts = (
-            self._tell_health(),
+            self._report_health(),
             self._freshness.run(),
             self._inquiry.run(),
             seed(self.consensus, self.machine, self._books),
@@ -73,7 +73,7 @@ class DatabaseNode:
             await self._server.stop()
             await self._executors.close()
 
-    async def _tell_health(self) -> None:
+    async def _report_health(self) -> None:
         """Reports the node as healthy while it knows a primary."""
         while True:
             leader_id = self.consensus.status.leader_id

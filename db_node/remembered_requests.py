@@ -17,27 +17,27 @@ class RequestId(msgspec.Struct, frozen=True):
     sequence: int
 
 
-class Answered(msgspec.Struct, frozen=True):
+class LastRequest(msgspec.Struct, frozen=True):
     sequence: int
     result: WriteResult
 
 
 class RememberedRequests:
-    def __init__(self, clients: dict[str, Answered]) -> None:
+    def __init__(self, clients: dict[str, LastRequest]) -> None:
         """`clients` is keyed by client id, with the least recent writer first."""
         self.clients = clients
 
     def recall(self, request_id: RequestId) -> WriteResult | None:
         """Returns the stored result for a retry, a Refusal for an outdated request, and None for a new one."""
-        answered = self.clients.get(request_id.client_id)
-        if answered is None or request_id.sequence > answered.sequence:
+        last = self.clients.get(request_id.client_id)
+        if last is None or request_id.sequence > last.sequence:
             return None
-        if request_id.sequence == answered.sequence:
-            return answered.result
-        return Refusal(RefusalReason.REQUEST_FORGOTTEN, "the client has sent another request since")
+        if request_id.sequence == last.sequence:
+            return last.result
+        return Refusal(RefusalReason.REQUEST_FORGOTTEN, "the client has already sent a newer request")
 
     def remember(self, request_id: RequestId, result: WriteResult) -> None:
         self.clients.pop(request_id.client_id, None)
-        self.clients[request_id.client_id] = Answered(request_id.sequence, result)
+        self.clients[request_id.client_id] = LastRequest(request_id.sequence, result)
         if len(self.clients) > CLIENTS_MAX:
             del self.clients[next(iter(self.clients))]

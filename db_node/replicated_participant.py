@@ -46,10 +46,10 @@ class ReplicatedParticipant:
     async def compensate(self, compensation: Compensation) -> Compensated:
         quantities = _copies(compensation.items)
         restock = Restock(compensation.order_id, compensation.position, quantities, compensation.clock)
-        story: EventHistory | Refusal = await self._propose(restock)
-        if isinstance(story, Refusal):
-            raise FailedPrecondition(story.message, reason=story.reason)
-        return Compensated(story=story)
+        result: EventHistory | Refusal = await self._propose(restock)
+        if isinstance(result, Refusal):
+            raise FailedPrecondition(result.message, reason=result.reason)
+        return Compensated(story=result)
 
     async def in_doubt(self) -> Sequence[Attempt]:
         """Empty on a replica: only the primary asks about in-doubt attempts, and it replicates the decisions."""

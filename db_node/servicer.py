@@ -45,7 +45,9 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         stale_ms = await self._consistent(request.consistency, context)
         entry = self._machine.keyspace.get(request.key)
         if entry is None and stale_ms is None:
-            raise Unavailable(f"{self._node.status.node_id} has not heard of the primary yet, nor of this key")
+            raise Unavailable(
+                f"{self._node.status.node_id} does not have this key, and has not synced with a primary yet"
+            )
         if entry is None:
             raise NotFound(f"{request.key[:KEY_LENGTH_MAX]} was never written")
         return pb.ReadResponse(entry=_entry(entry), stale_ms=stale_ms)
@@ -141,7 +143,7 @@ def _check_key(key: str) -> None:
 def _check_writer(caller: Identity | None, key: str) -> None:
     """Raises PermissionDenied if the lab writes a key that is not its own. The lab may run beside a real shop."""
     if caller is not None and caller.service == LAB and not key.startswith(_LAB_KEYS):
-        raise PermissionDenied(f"{caller.uri} writes only the price and the copies of its own books, and not {key!r}")
+        raise PermissionDenied(f"{caller.uri} may write only the price and stock of its own books, not {key!r}")
 
 
 def _value(message: pb.Value) -> Value:
@@ -151,7 +153,7 @@ def _value(message: pb.Value) -> Value:
     if kind == "integer":
         return message.integer
     if len(message.text) > TEXT_LENGTH_MAX:
-        raise InvalidArgument(f"a text has at most {TEXT_LENGTH_MAX} characters")
+        raise InvalidArgument(f"a text value has at most {TEXT_LENGTH_MAX} characters")
     return message.text
 
 

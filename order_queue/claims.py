@@ -39,7 +39,7 @@ class Claims:
         """
         if epoch < self.epoch:
             raise FailedPrecondition(
-                f"epoch {epoch} is over: epoch {self.epoch} has polled", highest_epoch=str(self.epoch)
+                f"epoch {epoch} is stale: the queue has seen epoch {self.epoch}", highest_epoch=str(self.epoch)
             )
         if epoch > self.epoch:
             log.info("an executor leads a new epoch", epoch=epoch, executor_id=executor_id, orders_held=len(held))
@@ -53,15 +53,15 @@ class Claims:
         self._poll += 1
         return self._poll
 
-    def counts(self, poll: int) -> bool:
+    def is_latest(self, poll: int) -> bool:
         return poll == self._poll
 
     def hand_out(self, poll: int, order_ids: Iterable[str]) -> None:
         """Claims the orders that this poll's response will contain."""
-        assert self.counts(poll), "only the latest poll hands out"
+        assert self.is_latest(poll), "only the latest poll hands out"
         self._held.update(order_ids)
 
-    def forget(self) -> None:
+    def release_all(self) -> None:
         """Releases all claims and invalidates waiting polls. Call it when this node is not the queue's leader."""
         self._held = set()
         self._poll += 1

@@ -40,6 +40,7 @@ class RecordRejection(msgspec.Struct, frozen=True, tag=True):
     story: EventHistory = ()
 
 
+# The stored tag differs from the name of the class, and must not change.
 class CompleteOrders(msgspec.Struct, frozen=True, tag="Complete"):
     results: tuple[OrderResult, ...]
 
@@ -50,7 +51,8 @@ class MarkRecorded(msgspec.Struct, frozen=True, tag=True):
     up_to_index: int
 
 
-class Forget(msgspec.Struct, frozen=True, tag=True):
+# The stored tag predates the name of the class, and must not change.
+class Evict(msgspec.Struct, frozen=True, tag="Forget"):
     """Evicts the records of orders that were completed by `up_to_index` and are stored in PostgreSQL.
 
     The queue keeps their ids. One command evicts at most `orders_max` orders, oldest first.
@@ -115,7 +117,7 @@ class ErasePersonalData(msgspec.Struct, frozen=True, tag=True):
 
 # An operator's change to a completed order.
 Change = RequestRefund | MarkSent | TakeBackSent | ErasePersonalData
-Command = Enqueue | RecordRejection | CompleteOrders | MarkRecorded | Forget | CompleteRefund | Change
+Command = Enqueue | RecordRejection | CompleteOrders | MarkRecorded | Evict | CompleteRefund | Change
 
 COMMAND: Format[Command] = Format("a command of the order queue", Command, version=QUEUE_VERSION)
 encode = COMMAND.encode
@@ -147,11 +149,11 @@ class ResultAlarm(msgspec.Struct, frozen=True):
 
 
 class Completed(msgspec.Struct, frozen=True):
-    ended: tuple[OrderRecord, ...]
+    records: tuple[OrderRecord, ...]
     alarms: tuple[ResultAlarm, ...]
 
 
-class Forgot(msgspec.Struct, frozen=True):
+class Evicted(msgspec.Struct, frozen=True):
     orders: int
 
 
@@ -178,4 +180,4 @@ class ChangeRefused(msgspec.Struct, frozen=True):
 
 Registration = Registered | InArchive | Full
 ChangeResult = Changed | ChangeRefused | InArchive | Full
-CommandResult = Registration | ChangeResult | Completed | Forgot | RefundCompleted | None
+CommandResult = Registration | ChangeResult | Completed | Evicted | RefundCompleted | None

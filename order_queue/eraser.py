@@ -37,7 +37,7 @@ class Eraser:
                 try:
                     await self.erase_old()
                 except (psycopg.Error, OSError, TimeoutError, ServiceError) as error:
-                    log.info("old personal data was not erased yet", error=str(error))
+                    log.info("could not erase old personal data, will retry", error=str(error))
             await asyncio.sleep(_INTERVAL_S)
 
     async def erase_old(self) -> None:

@@ -11,7 +11,7 @@ import psycopg
 from order_queue import commands, validation
 from order_queue.node_servicer import NodeServicer
 from order_queue.queue_machine import without_personal_data
-from order_queue.record_store import Wanted
+from order_queue.record_store import OrderFilter
 from utils.domain.order_record import OrderRecord, Sent
 from utils.observe.logging import get_logger
 from utils.pb import fulfilment_pb2 as pb, fulfilment_pb2_grpc
@@ -34,10 +34,10 @@ class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         The queue is read first, so an order that is written to PostgreSQL in between is not missed. If both have an
         order, the queue's record wins.
         """
-        wanted = Wanted(request.after, request.to_be_sent, request.packing_list)
+        wanted = OrderFilter(request.after, request.to_be_sent, request.packing_list)
         await self._confirm_leadership(context)
         if self._machine.unrecorded_count > _UNRECORDED_MAX:
-            raise Unavailable(f"PostgreSQL still lacks {self._machine.unrecorded_count} orders: try again later")
+            raise Unavailable(f"{self._machine.unrecorded_count} orders are not yet in PostgreSQL: try again later")
         unarchived = {record.order_id: record for record in self._machine.unarchived()}
         archived = await self._archived(wanted)
         # If PostgreSQL returned a full page, it may have more rows, so this page must stop at its last position.
@@ -64,7 +64,7 @@ class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
 
         changed = _accepted(order_id, await self._change(order_id, command, context), "need not be sent")
         if changed.is_new:
-            log.info("order sent", order_id=order_id, operator=operator, packing_list=packing_list)
+            log.info("order marked as shipped", order_id=order_id, operator=operator, packing_list=packing_list)
         return pb.MarkSentResponse(record=order_record_to_proto(changed.record))
 
     async def TakeBackSent(self, request: pb.TakeBackSentRequest, context: Any) -> pb.TakeBackSentResponse:
@@ -78,14 +78,14 @@ class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         result = await self._change(order_id, command, context)
         changed = _accepted(order_id, result, "cannot be sent again: it was refunded, or its address is erased")
         if changed.is_new:
-            log.info("order is not sent after all", order_id=order_id, operator=operator)
+            log.info("order marked as not shipped", order_id=order_id, operator=operator)
         return pb.TakeBackSentResponse(record=order_record_to_proto(changed.record))
 
     async def ErasePersonalData(
         self, request: pb.ErasePersonalDataRequest, context: Any
     ) -> pb.ErasePersonalDataResponse:
         order_id = validation.order_id(request.order_id)
-        changed = _accepted(order_id, await self.erase(order_id, context), "has not ended, or still has to be sent")
+        changed = _accepted(order_id, await self.erase(order_id, context), "is pending, or still has to be sent")
         return pb.ErasePersonalDataResponse(record=order_record_to_proto(changed.record))
 
     async def erase(
@@ -104,14 +104,14 @@ class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
             log.info("personal data erased", order_id=order_id)
         return result
 
-    async def _archived(self, wanted: Wanted) -> list[OrderRecord]:
+    async def _archived(self, wanted: OrderFilter) -> list[OrderRecord]:
         if self._archive is None:
             return []
         try:
             return await self._archive.find(wanted, _LISTED_MAX)
         except (psycopg.Error, OSError, TimeoutError) as error:
             log.warning("cannot list orders from PostgreSQL", error=str(error))
-            raise Unavailable("PostgreSQL cannot list the orders just now") from None
+            raise Unavailable("PostgreSQL cannot list the orders now: try again later") from None
 
 
 def _accepted(order_id: str, result: commands.Changed | commands.ChangeRefused, refusal: str) -> commands.Changed:

@@ -14,7 +14,7 @@ class HistoryServicer(NodeServicer, story_pb2_grpc.StoryServiceServicer):
         order_id = order_id_from_proto(request.order_id)
         await self._confirm_leadership(context)
         record = self._machine.record(order_id)
-        if self._machine.is_forgotten(order_id):
+        if self._machine.is_evicted(order_id):
             record = await self._read_archived(order_id)
         if record is None:
             raise NotFound(f"order {order_id} is not known")

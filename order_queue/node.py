@@ -30,9 +30,9 @@ log = get_logger()
 
 _CANCEL_AGAIN_AFTER_S = 1.0
 # Advice for an operator who changes QUEUE on a node that already has data.
-_WAY_OUT = (
-    "only a bookstore without orders can change it, because another queue counts from 1 again, and its orders would be "
-    "taken for finished ones; there, stop the queue's nodes"
+_ENGINE_CHANGE_ADVICE = (
+    "only a bookstore without orders can switch, because a new queue restarts its positions at 1, so its orders would "
+    "be mistaken for completed ones; if there are no orders, stop the queue's nodes"
 )
 
 
@@ -41,7 +41,7 @@ class QueueNode:
         self.machine = QueueMachine(ageing=config.ageing)
         self.claims = Claims()
         self.wakeups = Wakeups()
-        claim(Path(config.data_dir), "engine", "QUEUE", config.engine, _WAY_OUT)
+        claim(Path(config.data_dir), "engine", "QUEUE", config.engine, _ENGINE_CHANGE_ADVICE)
         self.consensus = consensus_node(config.engine, config, WakingMachine(self.machine, self.wakeups))
         measures.watch(self.machine)
         self._config = config
@@ -87,10 +87,10 @@ class QueueNode:
     async def stop(self) -> None:
         """Stops the node. In-flight proposals fail with an unknown outcome, and long polls are redirected."""
         await self._server.set_serving(False)
-        await self._end_tasks()
+        await self._cancel_tasks()
         await self.consensus.stop()
         # Redirect waiting callers to another node, so that the server does not have to wait for them.
-        self.claims.forget()
+        self.claims.release_all()
         self.wakeups.wake_all()
         await self._server.stop()
         if self._archive is not None:
@@ -108,11 +108,11 @@ class QueueNode:
             seen = now
             # A new leader keeps its claims: an executor may have polled it before it became ready.
             if status.leader_id != status.node_id:
-                self.claims.forget()
+                self.claims.release_all()
             self.wakeups.wake_all()
             await self._server.set_serving(status.leader_id is not None)
 
-    async def _end_tasks(self) -> None:
+    async def _cancel_tasks(self) -> None:
         waiting = set(self._tasks)
         while waiting:
             for task in waiting:
@@ -122,9 +122,9 @@ class QueueNode:
 
     def _run_in_background(self, part: Coroutine[Any, Any, None]) -> None:
         task = asyncio.create_task(part)
-        task.add_done_callback(self._on_end)
+        task.add_done_callback(self._on_task_done)
         self._tasks.append(task)
 
-    def _on_end(self, task: asyncio.Task[None]) -> None:
+    def _on_task_done(self, task: asyncio.Task[None]) -> None:
         if not task.cancelled() and (error := task.exception()) and not self.failed.done():
             self.failed.set_exception(error)

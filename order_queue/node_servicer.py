@@ -24,7 +24,7 @@ log = get_logger()
 # The timeout for one proposal or one confirmation of leadership.
 RAFT_TIMEOUT_S = 5.0
 # A long poll returns this long before the caller's deadline, to leave time for the response.
-ANSWER_RESERVE_S = 1.0
+RESPONSE_RESERVE_S = 1.0
 
 
 class NodeServicer:
@@ -75,7 +75,7 @@ class NodeServicer:
         archived: OrderRecord | None = None
         while True:
             self._leading_term()
-            if self._machine.is_forgotten(order_id):
+            if self._machine.is_evicted(order_id):
                 archived = await self._read_archived(order_id)
             result: commands.ChangeResult = await self._propose(command(archived), context)
             if isinstance(result, commands.Full):
@@ -86,14 +86,14 @@ class NodeServicer:
 
     async def _read_archived(self, order_id: str) -> OrderRecord:
         """Reads an evicted order's record from PostgreSQL. Raises Unavailable."""
-        assert self._archive is not None, "only recorded orders are forgotten"
+        assert self._archive is not None, "only recorded orders are evicted"
         try:
             record = await self._archive.read(order_id)
         except (psycopg.Error, OSError, TimeoutError) as error:
             log.warning("cannot read an old order from PostgreSQL", order_id=order_id, error=str(error))
             record = None
         if record is None:
-            raise Unavailable(f"order {order_id} ended long ago, and PostgreSQL cannot return it just now")
+            raise Unavailable(f"order {order_id} was evicted from the queue, and PostgreSQL cannot return it now")
         return record
 
 
@@ -103,7 +103,7 @@ def queue_full(full: commands.Full) -> ResourceExhausted:
 
 def poll_deadline(wait_ms: int, context: CallContext) -> float:
     """Returns the time, on the event loop's clock, by which a long poll must respond."""
-    return asyncio.get_running_loop().time() + min(wait_ms / 1_000, context.time_remaining() - ANSWER_RESERVE_S)
+    return asyncio.get_running_loop().time() + min(wait_ms / 1_000, context.time_remaining() - RESPONSE_RESERVE_S)
 
 
 def remaining_s(deadline: float) -> float:

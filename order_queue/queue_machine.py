@@ -49,12 +49,12 @@ class QueueMachine:
         self._heap = OrderHeap(ageing=ageing)
         self._pending: dict[str, OrderRecord] = {}
         # Completed orders are kept encoded: they take a third of the memory, and the garbage collector skips them.
-        self._ended: dict[str, bytes] = {}
+        self._completed: dict[str, bytes] = {}
         # Log index and order id of each order's latest change that PostgreSQL may not have yet.
         self._unrecorded: deque[tuple[int, str]] = deque()
         # An ordered set of order ids, oldest refund request first.
         self._unfinished_refunds: dict[str, None] = {}
-        self._forgotten = OrderIds()
+        self._evicted = OrderIds()
         self._encoder = msgspec.msgpack.Encoder()
         self._decoder = msgspec.msgpack.Decoder(OrderRecord)
 
@@ -70,8 +70,8 @@ class QueueMachine:
                 while self._unrecorded and self._unrecorded[0][0] <= up_to_index:
                     self._unrecorded.popleft()
                 return None
-            case commands.Forget(up_to_index, orders_max):
-                return self._forget(up_to_index, orders_max)
+            case commands.Evict(up_to_index, orders_max):
+                return self._evict(up_to_index, orders_max)
             case commands.CompleteRefund() as completion:
                 return self._complete_refund(index, completion)
             case change:
@@ -80,26 +80,26 @@ class QueueMachine:
     def snapshot(self) -> bytes:
         """Deterministic: equal states give equal bytes."""
         pending = sorted(self._pending.values(), key=lambda record: record.position)
-        ended, unrecorded = list(self._ended.values()), list(self._unrecorded)
-        return SNAPSHOT.encode(_QueueState(pending, ended, unrecorded, self._forgotten.dump()))
+        completed, unrecorded = list(self._completed.values()), list(self._unrecorded)
+        return SNAPSHOT.encode(_QueueState(pending, completed, unrecorded, self._evicted.dump()))
 
     def restore(self, snapshot: bytes) -> None:
         """Raises FormatTooNewError, without changing the state, if a later version wrote the snapshot."""
         state = SNAPSHOT.decode(snapshot)
         self._pending = {record.order_id: record for record in state.pending}
-        self._ended = {}
+        self._completed = {}
         requested: list[tuple[int, str]] = []
         # Convert one record at a time. Decoding them all together would take several times the memory.
         state.ended.reverse()
         while state.ended:
             record = self._decoder.decode(state.ended.pop())
             # Re-encode: an earlier version may have used another encoding, and equal states must give equal bytes.
-            self._ended[record.order_id] = self._encoder.encode(record)
+            self._completed[record.order_id] = self._encoder.encode(record)
             if record.refund is not None and not record.refund.done_index:
                 requested.append((record.refund.requested_index, record.order_id))
         self._unfinished_refunds = dict.fromkeys(order_id for _, order_id in sorted(requested))
         self._unrecorded = deque(state.unrecorded)
-        self._forgotten = OrderIds(state.forgotten)
+        self._evicted = OrderIds(state.forgotten)
         self._heap.clear()
         for record in state.pending:
             self._push(record)
@@ -108,13 +108,13 @@ class QueueMachine:
         """Returns None if the queue never had the order, or has evicted it."""
         if (pending := self._pending.get(order_id)) is not None:
             return pending
-        if (ended := self._ended.get(order_id)) is not None:
-            return self._decoder.decode(ended)
+        if (encoded := self._completed.get(order_id)) is not None:
+            return self._decoder.decode(encoded)
         return None
 
-    def is_forgotten(self, order_id: str) -> bool:
+    def is_evicted(self, order_id: str) -> bool:
         """Whether the order is completed and only PostgreSQL has its record."""
-        return order_id in self._forgotten
+        return order_id in self._evicted
 
     def is_pending(self, order_id: str) -> bool:
         return order_id in self._pending
@@ -140,17 +140,17 @@ class QueueMachine:
         for index, order_id in self._unrecorded:
             if len(chosen) >= count and index != chosen[-1].changed_index:
                 break
-            chosen.append(self._decoder.decode(self._ended[order_id]))
+            chosen.append(self._decoder.decode(self._completed[order_id]))
         return chosen
 
     def unarchived(self) -> list[OrderRecord]:
         """Returns the pending orders, and the completed ones whose latest change PostgreSQL may not have."""
-        return [*self._pending.values(), *(self._decoder.decode(self._ended[name]) for _, name in self._unrecorded)]
+        return [*self._pending.values(), *(self._decoder.decode(self._completed[name]) for _, name in self._unrecorded)]
 
     def unfinished_refunds(self, count: int, *, excluding: Collection[str] = ()) -> list[OrderRecord]:
         """Returns up to `count` orders whose refund was requested and is not complete."""
         waiting = (order_id for order_id in self._unfinished_refunds if order_id not in excluding)
-        return [self._decoder.decode(self._ended[order_id]) for order_id in itertools.islice(waiting, count)]
+        return [self._decoder.decode(self._completed[order_id]) for order_id in itertools.islice(waiting, count)]
 
     @property
     def pending_count(self) -> int:
@@ -159,12 +159,12 @@ class QueueMachine:
     @property
     def remembered_count(self) -> int:
         """The number of completed orders that are still in memory."""
-        return len(self._ended)
+        return len(self._completed)
 
     @property
-    def ended_count(self) -> int:
+    def completed_count(self) -> int:
         """The number of completed orders, including evicted ones."""
-        return len(self._ended) + len(self._forgotten)
+        return len(self._completed) + len(self._evicted)
 
     @property
     def unrecorded_count(self) -> int:
@@ -175,7 +175,7 @@ class QueueMachine:
         if len(self._pending) >= bounds.pending_max:
             return commands.Full("pending orders", bounds.pending_max)
         if len(self._unrecorded) >= bounds.unrecorded_max:
-            return commands.Full("ended orders that are not recorded yet", bounds.unrecorded_max)
+            return commands.Full("completed orders that are not recorded yet", bounds.unrecorded_max)
         return None
 
     def _enqueue(self, index: int, command: commands.Enqueue) -> commands.Registration:
@@ -209,14 +209,14 @@ class QueueMachine:
             ended_index=index,
             story=append_event(command.story, ORDER_QUEUE, "rejection recorded", VectorClock()),
         )
-        self._keep_ended(record)
+        self._store_completed(record)
         return commands.Registered(record, is_new=True)
 
     def _complete(self, index: int, results: tuple[OrderResult, ...]) -> commands.Completed:
-        ended: list[OrderRecord] = []
+        completed: list[OrderRecord] = []
         alarms: list[commands.ResultAlarm] = []
         for result in results:
-            if self.is_forgotten(result.order_id):
+            if self.is_evicted(result.order_id):
                 continue
             record = self.record(result.order_id)
             if record is None or (record.ended_index and not result.agrees_with(record)):
@@ -224,8 +224,8 @@ class QueueMachine:
             elif not record.ended_index:
                 self._heap.remove(result.order_id)
                 del self._pending[result.order_id]
-                heard = last_clock(record.story).merge(unpack_clock(result.clock))
-                story = (*record.story, *result.story)
+                clock = last_clock(record.story).merge(unpack_clock(result.clock))
+                history = (*record.story, *result.story)
                 record = replace(
                     record,
                     # A rejected order is never shipped, so its address is dropped.
@@ -234,31 +234,31 @@ class QueueMachine:
                     reasons=result.reasons,
                     confirmation_code=result.confirmation_code,
                     ended_index=index,
-                    story=append_event(story, ORDER_QUEUE, "completed", heard, epoch=result.epoch),
+                    story=append_event(history, ORDER_QUEUE, "completed", clock, epoch=result.epoch),
                 )
-                self._keep_ended(record)
-                ended.append(record)
-        return commands.Completed(tuple(ended), tuple(alarms))
+                self._store_completed(record)
+                completed.append(record)
+        return commands.Completed(tuple(completed), tuple(alarms))
 
-    def _forget(self, up_to_index: int, orders_max: int) -> commands.Forgot:
+    def _evict(self, up_to_index: int, orders_max: int) -> commands.Evicted:
         if self._unrecorded:
             up_to_index = min(up_to_index, self._unrecorded[0][0] - 1)
-        gone: list[str] = []
-        for order_id, data in self._ended.items():
+        evicted: list[str] = []
+        for order_id, data in self._completed.items():
             record = self._decoder.decode(data)
-            if len(gone) == orders_max or record.ended_index > up_to_index:
+            if len(evicted) == orders_max or record.ended_index > up_to_index:
                 break
             if record.changed_index <= up_to_index and order_id not in self._unfinished_refunds:
-                gone.append(order_id)
-        for order_id in gone:
-            del self._ended[order_id]
-            self._forgotten.add(order_id)
-        return commands.Forgot(len(gone))
+                evicted.append(order_id)
+        for order_id in evicted:
+            del self._completed[order_id]
+            self._evicted.add(order_id)
+        return commands.Evicted(len(evicted))
 
     def _change(self, index: int, command: commands.Change) -> commands.ChangeResult:
         order_id = command.order_id
         record = self.record(order_id)
-        if record is None and self.is_forgotten(order_id):
+        if record is None and self.is_evicted(order_id):
             if command.archived is None:
                 return commands.InArchive()
             record = command.archived
@@ -272,42 +272,42 @@ class QueueMachine:
             return commands.Full("unfinished refunds", command.bounds.pending_max)
         if (full := self.full(command.bounds)) is not None:
             return full
-        self._forgotten.discard(order_id)
+        self._evicted.discard(order_id)
         if is_refund:
             self._unfinished_refunds[order_id] = None
-        self._change_ended(changed)
+        self._update_completed(changed)
         return commands.Changed(changed, is_new=True)
 
     def _complete_refund(self, index: int, command: commands.CompleteRefund) -> commands.RefundCompleted:
         order_id = command.order_id
         record = self.record(order_id)
         if record is None or record.refund is None:
-            return commands.RefundCompleted(order_id, is_new=False, is_alarm=not self.is_forgotten(order_id))
+            return commands.RefundCompleted(order_id, is_new=False, is_alarm=not self.is_evicted(order_id))
         if record.refund.done_index:
             is_alarm = record.refund.refund_code != command.refund_code
             return commands.RefundCompleted(order_id, is_new=False, is_alarm=is_alarm)
         refund = replace(record.refund, refund_code=command.refund_code, done_index=index)
-        story = append_event((*record.story, *command.story), ORDER_QUEUE, "refunded", last_clock(record.story))
+        history = append_event((*record.story, *command.story), ORDER_QUEUE, "refunded", last_clock(record.story))
         del self._unfinished_refunds[order_id]
-        self._change_ended(replace(record, refund=refund, story=story))
+        self._update_completed(replace(record, refund=refund, story=history))
         return commands.RefundCompleted(order_id, is_new=True, is_alarm=False)
 
     def _known(self, order_id: str) -> commands.Registered | commands.InArchive | None:
         if (existing := self.record(order_id)) is not None:
             return commands.Registered(existing, is_new=False)
-        return commands.InArchive() if self.is_forgotten(order_id) else None
+        return commands.InArchive() if self.is_evicted(order_id) else None
 
     def _push(self, record: OrderRecord) -> None:
         assert record.order is not None, "a pending order has its content"
         self._heap.push(record.order_id, quantity=record.order.quantity, position=record.position)
 
-    def _change_ended(self, record: OrderRecord) -> None:
+    def _update_completed(self, record: OrderRecord) -> None:
         # PostgreSQL needs only the latest change.
         self._unrecorded = deque(entry for entry in self._unrecorded if entry[1] != record.order_id)
-        self._keep_ended(record)
+        self._store_completed(record)
 
-    def _keep_ended(self, record: OrderRecord) -> None:
-        self._ended[record.order_id] = self._encoder.encode(record)
+    def _store_completed(self, record: OrderRecord) -> None:
+        self._completed[record.order_id] = self._encoder.encode(record)
         self._unrecorded.append((record.changed_index, record.order_id))
 
 
@@ -320,8 +320,8 @@ def _changed(record: OrderRecord, command: commands.Change, index: int) -> Order
             if record.state is not OrderState.APPROVED:
                 return None
             refund = Refund(command.operator, command.reason, command.restock, command.requested_at_ms, index)
-            story = append_event(record.story, ORDER_QUEUE, "refund requested", VectorClock())
-            return replace(record, refund=refund, story=story)
+            history = append_event(record.story, ORDER_QUEUE, "refund requested", VectorClock())
+            return replace(record, refund=refund, story=history)
         case commands.MarkSent(sent=sent):
             if record.is_sent:
                 return record

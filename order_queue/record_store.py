@@ -125,7 +125,7 @@ ORDER BY recorded_at DESC, ended_index DESC LIMIT 1
 """
 
 
-class Wanted(msgspec.Struct, frozen=True):
+class OrderFilter(msgspec.Struct, frozen=True):
     """A filter for listing orders. It matches orders after position `after` that meet every condition that is set."""
 
     after: int = 0
@@ -162,7 +162,7 @@ class RecordStore:
             row = await found.fetchone()
         return None if row is None else _record(row)
 
-    async def find(self, wanted: Wanted, count: int) -> list[OrderRecord]:
+    async def find(self, wanted: OrderFilter, count: int) -> list[OrderRecord]:
         """Returns the first `count` matching records by position, and any that tie with the last one."""
         async with self._cursor() as cursor:
             rows = await (await cursor.execute(_LIST, {**asdict(wanted), "count": count})).fetchall()

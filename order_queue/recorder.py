@@ -14,10 +14,10 @@ from typing import Final
 
 import psycopg
 
-from order_queue.commands import Forget, Forgot, MarkRecorded, encode
+from order_queue.commands import Evict, Evicted, MarkRecorded, encode
 from order_queue.queue_machine import QueueMachine
 from order_queue.record_store import RecordStore
-from order_queue.wakeups import ENDED, Wakeups
+from order_queue.wakeups import UNRECORDED, Wakeups
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
@@ -27,9 +27,9 @@ log = get_logger()
 BATCH_MAX: Final = 500
 PROPOSE_TIMEOUT_S: Final = 5.0
 # The limit per Evict command, because applying one blocks the event loop.
-FORGOTTEN_MAX: Final = 500
+EVICT_BATCH_MAX: Final = 500
 # The minimum interval between two searches for orders that are old enough to evict.
-_FORGET_INTERVAL_S: Final = 60.0
+_EVICT_INTERVAL_S: Final = 60.0
 
 
 class OrderRecorder:
@@ -58,7 +58,7 @@ class OrderRecorder:
         self._backoff_s_max = backoff_s_max
         self._keys_remembered_s = keys_remembered_s
         self._remembered_max = remembered_max
-        self._forget_again_at = 0.0
+        self._evict_again_at = 0.0
         self._recorded_up_to = 0
 
     async def run(self) -> None:
@@ -70,13 +70,13 @@ class OrderRecorder:
             while not task.cancelling():
                 if not self._node.status.ready:
                     # A change of leadership wakes every topic.
-                    await self._wakeups.wait(ENDED)
+                    await self._wakeups.wait(UNRECORDED)
                 elif not self._machine.unrecorded_count:
-                    await self._wakeups.wait(ENDED)
+                    await self._wakeups.wait(UNRECORDED)
                     await asyncio.sleep(self._interval_s)
                 elif await self._record():
                     backoff_s = self._interval_s
-                    await self._forget()
+                    await self._evict()
                     if self._machine.unrecorded_count < BATCH_MAX:
                         # Let a batch build up. Otherwise a busy queue would write its orders one by one.
                         await asyncio.sleep(self._interval_s)
@@ -103,24 +103,24 @@ class OrderRecorder:
         log.info("orders recorded", count=len(records), up_to_index=up_to_index)
         return True
 
-    async def _forget(self) -> None:
+    async def _evict(self) -> None:
         """Proposes the eviction of old orders, if any are due. A failed eviction is retried after a later batch."""
         now = asyncio.get_running_loop().time()
         surplus = self._machine.remembered_count - self._remembered_max
-        if now < self._forget_again_at and surplus <= 0:
+        if now < self._evict_again_at and surplus <= 0:
             return
-        forgot = Forgot(0)
+        evicted = Evicted(0)
         try:
             if surplus > 0:
-                up_to_index, orders_max = self._recorded_up_to, min(surplus, FORGOTTEN_MAX)
+                up_to_index, orders_max = self._recorded_up_to, min(surplus, EVICT_BATCH_MAX)
             else:
-                up_to_index, orders_max = await self._store.recorded_before(self._keys_remembered_s), FORGOTTEN_MAX
+                up_to_index, orders_max = await self._store.recorded_before(self._keys_remembered_s), EVICT_BATCH_MAX
             if up_to_index:
-                command = encode(Forget(up_to_index, orders_max))
-                forgot = await self._node.propose(command, timeout_s=PROPOSE_TIMEOUT_S)
+                command = encode(Evict(up_to_index, orders_max))
+                evicted = await self._node.propose(command, timeout_s=PROPOSE_TIMEOUT_S)
         except (psycopg.Error, OSError, TimeoutError, RaftError) as error:
-            log.info("old orders were not forgotten", error=str(error))
-        if forgot.orders:
-            log.info("orders forgotten", count=forgot.orders, up_to_index=up_to_index)
-        if forgot.orders < FORGOTTEN_MAX and surplus <= 0:
-            self._forget_again_at = now + min(_FORGET_INTERVAL_S, self._keys_remembered_s)
+            log.info("could not evict old orders", error=str(error))
+        if evicted.orders:
+            log.info("orders evicted", count=evicted.orders, up_to_index=up_to_index)
+        if evicted.orders < EVICT_BATCH_MAX and surplus <= 0:
+            self._evict_again_at = now + min(_EVICT_INTERVAL_S, self._keys_remembered_s)

@@ -7,7 +7,7 @@ from typing import Any
 from order_queue import commands, validation
 from order_queue.measures import measure
 from order_queue.node_servicer import NodeServicer, poll_deadline, queue_full, remaining_s
-from order_queue.wakeups import WORK, end_of
+from order_queue.wakeups import WORK, completion_of
 from utils.clocks.history import last_clock
 from utils.domain.order_record import OrderRecord
 from utils.observe.counters import count
@@ -25,14 +25,15 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
 
     async def Enqueue(self, request: pb.EnqueueRequest, context: Any) -> pb.EnqueueResponse:
         order = validation.queued_order(request.order)
-        fingerprint, story = validation.fingerprint(request.fingerprint), packed_history_from_proto(request.story)
-        command = commands.Enqueue(order, fingerprint, self._bounds, story, validation.delivery(request.delivery))
+        fingerprint = validation.fingerprint(request.fingerprint)
+        history = packed_history_from_proto(request.story)
+        command = commands.Enqueue(order, fingerprint, self._bounds, history, validation.delivery(request.delivery))
         deadline = poll_deadline(request.wait_ms, context)
         record = await self._register(order.order_id, command, context)
         if request.wait_ms and not record.ended_index:
             # The order is already committed, so the call succeeds even if this node loses leadership while it waits.
             with contextlib.suppress(NotLeader):
-                record = await self._until_ended(order.order_id, deadline) or record
+                record = await self._until_completed(order.order_id, deadline) or record
         return pb.EnqueueResponse(record=order_record_to_proto(record))
 
     async def RecordRejection(self, request: pb.RecordRejectionRequest, context: Any) -> pb.RecordRejectionResponse:
@@ -51,18 +52,18 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         """Any node can return a completed order, because its outcome is final. Other cases need the leader."""
         order_id = validation.order_id(request.order_id)
         deadline = poll_deadline(request.wait_ms, context)
-        is_known = self._machine.record(order_id) is not None or self._machine.is_forgotten(order_id)
+        is_known = self._machine.record(order_id) is not None or self._machine.is_evicted(order_id)
         if request.may_be_stale:
             self._leading_term()
         elif not is_known:
             await self._confirm_leadership(context)
-        record = await self._until_ended(order_id, deadline)
+        record = await self._until_completed(order_id, deadline)
         if record is not None and not record.ended_index and not request.may_be_stale:
             await self._confirm_leadership(context)
             record = self._machine.record(order_id)
         if record is None:
             # Check again: a restarted leader may have replayed the eviction while it confirmed its leadership.
-            if not self._machine.is_forgotten(order_id):
+            if not self._machine.is_evicted(order_id):
                 raise NotFound(f"order {order_id} is not known")
             record = await self._read_archived(order_id)
         response = pb.GetOrderResponse(record=order_record_to_proto(record, with_delivery=request.with_delivery))
@@ -85,21 +86,21 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         while True:
             if self._machine.first_pending(1, excluding=self._claims.held):
                 await self._confirm_leadership(context)
-                if self._counts(poll, term) and (records := self._hand_out(poll, orders_max)):
-                    return self._polled(records)
+                if self._is_current(poll, term) and (records := self._hand_out(poll, orders_max)):
+                    return self._poll_response(records)
             elif (remaining := remaining_s(deadline)) > 0:
                 await self._wakeups.wait(WORK, remaining)
             else:
-                return self._polled(())
-            if not self._counts(poll, term):
+                return self._poll_response(())
+            if not self._is_current(poll, term):
                 self._leading_term()
                 return pb.DequeueResponse()
 
     async def Complete(self, request: pb.CompleteRequest, context: Any) -> pb.CompleteResponse:
         result = await self._propose(commands.CompleteOrders(validation.results(request.results)), context)
         assert isinstance(result, commands.Completed)
-        for record in result.ended:
-            log.info("order ended", order_id=record.order_id, state=record.state, position=record.position)
+        for record in result.records:
+            log.info("order completed", order_id=record.order_id, state=record.state, position=record.position)
             measure(record)
         for alarm in result.alarms:
             count("order_queue.alarms")
@@ -120,7 +121,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         return pb.GetQueueStatsResponse(
             waiting=self._machine.pending_count - claimed,
             claimed=claimed,
-            completed=self._machine.ended_count,
+            completed=self._machine.completed_count,
             unrecorded=self._machine.unrecorded_count,
         )
 
@@ -140,15 +141,15 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
                 for record in self._machine.first_pending(validation.handed_out_max("max_orders", request.max_orders))
             ],
             pending=self._machine.pending_count,
-            ended=self._machine.ended_count,
+            ended=self._machine.completed_count,
         )
 
-    async def _until_ended(self, order_id: str, deadline: float) -> OrderRecord | None:
+    async def _until_completed(self, order_id: str, deadline: float) -> OrderRecord | None:
         """Returns the record once the order is completed or the deadline has passed. Raises NotLeader."""
         record = self._machine.record(order_id)
         while record is not None and not record.ended_index and (remaining := remaining_s(deadline)) > 0:
             self._leading_term()
-            await self._wakeups.wait(end_of(order_id), remaining)
+            await self._wakeups.wait(completion_of(order_id), remaining)
             record = self._machine.record(order_id)
         return record
 
@@ -157,7 +158,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
     ) -> OrderRecord:
         # Refuse a new order before it reaches the log if the queue is full. Only the leader's count is up to date.
         full = self._machine.full(self._bounds) if self._node.status.ready else None
-        if full is None or self._machine.record(order_id) is not None or self._machine.is_forgotten(order_id):
+        if full is None or self._machine.record(order_id) is not None or self._machine.is_evicted(order_id):
             result = await self._propose(command, context)
             if isinstance(result, commands.Registered):
                 record = result.record
@@ -171,14 +172,14 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             full = result
         raise queue_full(full)
 
-    def _polled(self, records: Sequence[OrderRecord]) -> pb.DequeueResponse:
+    def _poll_response(self, records: Sequence[OrderRecord]) -> pb.DequeueResponse:
         """Even a deposed leader's `ended_below` is safe: completion is final, and new orders get higher positions."""
         first_pending = self._machine.first_pending_position()
         ended_below = first_pending if first_pending is not None else self._node.status.last_applied + 1
         return pb.DequeueResponse(orders=_claimed_orders(records), ended_below=ended_below)
 
-    def _counts(self, poll: int, term: int) -> bool:
-        return self._claims.counts(poll) and self._node.status.term == term
+    def _is_current(self, poll: int, term: int) -> bool:
+        return self._claims.is_latest(poll) and self._node.status.term == term
 
     def _hand_out(self, poll: int, orders_max: int) -> list[OrderRecord]:
         """Claims and returns the next orders, or none if they were all completed in the meantime.

@@ -9,13 +9,13 @@ from order_queue.queue_machine import QueueMachine
 # Wakes a poll for orders when an order arrives or a newer poll begins.
 WORK: Final = "work"
 # Wakes the recorder when an order is completed or a completed order changes.
-ENDED: Final = "ended"
+UNRECORDED: Final = "unrecorded"
 # Wakes a poll for refunds when a refund may have been requested.
 REFUNDS: Final = "refunds"
 
 
-def end_of(order_id: str) -> str:
-    return f"end of {order_id}"
+def completion_of(order_id: str) -> str:
+    return f"completion of {order_id}"
 
 
 def refund_of(order_id: str) -> str:
@@ -64,17 +64,17 @@ class WakingMachine:
         result = self._machine.apply(index, command)
         match result:
             case Registered(record, is_new=True):
-                self._wakeups.wake(ENDED if record.ended_index else WORK)
-            case Completed(ended):
-                for record in ended:
-                    self._wakeups.wake(end_of(record.order_id))
-                self._wakeups.wake(ENDED)
+                self._wakeups.wake(UNRECORDED if record.ended_index else WORK)
+            case Completed(records):
+                for record in records:
+                    self._wakeups.wake(completion_of(record.order_id))
+                self._wakeups.wake(UNRECORDED)
             case Changed(is_new=True):
                 self._wakeups.wake(REFUNDS)
-                self._wakeups.wake(ENDED)
+                self._wakeups.wake(UNRECORDED)
             case RefundCompleted(order_id, is_new=True):
                 self._wakeups.wake(refund_of(order_id))
-                self._wakeups.wake(ENDED)
+                self._wakeups.wake(UNRECORDED)
         return result
 
     def snapshot(self) -> bytes:

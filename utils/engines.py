@@ -24,7 +24,7 @@ def consensus_node(engine: str, config: EtcdConfig, machine: StateMachine) -> Co
     return node
 
 
-def claim(data_dir: Path, file: str, variable: str, kind: str, way_out: str) -> None:
+def claim(data_dir: Path, file: str, variable: str, kind: str, advice: str) -> None:
     """Pins the setting `variable` to `kind`, by writing it to `file` when a node first starts.
 
     One engine cannot read another's state, so the setting must not change by accident. A later start with a different
@@ -33,13 +33,13 @@ def claim(data_dir: Path, file: str, variable: str, kind: str, way_out: str) -> 
     path = data_dir / file
     has_log = (data_dir / "raft").exists()
     # The file may be empty after a power cut.
-    noted = path.read_text().strip() if path.exists() else ""
-    before = noted or (RAFT if has_log else kind)
+    pinned = path.read_text().strip() if path.exists() else ""
+    before = pinned or (RAFT if has_log else kind)
     if before != kind:
         raise ConfigError(
-            f"{variable} is {kind}, but {before} keeps the state of this node: {way_out}, then write {kind} into "
+            f"{variable} is {kind}, but {before} keeps the state of this node: {advice}, then write {kind} into "
             f"{path} on each (docs/engines.md)"
         )
-    if not noted:
+    if not pinned:
         data_dir.mkdir(parents=True, exist_ok=True)
         path.write_text(f"{kind}\n")

@@ -1,4 +1,4 @@
-"""`python -m tests.formats`: writes the golden files of versions that have none yet, and changes no other."""
+"""`python -m tests.formats`: writes the golden files of new format versions. It never changes an existing one."""
 
 import asyncio
 import sys

@@ -1,6 +1,6 @@
-"""One value of everything that is kept. They never change: golden files hold them as each version has written them.
+"""A sample value of every stored format. Golden files hold these samples as each version encoded them.
 
-When a format grows, a sample with what is new joins those that are here, at the end.
+Never change a sample. When a format gains a field or a command, append a new sample that uses it.
 """
 
 from typing import Final
@@ -47,7 +47,7 @@ _DELIVERED = QueuedOrder("d" * 32, (PricedItem("Book C", 1, 900),), 0, 900, _CAR
 _DECIDED = pack(HistoryEvent(ORDER_EXECUTOR, "committed", _CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR), 3, 1))
 _DECIDED_CLOCK = pack_clock(_CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR))
 
-_STORY = (pack(HistoryEvent(PAYMENT, "committed", _CLOCK.tick(PAYMENT), 3, 1)),)
+_HISTORY = (pack(HistoryEvent(PAYMENT, "committed", _CLOCK.tick(PAYMENT), 3, 1)),)
 
 QUEUE_COMMANDS: Final[dict[str, queue.Command]] = {
     "Enqueue": queue.Enqueue(_ORDER, b"\x01fingerprint", _BOUNDS, (_VERIFIED,)),
@@ -59,9 +59,9 @@ QUEUE_COMMANDS: Final[dict[str, queue.Command]] = {
         (OrderResult(_FIRST, 3, approved=True, confirmation_code="PAY-1", story=(_DECIDED,), clock=_DECIDED_CLOCK),)
     ),
     "MarkRecorded": queue.MarkRecorded(3),
-    "Forget": queue.Forget(3, 100),
+    "Forget": queue.Evict(3, 100),
     "RequestRefund": queue.RequestRefund(_FIRST, "ada", "The parcel was lost.", True, 1_767_225_700_000, _BOUNDS),
-    "CompleteRefund": queue.CompleteRefund(_FIRST, "REF-1", _STORY),
+    "CompleteRefund": queue.CompleteRefund(_FIRST, "REF-1", _HISTORY),
     "Enqueue with delivery": queue.Enqueue(_DELIVERED, b"\x04fingerprint", _BOUNDS, delivery=b"\x01sealed"),
     "Complete of it": queue.CompleteOrders(
         (OrderResult(_DELIVERED.order_id, 3, approved=True, confirmation_code="P"),)
@@ -109,10 +109,10 @@ DATABASE_COMMANDS: Final[dict[str, database.Command]] = {
 
 _FOURTH = Attempt("d" * 32, 4, 2)
 _CHARGE = Charge(4_998, _CARD)
-# What payment keeps of an order: its record and its payment.
+# What the payment service stores for an order: its participant record and its payment.
 PAYMENTS: Final[tuple[tuple[Record[Charge], Payment | None], ...]] = (
     (
-        Record(_ATTEMPTS[0], Phase.COMMITTED, 1, confirmation_code="PAY-1", story=_STORY),
+        Record(_ATTEMPTS[0], Phase.COMMITTED, 1, confirmation_code="PAY-1", story=_HISTORY),
         Payment(_ATTEMPTS[0], PaymentState.CAPTURED, _CHARGE, "PAY-1"),
     ),
     (
@@ -139,7 +139,7 @@ RAFT_HARD_STATE: Final = HardState(2, "node_1")
 
 ETCD_LEADER: Final = EtcdLeader("node_1", "node_1:50054")
 ETCD_TERM: Final = 7
-# From this index on.
+# The log index of the first command, and the commands.
 ETCD_COMMANDS: Final = (3, (b"a command", b"another"))
 ETCD_SNAPSHOT: Final = SnapshotPointer(2, 1)
 ETCD_CHUNK: Final = b"the state of a machine"

@@ -1,4 +1,4 @@
-"""What any version has written is read for ever, and what this one writes changes only together with its version."""
+"""Data written by any earlier version stays readable, and a format changes only together with its version number."""
 
 import sqlite3
 import typing
@@ -38,7 +38,7 @@ def names(paths: list[Path]) -> list[str]:
     return [path.stem for path in paths]
 
 
-def test_what_is_written_now_is_the_golden_file_of_its_version(tmp_path: Path) -> None:
+def test_current_encodings_match_their_golden_files(tmp_path: Path) -> None:
     for name, data in written(tmp_path).items():
         path = GOLDEN / name
         assert path.exists(), f"a new version needs its golden file: make golden writes {name}"
@@ -56,42 +56,42 @@ def test_every_kind_of_command_has_a_sample() -> None:
 
 _COMMANDS = golden("*_commands-*.json")
 _SNAPSHOTS = golden("*_snapshot-*.json")
-# Its orders have none, whatever their commands have brought since then.
-BEFORE_STORIES = "order_queue_snapshot-1"
+# This snapshot version predates event histories, so its orders have none, although today's commands add them.
+BEFORE_HISTORIES = "order_queue_snapshot-1"
 
 
 @pytest.mark.parametrize("path", _COMMANDS, ids=names(_COMMANDS))
-def test_commands_of_every_version_mean_what_they_meant(path: Path) -> None:
+def test_commands_of_every_version_decode_to_their_samples(path: Path) -> None:
     name = path.name.partition("_commands")[0]
-    kept, meant = COMMANDS[name]
+    kept, expected = COMMANDS[name]
     assert {sample: kept.decode(data) for sample, data in read(path).items()} == {
-        sample: meant[sample] for sample in read(path)
+        sample: expected[sample] for sample in read(path)
     }
 
 
-def without_stories(snapshot: bytes) -> bytes:
-    """Of the order queue."""
-    state, ended = QUEUE_SNAPSHOT.decode(snapshot), msgspec.msgpack.Decoder(OrderRecord)
+def without_histories(snapshot: bytes) -> bytes:
+    """Removes the event histories from a snapshot of the order queue."""
+    state, decoder = QUEUE_SNAPSHOT.decode(snapshot), msgspec.msgpack.Decoder(OrderRecord)
     return QUEUE_SNAPSHOT.encode(
         replace(
             state,
             pending=[replace(record, story=()) for record in state.pending],
-            ended=[msgspec.msgpack.encode(replace(ended.decode(record), story=())) for record in state.ended],
+            ended=[msgspec.msgpack.encode(replace(decoder.decode(record), story=())) for record in state.ended],
         )
     )
 
 
 @pytest.mark.parametrize("path", _SNAPSHOTS, ids=names(_SNAPSHOTS))
-def test_snapshots_of_every_version_are_what_their_commands_lead_to_now(path: Path) -> None:
-    """Or nodes that were upgraded, and those that are not yet, would part."""
+def test_snapshots_of_every_version_match_a_replay_of_their_commands(path: Path) -> None:
+    """Otherwise upgraded nodes and nodes on the old version would diverge."""
     name = path.name.partition("_snapshot")[0]
     kept, commands = COMMANDS[name]
     for counted, state in read(path).items():
         encoded = [kept.encode(command) for command in commands.values()][: int(counted.split()[1])]
         machine = MACHINES[name][1]()
         machine.restore(state)
-        meant = applied(name, encoded).snapshot()
-        assert machine.snapshot() == (without_stories(meant) if path.stem == BEFORE_STORIES else meant)
+        expected = applied(name, encoded).snapshot()
+        assert machine.snapshot() == (without_histories(expected) if path.stem == BEFORE_HISTORIES else expected)
 
 
 @pytest.mark.parametrize("name", COMMANDS)
@@ -140,11 +140,11 @@ def test_payments_journals_of_every_version_are_read(path: Path, tmp_path: Path)
     core = PaymentCore(SimulatedGateway("", None, 0), file)
     kept = core.journal.database.execute("SELECT count(*) FROM records").fetchone()[0]
     assert kept >= 3
-    meant = samples.PAYMENTS[:kept]
-    for record, payment in meant:
+    expected = samples.PAYMENTS[:kept]
+    for record, payment in expected:
         order_id = record.attempt.order_id
         assert (core.records.get(order_id), core.payments.get(order_id)) == (record, payment)
-    captured = [payment for _, payment in meant if payment is not None and payment.was_captured]
+    captured = [payment for _, payment in expected if payment is not None and payment.was_captured]
     assert core.payments.captures("", 10) == captured
     assert core.records.in_doubt() == []
     assert core.records.finished_below == samples.FINISHED_BELOW
@@ -152,13 +152,13 @@ def test_payments_journals_of_every_version_are_read(path: Path, tmp_path: Path)
 
 
 @pytest.mark.parametrize("path", golden("etcd_layout-*.json"), ids=names(golden("etcd_layout-*.json")))
-def test_what_every_version_has_put_into_etcd_is_read(path: Path) -> None:
+def test_etcd_layouts_of_every_version_are_read(path: Path) -> None:
     requests = [pb.TxnRequest.FromString(data) for data in read(path).values()]
     kept = {put.key: put.value for request in requests for each in request.success if (put := each.request_put).key}
     layout = Layout(CLUSTER_ID)
 
-    def answer(request: pb.TxnRequest) -> pb.TxnResponse:
-        """As an etcd with these keys."""
+    def respond(request: pb.TxnRequest) -> pb.TxnResponse:
+        """Returns the response of an etcd that holds the golden file's keys."""
         response = pb.TxnResponse(header=pb.ResponseHeader(revision=9))
         for asked in (each.request_range for each in request.success):
             found = (key for key in sorted(kept) if key == asked.key or asked.key <= key < asked.range_end)
@@ -167,7 +167,7 @@ def test_what_every_version_has_put_into_etcd_is_read(path: Path) -> None:
         return response
 
     index, commands = samples.ETCD_COMMANDS
-    assert layout.view(answer(layout.look(0))) == View(
+    assert layout.view(respond(layout.look(0))) == View(
         revision=9,
         term=samples.ETCD_TERM,
         leader=samples.ETCD_LEADER,
@@ -175,7 +175,7 @@ def test_what_every_version_has_put_into_etcd_is_read(path: Path) -> None:
         snapshot=samples.ETCD_SNAPSHOT,
         entries=((index, CommandBatch(samples.ETCD_TERM, commands)),),
     )
-    assert layout.chunk(answer(layout.read_chunk(samples.ETCD_SNAPSHOT, 0))) == samples.ETCD_CHUNK
+    assert layout.chunk(respond(layout.read_chunk(samples.ETCD_SNAPSHOT, 0))) == samples.ETCD_CHUNK
 
 
 @pytest.mark.parametrize("path", golden("book_details-*.json"), ids=names(golden("book_details-*.json")))
@@ -186,6 +186,6 @@ def test_details_of_books_of_every_version_are_read(path: Path) -> None:
 
 
 def test_details_of_a_later_version_are_left_out() -> None:
-    """The book is away for this process, and every other one is there."""
+    """Only the book with the newer format is skipped. The other books are still read."""
     texts = {details_key("Solaris"): f'{{"version":{VERSION + 1}}}', details_key("Emma"): "{}"}
     assert read_details(texts) == {"Emma": BookDetails()}

@@ -1,4 +1,4 @@
-"""The tables in a real PostgreSQL: made once, brought from version to version, and left alone by an earlier program."""
+"""Schema migrations in a real PostgreSQL: each step runs once, and an older program leaves a newer schema alone."""
 
 import asyncio
 import json
@@ -12,11 +12,11 @@ from order_queue import record_store
 from order_queue.record_store import RecordStore
 from suggestions import book_store
 from suggestions.book_store import BookStore, StoreUnavailableError
-from tests.formats.written import GOLDEN, STEPS, ended_orders, written_rows
+from tests.formats.written import GOLDEN, STEPS, completed_orders, written_rows
 from tests.support.postgres import PostgresServer, running_postgres
 from utils.schema import migrate
 
-# By version.
+# The golden rows, by schema version.
 ROWS = {int(path.stem.rpartition("-")[2]): json.loads(path.read_text()) for path in GOLDEN.glob("order_records-*.json")}
 
 
@@ -28,7 +28,7 @@ def server() -> Iterator[PostgresServer]:
 
 @pytest.fixture
 def postgres(server: PostgresServer) -> PostgresServer:
-    """With nothing in it."""
+    """An empty database."""
     with psycopg.connect(server.dsn, autocommit=True) as connection:
         connection.execute("DROP SCHEMA public CASCADE")
         connection.execute("CREATE SCHEMA public")
@@ -61,13 +61,13 @@ async def test_rows_of_every_version_are_read(
         await connection.execute(insert, (json.dumps({**row, "recorded_at": "2026-01-01T00:00:00Z"}),))
     await connection.close()
     store = RecordStore(postgres.dsn)
-    records = ended_orders()
+    records = completed_orders()
     assert [await store.read(record.order_id) for record in records] == records
     await store.close()
     assert versions(postgres) == [("order_records", number) for number in range(1, len(record_store.STEPS) + 1)]
 
 
-async def test_many_who_connect_at_once_run_each_step_once(postgres: PostgresServer) -> None:
+async def test_concurrent_connections_run_each_migration_step_once(postgres: PostgresServer) -> None:
     async def connect_and_migrate() -> None:
         connection = await psycopg.AsyncConnection.connect(postgres.dsn, autocommit=True)
         async with connection:
@@ -96,7 +96,7 @@ async def test_tables_of_a_later_version_are_left_alone(postgres: PostgresServer
     records = RecordStore(postgres.dsn)
     later = len(record_store.STEPS) + 1
     with pytest.raises(psycopg.NotSupportedError, match=f"schema_versions .* order_records of format {later} cannot"):
-        await records.write(ended_orders())
+        await records.write(completed_orders())
     await records.close()
     books = BookStore(postgres.dsn)
     await books.open()

@@ -1,4 +1,4 @@
-"""Processes on data of a later version: they end, say which file it is and what to do, and change nothing."""
+"""A process that finds data of a later version exits, names the file and the remedy, and changes nothing."""
 
 import asyncio
 import os
@@ -51,8 +51,8 @@ def a_later_command_in_the_log(data_directory: Path) -> str:
 
 
 @pytest.mark.parametrize("prepare", [a_later_log, a_later_command_in_the_log])
-def test_a_node_of_a_cluster_refuses(tmp_path: Path, prepare: Callable[[Path], str]) -> None:
-    told = prepare(tmp_path)
+def test_a_raft_node_refuses_data_of_a_later_version(tmp_path: Path, prepare: Callable[[Path], str]) -> None:
+    message = prepare(tmp_path)
     (port,) = reserve_ports(1)
     settings = {
         "DB_NODE_ID": "db-node1",
@@ -60,10 +60,10 @@ def test_a_node_of_a_cluster_refuses(tmp_path: Path, prepare: Callable[[Path], s
         "DB_PEERS": f"db-node1=127.0.0.1:{port}",
         "DB_NODE_COUNT": "1",
     }
-    ended = _run("db_node", tmp_path, settings)
-    assert told in ended.stderr
-    assert "start that one again" in ended.stderr
-    assert ended.returncode in {2, 78}
+    process = _run("db_node", tmp_path, settings)
+    assert message in process.stderr
+    assert "start that one again" in process.stderr
+    assert process.returncode in {2, 78}
 
 
 @needs_etcd
@@ -82,24 +82,24 @@ async def test_a_node_refuses_an_etcd_where_a_later_version_has_written(tmp_path
             "DB_PEERS": f"db-node1=127.0.0.1:{port}",
             "DB_NODE_COUNT": "1",
         }
-        ended = await asyncio.to_thread(_run, "db_node", tmp_path, settings)
-        assert "/bookstore/v10/db_node/now/head in etcd of format 10 cannot be read" in ended.stderr
-        assert ended.returncode == 78
+        process = await asyncio.to_thread(_run, "db_node", tmp_path, settings)
+        assert "/bookstore/v10/db_node/now/head in etcd of format 10 cannot be read" in process.stderr
+        assert process.returncode == 78
         nothing = Layout("db_node").view(await client.txn(Layout("db_node").look(1), timeout_s=10))
         assert (nothing.term, nothing.head) == (0, 0)
         await client.close()
 
 
-def test_payment_refuses(tmp_path: Path) -> None:
+def test_payment_refuses_a_journal_of_a_later_version(tmp_path: Path) -> None:
     path = tmp_path / "payment.sqlite"
     connection = sqlite3.connect(path)
     connection.execute(f"PRAGMA user_version = {len(SCHEMA) + 1}")
     connection.close()
     (port,) = reserve_ports(1)
-    ended = _run("payment", tmp_path, {"NODE_ID": "payment-service", "PORT": str(port)})
-    assert ended.returncode == 2
-    assert f"data: {path}: the journal of format {len(SCHEMA) + 1} cannot be read" in ended.stderr
-    assert "Traceback" not in ended.stderr
+    process = _run("payment", tmp_path, {"NODE_ID": "payment-service", "PORT": str(port)})
+    assert process.returncode == 2
+    assert f"data: {path}: the journal of format {len(SCHEMA) + 1} cannot be read" in process.stderr
+    assert "Traceback" not in process.stderr
 
 
 def _run(service: str, data_directory: Path, settings: dict[str, str]) -> "subprocess.CompletedProcess[str]":

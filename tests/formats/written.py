@@ -1,4 +1,4 @@
-"""What this program writes of the samples, by the name that its golden file has: format and version."""
+"""Encodes the samples with the current code. Results are keyed by golden file name, which is format and version."""
 
 import json
 import sqlite3
@@ -46,7 +46,7 @@ class Machine(Protocol):
     def restore(self, snapshot: bytes) -> None: ...
 
 
-# By the name of their golden files: how commands are kept, what they mean, and the machine that applies them.
+# Keyed by golden file prefix: each log's command format and samples. MACHINES has its snapshot format and machine.
 COMMANDS: Final[dict[str, tuple[Format[Any], Mapping[str, Any]]]] = {
     "order_queue": (QUEUE_COMMAND, samples.QUEUE_COMMANDS),
     "database": (COMMAND, samples.DATABASE_COMMANDS),
@@ -61,7 +61,7 @@ STEPS: Final = {"order_records": record_store.STEPS, "books": book_store.STEPS}
 
 
 def applied(name: str, commands: Iterable[bytes]) -> Machine:
-    """A machine that has applied the commands as the first entries of its log."""
+    """Returns a state machine that has applied the commands as the first entries of its log."""
     machine: Machine = MACHINES[name][1]()
     for index, command in enumerate(commands, 1):
         machine.apply(index, command)
@@ -69,7 +69,7 @@ def applied(name: str, commands: Iterable[bytes]) -> Machine:
 
 
 def raft_files(directory: Path) -> tuple[Path, Path]:
-    """A log, with a base and two records, and the snapshot before it."""
+    """Writes a Raft log with a base and two records, and the snapshot that precedes it. Returns both paths."""
     snapshot, log = directory / "snapshot-0000000000000002.raft", directory / "log-0000000000000003.raft"
     write_snapshot(_FILES, snapshot, samples.RAFT_SNAPSHOT, cluster_id=CLUSTER_ID, node_id=NODE_ID)
     header = FileHeader(log_file.VERSION, CLUSTER_ID, NODE_ID, first_sequence=3, base=LogBase(2, 1))
@@ -81,7 +81,7 @@ def raft_files(directory: Path) -> tuple[Path, Path]:
 
 
 def payment_journal(directory: Path) -> str:
-    """The statements that make the same database."""
+    """Returns an SQL dump of a payment journal that holds the samples."""
     path = directory / "payment.sqlite"
     core = PaymentCore(SimulatedGateway("", None, 0), path)
     core.records.finish_below(samples.FINISHED_BELOW)
@@ -98,7 +98,7 @@ def payment_journal(directory: Path) -> str:
 
 
 def etcd_layout() -> dict[str, bytes]:
-    """What is sent to etcd by a leader, of all that it keeps there."""
+    """Returns the serialized requests with which a leader writes each kind of key to etcd."""
     layout, term = Layout(CLUSTER_ID), samples.ETCD_TERM
     requests = {
         "campaign": layout.campaign(samples.ETCD_LEADER, lease_id=5),
@@ -110,7 +110,7 @@ def etcd_layout() -> dict[str, bytes]:
 
 
 def written(directory: Path) -> dict[str, bytes]:
-    """Every golden file of the present versions; `directory` is for files on the way."""
+    """Returns the golden files of the current versions, by name. `directory` holds temporary files."""
     log, snapshot = raft_files(directory)
     made = {
         f"raft_log-{log_file.VERSION}.raft": log.read_bytes(),
@@ -118,7 +118,7 @@ def written(directory: Path) -> dict[str, bytes]:
         f"payment_journal-{len(payments.SCHEMA)}.sql": payment_journal(directory).encode(),
         f"etcd_layout-{ETCD_LAYOUT}.json": _json(etcd_layout()),
         f"book_details-{details.VERSION}.json": _json(
-            {details_key(title): details.encode(said).encode() for title, said in samples.BOOK_DETAILS.items()}
+            {details_key(title): details.encode(book).encode() for title, book in samples.BOOK_DETAILS.items()}
         ),
     }
     for name, (kept, commands) in COMMANDS.items():
@@ -131,8 +131,8 @@ def written(directory: Path) -> dict[str, bytes]:
     return made
 
 
-def ended_orders() -> list[OrderRecord]:
-    """An order that was approved, and one that verification rejected."""
+def completed_orders() -> list[OrderRecord]:
+    """Returns an approved order, and one that verification rejected."""
     machine = QueueMachine()
     for index, name in enumerate(("Enqueue", "RecordRejection", "Complete"), 1):
         machine.apply(index, QUEUE_COMMAND.encode(samples.QUEUE_COMMANDS[name]))
@@ -140,9 +140,9 @@ def ended_orders() -> list[OrderRecord]:
 
 
 async def written_rows(dsn: str) -> dict[str, bytes]:
-    """The golden file of the order records' table, from an empty PostgreSQL."""
+    """Writes the sample orders to an empty PostgreSQL, and returns the table's rows as a golden file."""
     store = record_store.RecordStore(dsn)
-    await store.write(ended_orders())
+    await store.write(completed_orders())
     await store.close()
     connection = await psycopg.AsyncConnection.connect(dsn, options="-c timezone=UTC")
     async with connection:
@@ -153,7 +153,7 @@ async def written_rows(dsn: str) -> dict[str, bytes]:
 
 
 def read(path: Path) -> dict[str, bytes]:
-    """What a golden file of commands or snapshots holds, by the sample's name."""
+    """Returns the content of a golden file of commands or snapshots, by sample name."""
     return {name: bytes.fromhex(data) for name, data in json.loads(path.read_text()).items()}
 
 

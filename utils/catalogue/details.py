@@ -91,12 +91,12 @@ def catalogue_with(samples: Sequence[CatalogueBook], details: Mapping[str, BookD
     """Returns all books for sale: first those that the shopkeeper added, then the samples with any edits applied."""
     own = dict(details)
     edited = [(sample, own.pop(sample.title, None)) for sample in samples]
-    books = [_edited(_new(title), said) for title, said in own.items() if not said.removed]
-    for sample, said in edited:
-        if said is None:
+    books = [_edited(_new(title), entered) for title, entered in own.items() if not entered.removed]
+    for sample, entered in edited:
+        if entered is None:
             books.append(sample)
-        elif not said.removed:
-            books.append(_edited(sample, said))
+        elif not entered.removed:
+            books.append(_edited(sample, entered))
     return tuple(books)
 
 

@@ -54,7 +54,7 @@ class DatabaseClient:
     def __init__(self, addresses: Sequence[str], *, credentials: Credentials | None = None) -> None:
         """`addresses` has the host:port of each node."""
         if isinstance(addresses, str):
-            raise TypeError(f"the addresses are a list, not one text: [{addresses!r}]")
+            raise TypeError(f"addresses must be a list, not a single string: [{addresses!r}]")
         self._primary_channel = ClusterChannel(addresses, credentials)
         self._primary = database_pb2_grpc.DatabaseServiceStub(self._primary_channel)  # type: ignore[arg-type]
         self._channels = {address: Channel(address, credentials) for address in addresses}
@@ -110,7 +110,7 @@ class DatabaseClient:
             stale_ms = response.stale_ms if response.HasField("stale_ms") else None
             return StaleEntries((_entry(response.entry),), stale_ms)
 
-        return await self._ask_in_turn(ask, timeout_s)
+        return await self._read_round_robin(ask, timeout_s)
 
     async def read_all_stale(self, prefix: str, *, timeout_s: float) -> StaleEntries:
         """Returns every key that begins with `prefix`, sorted, from any one node."""
@@ -118,7 +118,7 @@ class DatabaseClient:
         async def ask(node: database_pb2_grpc.DatabaseServiceStub, timeout: float) -> StaleEntries:
             return StaleEntries(*await _pages(node, prefix, pb.CONSISTENCY_STALE, timeout))
 
-        return await self._ask_in_turn(ask, timeout_s)
+        return await self._read_round_robin(ask, timeout_s)
 
     async def write(self, key: str, value: int | str, *, expected_version: int | None = None, timeout_s: float) -> int:
         """Writes the value, and returns the new version. An `expected_version` of 0 requires that the key is new.
@@ -168,28 +168,28 @@ class DatabaseClient:
         finally:
             self._ids.put_nowait((client_id, sequence))
 
-    async def _ask_in_turn(
+    async def _read_round_robin(
         self, ask: Callable[[database_pb2_grpc.DatabaseServiceStub, float], Awaitable[StaleEntries]], timeout_s: float
     ) -> StaleEntries:
         """Tries each node until a response has a staleness bound. Falls back to any response, then the last error."""
         deadline = asyncio.get_running_loop().time() + timeout_s
         nodes = list(self._nodes.values())
         self._turn = (self._turn + 1) % len(nodes)
-        answer: StaleEntries | None = None
+        response: StaleEntries | None = None
         error: ServiceError | None = None
         for node in nodes[self._turn :] + nodes[: self._turn]:
             remaining = deadline - asyncio.get_running_loop().time()
             if remaining <= 0:
                 break
             try:
-                answer = await ask(node, remaining)
+                response = await ask(node, remaining)
             except (Unavailable, DeadlineExceeded) as failure:
                 error = failure
                 continue
-            if answer.stale_ms is not None:
-                return answer
-        if answer is not None:
-            return answer
+            if response.stale_ms is not None:
+                return response
+        if response is not None:
+            return response
         raise error or DeadlineExceeded("no time was left to read")
 
 
@@ -215,7 +215,7 @@ async def _pages(
 
 def _value(value: int | str) -> pb.Value:
     if isinstance(value, float):
-        raise TypeError(f"a value is a whole number or a text, not {value!r}")
+        raise TypeError(f"a value must be an integer or a string, not {value!r}")
     return pb.Value(integer=value) if isinstance(value, int) else pb.Value(text=value)
 
 

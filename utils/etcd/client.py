@@ -20,7 +20,7 @@ from utils.rpc.transport import CHANNEL_OPTIONS, backoff_s, open_channel, own_cr
 TRY_TIMEOUT_S = 1.0
 
 # The status codes after which a call is retried on another member.
-_ELSEWHERE = (
+_RETRYABLE = (
     grpc.StatusCode.UNAVAILABLE,
     grpc.StatusCode.DEADLINE_EXCEEDED,
     grpc.StatusCode.CANCELLED,
@@ -41,7 +41,7 @@ class _EtcdMember:
         self.address = address
         self._given = credentials
         self._own = own_credentials()
-        self._ending: set[asyncio.Task[None]] = set()
+        self._closing: set[asyncio.Task[None]] = set()
         self._open()
 
     def check(self) -> None:
@@ -51,14 +51,14 @@ class _EtcdMember:
         if self._version is not self._own.version:
             # In-flight calls get a grace period on the old connection. Watches are cancelled, and then restarted.
             task = asyncio.create_task(self._channel.close(TRY_TIMEOUT_S))
-            self._ending.add(task)
-            task.add_done_callback(self._ending.discard)
+            self._closing.add(task)
+            task.add_done_callback(self._closing.discard)
             self._open()
         if trouble := self._own.trouble():
             raise EtcdUnavailableError(trouble)
 
     async def close(self) -> None:
-        await asyncio.gather(self._channel.close(), *self._ending)
+        await asyncio.gather(self._channel.close(), *self._closing)
 
     def _open(self) -> None:
         self._version = self._own.version
@@ -82,18 +82,20 @@ class EtcdClient:
 
     async def txn(self, request: pb.TxnRequest, *, timeout_s: float) -> pb.TxnResponse:
         """Linearizable, even if it only reads. After EtcdUnavailableError, the transaction may still take effect."""
-        return await self._anywhere(lambda member, try_s: member.kv.Txn(request, timeout=try_s), timeout_s)
+        return await self._with_retries(lambda member, try_s: member.kv.Txn(request, timeout=try_s), timeout_s)
 
     async def grant_lease(self, ttl_s: int, *, timeout_s: float) -> pb.LeaseGrantResponse:
         """A lost response leaves an unused lease in etcd, which expires by itself."""
         request = pb.LeaseGrantRequest(TTL=ttl_s)
-        return await self._anywhere(lambda member, try_s: member.lease.LeaseGrant(request, timeout=try_s), timeout_s)
+        return await self._with_retries(
+            lambda member, try_s: member.lease.LeaseGrant(request, timeout=try_s), timeout_s
+        )
 
     async def revoke_lease(self, lease_id: int, *, timeout_s: float) -> None:
         """Does nothing if the lease has expired."""
         request = pb.LeaseRevokeRequest(ID=lease_id)
         with contextlib.suppress(EtcdRefusedError):
-            await self._anywhere(lambda member, try_s: member.lease.LeaseRevoke(request, timeout=try_s), timeout_s)
+            await self._with_retries(lambda member, try_s: member.lease.LeaseRevoke(request, timeout=try_s), timeout_s)
 
     async def keep_lease_alive(self, lease_id: int, *, timeout_s: float) -> int:
         """Renews the lease. Returns its new TTL in seconds, or 0 if it has expired.
@@ -112,7 +114,7 @@ class EtcdClient:
                 raise EtcdUnavailableError(f"{member.address} ended the stream")
             return response.TTL
 
-        return await self._at(self._current, ask)
+        return await self._call_member(self._current, ask)
 
     async def watch(self, key: bytes, range_end: bytes) -> AsyncGenerator[None, None]:
         """Yields once the watch is established, then on each change in the key range. Use with contextlib.aclosing."""
@@ -127,12 +129,12 @@ class EtcdClient:
                 raise
             return stream
 
-        asked = self._current
-        stream = await self._at(asked, begin)
+        member_index = self._current
+        stream = await self._call_member(member_index, begin)
         self._watches.add(stream)
         try:
             while True:
-                response = await self._at(asked, lambda _: stream.read())
+                response = await self._call_member(member_index, lambda _: stream.read())
                 if response is grpc.aio.EOF or response.canceled:
                     raise EtcdUnavailableError("the member ended the watch")
                 yield
@@ -144,16 +146,16 @@ class EtcdClient:
         """Fails the in-flight calls with EtcdUnavailableError."""
         await asyncio.gather(*(member.close() for member in self._members))
 
-    async def _anywhere(
+    async def _with_retries(
         self, call: Callable[[_EtcdMember, float], Awaitable[_Response]], timeout_s: float
     ) -> _Response:
         loop = asyncio.get_running_loop()
         deadline = loop.time() + timeout_s
         tries = 0
         while True:
-            asked = self._current
+            member_index = self._current
             try:
-                return await self._at(asked, call, min(TRY_TIMEOUT_S, deadline - loop.time()))
+                return await self._call_member(member_index, call, min(TRY_TIMEOUT_S, deadline - loop.time()))
             except EtcdUnavailableError:
                 tries += 1
                 pause_s = backoff_s(tries)
@@ -161,40 +163,42 @@ class EtcdClient:
                     raise
                 await asyncio.sleep(pause_s)
 
-    async def _at(self, asked: int, call: Callable[..., Awaitable[_Response]], *arguments: float) -> _Response:
-        member = self._members[asked]
+    async def _call_member(
+        self, member_index: int, call: Callable[..., Awaitable[_Response]], *arguments: float
+    ) -> _Response:
+        member = self._members[member_index]
         try:
             member.check()
-            return await _heeding_cancellation(call(member, *arguments))
+            return await _propagating_cancellation(call(member, *arguments))
         except grpc.aio.AioRpcError as error:
             what = f"{member.address}: {error.details() or error.code().name}"
             if _NO_SPACE in what:
-                what += " (how to free some: docs/engines.md)"
-            if error.code() not in _ELSEWHERE:
+                what += " (to free space, see docs/engines.md)"
+            if error.code() not in _RETRYABLE:
                 raise EtcdRefusedError(what) from error
-            self._give_up(asked)
+            self._fail_over(member_index)
             raise EtcdUnavailableError(what) from error
         except (asyncio.InvalidStateError, EtcdUnavailableError) as error:
             # gRPC raises InvalidStateError if a stream ends during a write.
-            self._give_up(asked)
+            self._fail_over(member_index)
             raise EtcdUnavailableError(f"{member.address}: {error}") from error
         except asyncio.CancelledError:
             # gRPC also raises CancelledError for a stream that `_fail_over` cancelled, although this task was not.
             if (task := asyncio.current_task()) is None or task.cancelling():
                 raise
-            raise EtcdUnavailableError(f"{member.address} was given up") from None
+            raise EtcdUnavailableError(f"{member.address} was abandoned for another member") from None
         except grpc.aio.UsageError as error:
             raise EtcdUnavailableError("the client is closed") from error
 
-    def _give_up(self, asked: int) -> None:
+    def _fail_over(self, member_index: int) -> None:
         """Switches to the next member. Also cancels the watches, which get no events from an unresponsive member."""
-        if self._current == asked:
-            self._current = (asked + 1) % len(self._members)
+        if self._current == member_index:
+            self._current = (member_index + 1) % len(self._members)
             for stream in self._watches:
                 stream.cancel()
 
 
-async def _heeding_cancellation(call: Awaitable[_Response]) -> _Response:
+async def _propagating_cancellation(call: Awaitable[_Response]) -> _Response:
     """Awaits `call`, and raises CancelledError if this task was cancelled meanwhile.
 
     gRPC swallows a cancellation that arrives just as a stream reaches its deadline. The task would then never stop.

@@ -68,8 +68,8 @@ class Layout:
     def __init__(self, cluster_id: str) -> None:
         root = b"%b%d/%b/" % (_ROOT, VERSION, cluster_id.encode())
         # The key range that followers watch. It changes whenever the leader changes or the log grows.
-        self.news, self.news_end = root + b"now/", root + b"now0"
-        self._leader, self._head = self.news + b"leader", self.news + b"head"
+        self.watch_start, self.watch_end = root + b"now/", root + b"now0"
+        self._leader, self._head = self.watch_start + b"leader", self.watch_start + b"head"
         self._log, self._log_end = root + b"log/", root + b"log0"
         self._snapshot, self._chunks = root + b"snapshot", root + b"snapshots/"
 
@@ -82,7 +82,7 @@ class Layout:
 
     def view(self, response: pb.TxnResponse) -> View:
         """Decodes the response to `look`, or to a failed `append`. Raises FormatTooNewError."""
-        leader, head, snapshot, log, *later = (answer.response_range for answer in response.responses)
+        leader, head, snapshot, log, *later = (part.response_range for part in response.responses)
         if later and later[0].kvs:
             key = later[0].kvs[0].key.decode()
             raise FormatTooNewError(f"{key} in etcd", int(key.removeprefix(_ROOT.decode()).partition("/")[0]), VERSION)

@@ -44,7 +44,7 @@ class LeaderTerm:
         self._proposals = Proposals()
         self._readers: list[asyncio.Future[None]] = []
         self._proposed = asyncio.Event()
-        self._asked = asyncio.Event()
+        self._read_requested = asyncio.Event()
         self._idle = asyncio.Event()
         self._idle.set()
         self._saving: asyncio.Task[None] | None = None
@@ -60,7 +60,7 @@ class LeaderTerm:
         """The future resolves once etcd has confirmed the term and the replica has applied all earlier appends."""
         reader: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._readers.append(reader)
-        self._asked.set()
+        self._read_requested.set()
         return reader
 
     async def drained(self) -> None:
@@ -125,8 +125,8 @@ class LeaderTerm:
     async def _confirm(self) -> None:
         """Confirms reads in batches: one etcd response covers all reads that arrived before the request was sent."""
         while True:
-            await self._asked.wait()
-            self._asked.clear()
+            await self._read_requested.wait()
+            self._read_requested.clear()
             readers = list(self._readers)
             head = self._layout.confirmed(await self._txn(self._layout.confirm(self.term)))
             if head is None:
@@ -153,7 +153,7 @@ class LeaderTerm:
         for request in requests:
             if not (await self._txn(request)).succeeded:
                 return
-        log.info("this node has written a snapshot", index=index, size_bytes=len(data), term=self.term)
+        log.info("snapshot written to etcd", index=index, size_bytes=len(data), term=self.term)
 
     async def _txn(self, request: Any) -> Any:
         """Retries until etcd responds, or until the end of the term cancels the task."""
@@ -164,7 +164,5 @@ class LeaderTerm:
             except EtcdError as error:
                 failures += 1
                 if failures.bit_count() == 1:
-                    log.warning(
-                        "a call to etcd failed, and is repeated", error=str(error), term=self.term, tries=failures
-                    )
+                    log.warning("a call to etcd failed, retrying", error=str(error), term=self.term, tries=failures)
                 await asyncio.sleep(backoff_s(failures))

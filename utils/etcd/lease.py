@@ -19,20 +19,20 @@ _REVOKE_TIMEOUT_S = 1.0
 class Lease:
     """Expires locally before it expires in etcd. Once expired, it is never held again."""
 
-    def __init__(self, client: EtcdClient, lease_id: int, granted_s: int, asked_at: float) -> None:
+    def __init__(self, client: EtcdClient, lease_id: int, granted_s: int, requested_at: float) -> None:
         self._client = client
         self.id = lease_id
         self._loop = asyncio.get_running_loop()
         self._granted_s = granted_s
         # The local expiry time, on the event loop's clock.
-        self.ends_at = self._end(granted_s, asked_at)
+        self.ends_at = self._end(granted_s, requested_at)
 
     @classmethod
     async def grant(cls, client: EtcdClient, ttl_s: int) -> "Lease":
         """Requests a new lease from etcd. Raises EtcdError."""
-        asked_at = asyncio.get_running_loop().time()
+        requested_at = asyncio.get_running_loop().time()
         granted = await client.grant_lease(ttl_s, timeout_s=ttl_s)
-        return cls(client, granted.ID, granted.TTL, asked_at)
+        return cls(client, granted.ID, granted.TTL, requested_at)
 
     @property
     def is_held(self) -> bool:
@@ -43,10 +43,10 @@ class Lease:
         interval_s = self._granted_s / _KEEP_ALIVES_PER_LEASE
         failures = 0
         while self.is_held:
-            asked_at = self._loop.time()
+            requested_at = self._loop.time()
             try:
                 # A short timeout leaves time to try another member.
-                timeout_s = min(self.ends_at - asked_at, interval_s)
+                timeout_s = min(self.ends_at - requested_at, interval_s)
                 ttl_s = await self._client.keep_lease_alive(self.id, timeout_s=timeout_s)
             except EtcdError as error:
                 failures += 1
@@ -56,9 +56,9 @@ class Lease:
             failures = 0
             # A paused process may read the response after the local expiry time. The lease then stays expired.
             if ttl_s == 0 or not self.is_held:
-                self.ends_at = min(self.ends_at, asked_at)
+                self.ends_at = min(self.ends_at, requested_at)
                 return
-            self.ends_at = self._end(ttl_s, asked_at)
+            self.ends_at = self._end(ttl_s, requested_at)
             await asyncio.sleep(interval_s)
 
     async def revoke(self) -> None:
@@ -70,5 +70,5 @@ class Lease:
             log.info("etcd did not revoke the lease", why=str(error))
 
     @staticmethod
-    def _end(ttl_s: int, asked_at: float) -> float:
-        return asked_at + ttl_s * (1 - CLOCK_DRIFT_MAX)
+    def _end(ttl_s: int, requested_at: float) -> float:
+        return requested_at + ttl_s * (1 - CLOCK_DRIFT_MAX)

@@ -37,7 +37,7 @@ from utils.rpc.transport import backoff_s
 log = get_logger()
 
 # A follower also polls the log this many times per lease, because a watch on a partitioned member reports nothing.
-_LOOKS_PER_LEASE = 3
+_POLLS_PER_LEASE = 3
 
 
 class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
@@ -58,10 +58,10 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         # The highest term that this node has seen, its leader, and the time of the last successful read from etcd.
         self._term = 0
         self._leader: EtcdLeader | None = None
-        self._heard_at = float("-inf")
+        self._last_read_at = float("-inf")
         # True during a leadership transfer, when this node must not campaign.
         self._abstains = False
-        self._news = asyncio.Event()
+        self._etcd_changed = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
         self._watch = StatusWatch()
 
@@ -69,7 +69,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         raft_pb2_grpc.add_RaftServiceServicer_to_server(self, server)  # type: ignore[arg-type]
 
     async def start(self) -> None:
-        self._tasks = [asyncio.create_task(part) for part in (self._own(), self._listen())]
+        self._tasks = [asyncio.create_task(part) for part in (self._run(), self._watch_etcd())]
         self._publish()
 
     async def stop(self) -> None:
@@ -77,7 +77,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
-        self._leader, self._heard_at = None, float("-inf")
+        self._leader, self._last_read_at = None, float("-inf")
         self._publish()
         await self._client.close()
 
@@ -109,11 +109,11 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
                 while self._term == leading.term or self._leader is None:
                     await self.changed()
         except TimeoutError:
-            raise TransferFailedError("nobody has taken over in time") from None
+            raise TransferFailedError("no other node took over in time") from None
         finally:
             leading.resigned.set()
             self._abstains = False
-            self._news.set()
+            self._etcd_changed.set()
 
     @property
     def status(self) -> RaftStatus:
@@ -124,7 +124,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
             leads = leading.lease.is_held
             is_ready = leads and not leading.is_resigning
             leader, term = (self._self if leads else None), leading.term
-        elif time.monotonic() - self._heard_at > self._config.etcd_lease_s:
+        elif time.monotonic() - self._last_read_at > self._config.etcd_lease_s:
             leader = None
         return RaftStatus(
             node_id=self._config.node_id,
@@ -142,7 +142,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         """See `RaftNode.changed`."""
         return self._watch.changed()
 
-    async def _own(self) -> None:
+    async def _run(self) -> None:
         """Follows the log, and campaigns when there is no leader."""
         failures = 0
         while True:
@@ -154,7 +154,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
                 failures += 1
                 self._publish()
                 if failures.bit_count() == 1:
-                    log.warning("a call to etcd failed, and is repeated", error=str(error), tries=failures)
+                    log.warning("a call to etcd failed, retrying", error=str(error), tries=failures)
                 await asyncio.sleep(backoff_s(failures))
             except FormatTooNewError as error:
                 where = f"entry {self._replica.last_applied + 1} or the snapshot of {self._config.cluster_id} in etcd"
@@ -165,7 +165,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
     async def _follow(self) -> None:
         """Applies the log until there is no leader, the replica is up to date, and this node may campaign."""
         while True:
-            self._news.clear()
+            self._etcd_changed.clear()
             view = await self._look()
             if view.head > self._replica.last_applied:
                 continue
@@ -176,13 +176,13 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
             if view.leader is None and not self._abstains:
                 return
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(self._config.etcd_lease_s / _LOOKS_PER_LEASE):
-                    await self._news.wait()
+                async with asyncio.timeout(self._config.etcd_lease_s / _POLLS_PER_LEASE):
+                    await self._etcd_changed.wait()
 
     async def _look(self) -> View:
-        asked_at = time.monotonic()
+        requested_at = time.monotonic()
         view = await self._replica.look()
-        self._heard_at = asked_at
+        self._last_read_at = requested_at
         self._term, self._leader = max(self._term, view.term), view.leader
         self._publish()
         return view
@@ -224,15 +224,16 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
             self._publish()
             log.info("this node no longer leads", term=term)
 
-    async def _listen(self) -> None:
+    async def _watch_etcd(self) -> None:
         """Sets `_etcd_changed` whenever the log grows or the leader changes."""
         failures = 0
         while True:
             try:
-                async with contextlib.aclosing(self._client.watch(self._layout.news, self._layout.news_end)) as changes:
+                changes = self._client.watch(self._layout.watch_start, self._layout.watch_end)
+                async with contextlib.aclosing(changes):
                     async for _ in changes:
                         failures = 0
-                        self._news.set()
+                        self._etcd_changed.set()
             except EtcdError:
                 failures += 1
                 await asyncio.sleep(backoff_s(failures))

@@ -77,7 +77,7 @@ class Replica:
             chunks.append(chunk)
         data = b"".join(chunks)
         self.machine.restore(data)
-        log.info("this node has read the snapshot", index=pointer.last_included_index, size_bytes=len(data))
+        log.info("snapshot restored from etcd", index=pointer.last_included_index, size_bytes=len(data))
         self.schedule.restored(len(data))
         self._advance(pointer.last_included_index)
 

@@ -86,7 +86,7 @@ def packed_clock_from_proto(message: vector_clock_pb2.VectorClock) -> PackedCloc
     return pack_clock(_bounded_clock(message))
 
 
-def history_to_proto(story: EventHistory) -> list[vector_clock_pb2.StoryEvent]:
+def history_to_proto(history: EventHistory) -> list[vector_clock_pb2.StoryEvent]:
     return [
         vector_clock_pb2.StoryEvent(
             host=event.host,
@@ -95,7 +95,7 @@ def history_to_proto(story: EventHistory) -> list[vector_clock_pb2.StoryEvent]:
             epoch=event.epoch,
             number=event.number,
         )
-        for event in map(unpack, story)
+        for event in map(unpack, history)
     ]
 
 
@@ -110,13 +110,13 @@ def history_from_proto(messages: Sequence[vector_clock_pb2.StoryEvent]) -> tuple
 def packed_history_from_proto(packed: Sequence[bytes]) -> EventHistory:
     """Raises InvalidArgument if the event history is malformed or too large."""
     if len(packed) > _EVENTS_MAX or any(len(data) > _EVENT_BYTES_MAX for data in packed):
-        raise InvalidArgument(f"a story has at most {_EVENTS_MAX} events of at most {_EVENT_BYTES_MAX} bytes")
+        raise InvalidArgument(f"an event history has at most {_EVENTS_MAX} events of at most {_EVENT_BYTES_MAX} bytes")
     try:
         events = [unpack(data) for data in packed]
     except (msgspec.DecodeError, ValueError, IndexError):
-        raise InvalidArgument("an event of the story cannot be decoded") from None
+        raise InvalidArgument("an event in the history cannot be decoded") from None
     if any(not event.name.isprintable() or not 1 <= event.clock[event.host] <= _COUNT_MAX for event in events):
-        raise InvalidArgument("an event has a printable name, and its clock counts it")
+        raise InvalidArgument("an event needs a printable name, and a positive clock entry for its host")
     return tuple(packed)
 
 
@@ -186,7 +186,7 @@ def bank_account_from_proto(message: order_pb2.BankAccount) -> BankAccount:
 
 def _check_length(name: str, *texts: str) -> None:
     if any(len(text) > TEXT_LENGTH_MAX for text in texts):
-        raise InvalidArgument(f"a text of {name} is longer than {TEXT_LENGTH_MAX} characters")
+        raise InvalidArgument(f"a field of {name} is longer than {TEXT_LENGTH_MAX} characters")
 
 
 def instrument_to_proto(instrument: PaymentInstrument) -> order_pb2.PaymentInstrument:

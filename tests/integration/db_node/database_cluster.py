@@ -1,4 +1,4 @@
-"""Three database nodes: in one event loop, with partitions; or as processes that can be killed."""
+"""Three database nodes, either in one event loop (for partitions) or as processes (for crashes)."""
 
 import asyncio
 import contextlib
@@ -35,7 +35,7 @@ DatabaseCluster = RaftCluster[DatabaseMachine]
 
 @contextlib.asynccontextmanager
 async def database_cluster(directory: Path, engine: str = "raft") -> AsyncIterator[DatabaseCluster]:
-    """The services of a node, over the real engine, without what `DatabaseNode` does by itself."""
+    """Runs each node's gRPC services on a real consensus engine, without the background tasks of `DatabaseNode`."""
 
     def add_services(member: DatabaseMember) -> None:
         servicer = DatabaseServicer(member.node, member.machine, Freshness(member.node))
@@ -47,7 +47,7 @@ async def database_cluster(directory: Path, engine: str = "raft") -> AsyncIterat
 
 
 class Coordinator:
-    """Asks and tells as the executors do, through one channel."""
+    """Sends Prepare and Decide requests over one channel, as the executors do."""
 
     def __init__(self, channel: Channel | ClusterChannel) -> None:
         self._channel = channel
@@ -69,7 +69,7 @@ class Coordinator:
 
 @contextlib.asynccontextmanager
 async def coordinator(*addresses: str) -> AsyncIterator[Coordinator]:
-    """Of a cluster; with one address, of that node and no other."""
+    """With several addresses it follows the primary. With one address it talks only to that node."""
     speaker = Coordinator(ClusterChannel(addresses) if len(addresses) > 1 else Channel(addresses[0]))
     try:
         yield speaker
@@ -78,7 +78,7 @@ async def coordinator(*addresses: str) -> AsyncIterator[Coordinator]:
 
 
 class DatabaseProcesses:
-    """`python -m db_node`, three times."""
+    """Three `python -m db_node` processes."""
 
     def __init__(self, directory: Path, executors: str, in_doubt_s: float, settings: Mapping[str, str]) -> None:
         ports = reserve_ports(len(NODE_IDS))
@@ -115,7 +115,7 @@ class DatabaseProcesses:
         self._processes[node_id].send_signal(number)
 
     async def kill(self, node_id: str) -> None:
-        """As kill -9 does."""
+        """Kills the node with SIGKILL."""
         process = self._processes.pop(node_id)
         process.kill()
         await process.wait()
@@ -125,7 +125,7 @@ class DatabaseProcesses:
             await self.kill(node_id)
 
     async def status(self, node_id: str) -> database_pb2.GetDatabaseStatusResponse | None:
-        """None if the node does not answer."""
+        """Returns None if the node does not respond."""
         channel = Channel(self.peers[node_id])
         stub = database_pb2_grpc.DatabaseServiceStub(channel)
         try:
@@ -136,7 +136,7 @@ class DatabaseProcesses:
             await channel.close()
 
     async def until(self, condition: Any) -> database_pb2.GetDatabaseStatusResponse:
-        """The status of the first node of which `condition(status)` is true."""
+        """Waits until a node's status satisfies `condition`, and returns that status."""
 
         async def matching() -> database_pb2.GetDatabaseStatusResponse | None:
             for node_id in list(self._processes):

@@ -1,4 +1,4 @@
-"""`python -m bookstore db` against the processes of the database."""
+"""`python -m bookstore db` against real database processes."""
 
 import asyncio
 import sys
@@ -12,22 +12,22 @@ pytestmark = pytest.mark.slow
 
 
 async def db(*arguments: str) -> tuple[int, str, str]:
-    """The status, what was printed, and what was complained about."""
+    """Runs the command, and returns its exit status, stdout and stderr."""
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "-m", "bookstore", "db", *arguments),
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.PIPE,
     )
-    output, complaint = await asyncio.wait_for(process.communicate(), 3 * TIMEOUT_S)
+    output, errors = await asyncio.wait_for(process.communicate(), 3 * TIMEOUT_S)
     assert process.returncode is not None
-    return process.returncode, output.decode(), complaint.decode()
+    return process.returncode, output.decode(), errors.decode()
 
 
 def nodes(processes: DatabaseProcesses) -> tuple[str, str]:
     return "--nodes", ",".join(processes.addresses)
 
 
-async def test_a_person_reads_and_writes_while_the_primary_dies(tmp_path: Path) -> None:
+async def test_the_command_reads_and_writes_across_a_primary_crash(tmp_path: Path) -> None:
     async with database_processes(tmp_path) as processes:
         primary = (await processes.until(lambda status: status.is_primary and status.keys)).node_id
         at = nodes(processes)
@@ -48,31 +48,31 @@ async def test_a_person_reads_and_writes_while_the_primary_dies(tmp_path: Path) 
         assert len([row for row in rows if " - " in row]) == 1
 
 
-async def test_what_cannot_be_done_is_said_in_a_line(tmp_path: Path) -> None:
+async def test_a_failed_request_is_reported_in_one_line(tmp_path: Path) -> None:
     async with database_processes(tmp_path) as processes:
         await processes.until(lambda status: status.is_primary and status.keys)
         at = nodes(processes)
-        for arguments, complaint in (
+        for arguments, message in (
             (("get", "stock:Nowhere"), "not_found"),
             (("set", "stock:Book A", "1", "--if-version", "9"), "failed_precondition"),
             (("set", "stock:Book A", "-1"), "invalid_argument"),
             (("take", "Book F", "2"), "failed_precondition"),
         ):
-            status, output, complained = await db(*at, *arguments)
+            status, output, stderr = await db(*at, *arguments)
             assert (status, output) == (1, ""), arguments
-            assert complaint in complained
-            assert complained.count("\n") == 1
+            assert message in stderr
+            assert stderr.count("\n") == 1
 
 
 @pytest.mark.parametrize(
-    ("arguments", "complaint"),
+    ("arguments", "message"),
     [
         (("--nodes", "nowhere", "status"), "is not host:port"),
         (("--nodes", "127.0.0.1:1", "status"), "no node answers"),
         (("take", "Book A", "many"), "invalid int value"),
     ],
 )
-async def test_a_mistake_is_explained(arguments: tuple[str, ...], complaint: str) -> None:
-    status, _, complained = await db(*arguments)
+async def test_a_mistake_is_explained(arguments: tuple[str, ...], message: str) -> None:
+    status, _, stderr = await db(*arguments)
     assert status != 0
-    assert complaint in complained
+    assert message in stderr

@@ -1,4 +1,4 @@
-"""The database as it is deployed: three processes, of which the primary is killed."""
+"""The database as it is deployed, in three processes, with crashes of the primary."""
 
 from functools import partial
 from pathlib import Path
@@ -17,7 +17,7 @@ from utils.two_phase_commit.messages import ResolutionKind, VoteKind
 pytestmark = pytest.mark.slow
 
 
-async def test_the_primary_is_killed_after_prepare_and_the_next_one_knows(tmp_path: Path) -> None:
+async def test_a_reservation_survives_a_primary_crash_after_prepare(tmp_path: Path) -> None:
     async with database_processes(tmp_path) as processes, coordinator(*processes.addresses) as executor:
         client = DatabaseClient(processes.addresses)
         await processes.until(lambda status: status.is_primary and status.keys)
@@ -25,12 +25,12 @@ async def test_the_primary_is_killed_after_prepare_and_the_next_one_knows(tmp_pa
         assert [vote.kind for vote in votes] == [VoteKind.COMMIT]
         killed = await processes.primary()
         await processes.kill(killed)
-        # Book F has one copy.
+        # The only copy of Book F is still reserved on the new primary.
         (busy,) = await executor.prepare(transaction(attempt(order=2), ("Book F", 1)))
         assert busy.kind is VoteKind.BUSY
         assert (await client.read("stock:Book F", timeout_s=TIMEOUT_S)).reserved == 1
         assert (await executor.decide(commit(attempt(order=1))))[0].done
-        # Now the two others: what all three know is on their disks.
+        # Restart the other two nodes as well, to show that the commit is durable.
         await processes.start(killed)
         for node_id in NODE_IDS:
             if node_id != killed:
@@ -43,7 +43,7 @@ async def test_the_primary_is_killed_after_prepare_and_the_next_one_knows(tmp_pa
         await client.close()
 
 
-async def test_in_doubt_the_primary_asks_and_every_node_hears(tmp_path: Path) -> None:
+async def test_a_new_primary_resolves_in_doubt_attempts_by_asking_the_executors(tmp_path: Path) -> None:
     async with (
         executor_double() as (executor, address),
         database_processes(tmp_path, executors=address, in_doubt_s=0.3) as processes,
@@ -67,7 +67,7 @@ async def test_in_doubt_the_primary_asks_and_every_node_hears(tmp_path: Path) ->
         await client.close()
 
 
-async def test_the_catalogue_is_there_and_stale_reads_say_their_age(tmp_path: Path) -> None:
+async def test_the_catalogue_is_seeded_and_stale_reads_report_their_staleness(tmp_path: Path) -> None:
     books = load_catalogue()
     async with database_processes(tmp_path) as processes:
         client = DatabaseClient(processes.addresses)
@@ -81,7 +81,7 @@ async def test_the_catalogue_is_there_and_stale_reads_say_their_age(tmp_path: Pa
             assert prices.stale_ms is not None
             assert prices.stale_ms < 10_000
         await client.write("stock:Book A", 7, timeout_s=TIMEOUT_S)
-        # With two of three gone nobody can confirm anything: stale reads go on, and grow older.
+        # Without a quorum, stale reads still succeed, but their staleness grows.
         primary = await processes.primary()
         survivor = next(node_id for node_id in NODE_IDS if node_id != primary)
         for node_id in NODE_IDS:
@@ -89,13 +89,13 @@ async def test_the_catalogue_is_there_and_stale_reads_say_their_age(tmp_path: Pa
                 await processes.kill(node_id)
         await processes.until(lambda status: status.stale_ms >= 2_000)
         assert ((await client.read_stale("price:Book A", timeout_s=TIMEOUT_S)).stale_ms or 0) >= 2_000
-        # The second error means that the time was over in the middle of a try.
+        # DeadlineExceeded is raised if the timeout expires in the middle of an attempt.
         with pytest.raises((Unavailable, DeadlineExceeded)):
             await client.read("price:Book A", timeout_s=1)
         for node_id in NODE_IDS:
             if node_id != survivor:
                 await processes.start(node_id)
-        # Stock that was written is not seeded again.
+        # Seeding after a restart does not overwrite existing stock.
         assert (await client.read("stock:Book A", timeout_s=TIMEOUT_S)).value == 7
         await client.close()
 

@@ -1,4 +1,4 @@
-"""The contract of the store, on each engine: what a primary says, of votes, decisions and writes, the cluster keeps."""
+"""On each consensus engine, the votes, decisions and writes that a primary acknowledges survive a failover."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -33,7 +33,7 @@ async def test_a_vote_and_a_decision_are_on_every_node(cluster: DatabaseCluster)
         votes = await executor.prepare(*(transaction(attempt(order=order), ("Book B", 1)) for order in (1, 2, 3)))
         assert [vote.kind for vote in votes] == [VoteKind.COMMIT, VoteKind.COMMIT, VoteKind.BUSY]
         done = await executor.decide(commit(attempt(order=1)), abort(attempt(order=2)), commit(attempt(order=9)))
-        assert [answer.done for answer in done] == [True, True, False]
+        assert [response.done for response in done] == [True, True, False]
         index = (await cluster.leader()).node.status.last_applied
         await cluster.applied(index)
         snapshots = {member.machine.snapshot() for member in cluster.members.values()}
@@ -71,9 +71,9 @@ async def test_a_deposed_primary_neither_votes_nor_acknowledges(cluster: Databas
         ]
         (newer,) = await executor.prepare(transaction(attempt(1, epoch=2, order=1), ("Book B", 1)))
         assert newer.kind is VoteKind.COMMIT
-        for question in late:
+        for request in late:
             with pytest.raises((Unavailable, DeadlineExceeded)):
-                await question
+                await request
         cluster.heal()
         await executor.decide(commit(attempt(1, epoch=2, order=1)))
     leader = await cluster.leader()
@@ -104,7 +104,7 @@ async def test_the_client_finds_the_primary_and_a_linearizable_read_sees_the_las
     await client.close()
 
 
-async def test_decrements_are_exact_while_primaries_come_and_go(cluster: DatabaseCluster) -> None:
+async def test_decrements_apply_exactly_once_across_failovers(cluster: DatabaseCluster) -> None:
     await (await cluster.leader()).node.propose(encode(Seed({"stock:Book A": 1_000})), timeout_s=5)
     client = DatabaseClient(cluster.addresses)
     writes = [asyncio.create_task(client.decrement_stock("Book A", 1, timeout_s=20)) for _ in range(200)]
@@ -119,7 +119,7 @@ async def test_decrements_are_exact_while_primaries_come_and_go(cluster: Databas
     await client.close()
 
 
-async def test_a_primary_that_is_cut_off_gives_no_linearizable_read(cluster: DatabaseCluster) -> None:
+async def test_a_partitioned_primary_serves_no_linearizable_read(cluster: DatabaseCluster) -> None:
     await seeded(cluster)
     old = await cluster.leader()
     cluster.partition([old], [member for member in cluster.members.values() if member is not old])

@@ -1,4 +1,4 @@
-"""What the services' state machines rely on (utils.raft.consensus), of each engine that may keep their log."""
+"""Each consensus engine must meet the contract of utils.raft.consensus, on which the state machines rely."""
 
 import asyncio
 import contextlib
@@ -31,9 +31,9 @@ def others_than(nodes: JournalCluster, *members: JournalMember) -> list[JournalM
 
 
 async def record(nodes: JournalCluster, command: bytes, *, but: JournalMember | None = None) -> int:
-    """Proposes until it is committed, as callers do that may repeat themselves; its index, or a later one.
+    """Retries the proposal until it is committed, and returns its log index (that of the last copy, if duplicated).
 
-    `but`: not to this node, which may still believe in itself.
+    `but` is a node to avoid, because it may wrongly believe that it still leads.
     """
 
     async def committed() -> int | None:
@@ -44,7 +44,7 @@ async def record(nodes: JournalCluster, command: bytes, *, but: JournalMember | 
                     return member.node.status.last_applied
         return None
 
-    # There is no event to wait for, because the next leader may not have started yet.
+    # Poll instead of waiting for an event, because the next leader may not have started yet.
     return await eventually_async(committed, "the command is committed", TIMEOUT_S)
 
 
@@ -69,7 +69,7 @@ async def test_one_node_leads_and_only_it_proposes_and_only_in_its_term(nodes: J
     assert leader.machine.commands == [b"yes"]
 
 
-async def test_every_node_applies_the_same_in_the_same_order_and_the_next_leader_has_it(nodes: JournalCluster) -> None:
+async def test_all_nodes_apply_the_same_log_and_it_survives_a_failover(nodes: JournalCluster) -> None:
     leader = await nodes.leader()
     term = leader.node.status.term
     with pytest.raises(ProposalRefusedError, match="at most 1048576 bytes"):
@@ -77,7 +77,7 @@ async def test_every_node_applies_the_same_in_the_same_order_and_the_next_leader
     largest = [bytes([number]) * 1024 * 1024 for number in range(3)]
     commands = [*(b"%d" % number for number in range(50)), *largest]
     results = await asyncio.gather(*(leader.node.propose(command, timeout_s=TIMEOUT_S) for command in commands))
-    assert len(set(results)) == len(commands), "each has an answer of its own"
+    assert len(set(results)) == len(commands), "each has its own result"
     await nodes.applied(leader.node.status.last_applied)
     applied = leader.machine.commands
     assert sorted(applied) == sorted(commands)
@@ -97,7 +97,7 @@ async def test_every_node_applies_the_same_in_the_same_order_and_the_next_leader
     await third.node.read_barrier(timeout_s=TIMEOUT_S)
 
 
-async def test_a_leader_that_is_cut_off_neither_commits_nor_reads_and_stops_being_ready(nodes: JournalCluster) -> None:
+async def test_a_partitioned_leader_neither_commits_nor_reads_and_stops_being_ready(nodes: JournalCluster) -> None:
     old = await nodes.leader()
     await old.node.propose(b"before", timeout_s=TIMEOUT_S)
     nodes.partition([old], others_than(nodes, old))
@@ -105,9 +105,9 @@ async def test_a_leader_that_is_cut_off_neither_commits_nor_reads_and_stops_bein
     read = asyncio.create_task(old.node.read_barrier(timeout_s=TIMEOUT_S))
     await old.until(lambda: not old.node.status.ready)
     new = await record(nodes, b"after", but=old)
-    for question in (write, read):
+    for request in (write, read):
         with pytest.raises(RaftError):
-            await question
+            await request
     assert old.machine.commands == [b"before"]
     with pytest.raises(NotLeaderError):
         await old.node.propose(b"again", timeout_s=5)
@@ -117,20 +117,20 @@ async def test_a_leader_that_is_cut_off_neither_commits_nor_reads_and_stops_bein
     assert not old.node.status.ready
 
 
-async def test_a_node_that_was_away_for_longer_than_the_log_reads_the_snapshot(nodes: JournalCluster) -> None:
+async def test_a_node_that_missed_compacted_entries_restores_the_snapshot(nodes: JournalCluster) -> None:
     leader = await nodes.leader()
-    away = others_than(nodes, leader)[0]
-    await nodes.stop(away)
+    lagging = others_than(nodes, leader)[0]
+    await nodes.stop(lagging)
     for start in range(0, 300, 10):
         batch = [b"%d" % number for number in range(start, start + 10)]
         await asyncio.gather(*(leader.node.propose(command, timeout_s=TIMEOUT_S) for command in batch))
-    back = await nodes.start(away.config.node_id)
+    back = await nodes.start(lagging.config.node_id)
     await back.applied(leader.node.status.last_applied)
     assert back.machine.snapshot() == leader.machine.snapshot()
     await record(nodes, b"one more")
 
 
-async def test_a_caller_that_repeats_itself_through_changes_of_leaders_loses_nothing(nodes: JournalCluster) -> None:
+async def test_a_caller_that_retries_across_leader_changes_loses_nothing(nodes: JournalCluster) -> None:
     writers = [asyncio.create_task(record(nodes, b"%d" % number)) for number in range(100)]
     for _ in range(2):
         leader = await nodes.leader()

@@ -1,6 +1,6 @@
-"""What only this engine has to stand: members of etcd that die or fall silent, lost answers, leaders that are late.
+"""Faults specific to the etcd engine: crashed or paused members, lost responses, and late writes of old leaders.
 
-All tests have one cluster: each leaves it whole, and writes commands of its own.
+All tests share one cluster. Each test leaves it healthy, and writes its own distinct commands.
 """
 
 import asyncio
@@ -32,8 +32,8 @@ async def nodes(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[EtcdC
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def stranger(nodes: EtcdCluster[Journal]) -> AsyncIterator[EtcdClient]:
-    """Reaches etcd past the nodes."""
+async def direct_client(nodes: EtcdCluster[Journal]) -> AsyncIterator[EtcdClient]:
+    """A client that talks to etcd directly, bypassing the nodes."""
     client = EtcdClient(tuple(nodes.etcd.endpoints.values()))
     yield client
     await client.close()
@@ -44,7 +44,7 @@ def layout_of(nodes: EtcdCluster[Journal]) -> Layout:
 
 
 async def record(nodes: EtcdCluster[Journal], command: bytes) -> int:
-    """Proposes until it is known to be committed; its index."""
+    """Retries the proposal until it is committed, and returns its log index."""
     async with asyncio.timeout(TIMEOUT_S):
         while True:
             leader = await nodes.leader()
@@ -54,7 +54,7 @@ async def record(nodes: EtcdCluster[Journal], command: bytes) -> int:
 
 
 async def all_hold(nodes: EtcdCluster[Journal], commands: set[bytes]) -> list[bytes]:
-    """Each of them, and everything in the same order everywhere: that. One whose outcome was unknown may be twice."""
+    """Asserts that all nodes have the same log and that it contains `commands`. Returns it, with any duplicates."""
     leader = await nodes.leader()
     await nodes.applied(leader.node.status.last_applied)
     assert set(leader.machine.commands) >= commands
@@ -62,7 +62,7 @@ async def all_hold(nodes: EtcdCluster[Journal], commands: set[bytes]) -> list[by
     return leader.machine.commands
 
 
-async def test_an_append_whose_answer_is_lost_is_in_the_log_once_and_answered(nodes: EtcdCluster[Journal]) -> None:
+async def test_an_append_whose_response_is_lost_succeeds_exactly_once(nodes: EtcdCluster[Journal]) -> None:
     index = await record(nodes, b"before the loss") + 1
     leader = await nodes.leader()
     follower = next(member for member in nodes.members.values() if member is not leader)
@@ -76,7 +76,7 @@ async def test_an_append_whose_answer_is_lost_is_in_the_log_once_and_answered(no
     assert (await all_hold(nodes, {b"once"})).count(b"once") == 1
 
 
-async def test_writes_go_on_without_a_member_of_etcd_that_does_not_lead_it(nodes: EtcdCluster[Journal]) -> None:
+async def test_writes_continue_without_an_etcd_follower(nodes: EtcdCluster[Journal]) -> None:
     etcd_leader = await nodes.etcd.leader()
     killed, silent = (name for name in nodes.etcd.endpoints if name != etcd_leader)
     await nodes.etcd.kill(killed)
@@ -90,7 +90,7 @@ async def test_writes_go_on_without_a_member_of_etcd_that_does_not_lead_it(nodes
     await all_hold(nodes, {b"without the killed", b"without the silent"})
 
 
-async def test_writes_go_on_when_etcd_has_elected_another_leader(nodes: EtcdCluster[Journal]) -> None:
+async def test_writes_continue_after_etcd_elects_another_leader(nodes: EtcdCluster[Journal]) -> None:
     etcd_leader = await nodes.etcd.leader()
     writers = [asyncio.create_task(record(nodes, b"early %d" % number)) for number in range(20)]
     await asyncio.wait(writers, return_when=asyncio.FIRST_COMPLETED)
@@ -102,7 +102,7 @@ async def test_writes_go_on_when_etcd_has_elected_another_leader(nodes: EtcdClus
     await all_hold(nodes, {b"%b %d" % (when, number) for when in (b"early", b"late") for number in range(20)})
 
 
-async def test_without_a_majority_of_etcd_nothing_is_committed_and_nobody_is_ready_until_it_is_back(
+async def test_nothing_is_committed_and_no_node_is_ready_until_etcd_regains_its_quorum(
     nodes: EtcdCluster[Journal],
 ) -> None:
     leader = await nodes.leader()
@@ -119,10 +119,10 @@ async def test_without_a_majority_of_etcd_nothing_is_committed_and_nobody_is_rea
     await all_hold(nodes, {b"with a majority"})
 
 
-async def test_writes_wait_while_etcd_has_no_space_and_go_on_when_an_operator_has_made_some(
-    nodes: EtcdCluster[Journal], stranger: EtcdClient
+async def test_writes_wait_while_etcd_is_full_and_resume_when_an_operator_frees_space(
+    nodes: EtcdCluster[Journal], direct_client: EtcdClient
 ) -> None:
-    """By the steps of docs/engines.md."""
+    """The operator follows the steps in docs/engines.md."""
     leader = await nodes.leader()
     members = [f"http://{endpoint}/v3" for endpoint in nodes.etcd.endpoints.values()]
     async with httpx.AsyncClient(trust_env=False, timeout=TIMEOUT_S) as operator:
@@ -132,9 +132,9 @@ async def test_writes_wait_while_etcd_has_no_space_and_go_on_when_an_operator_ha
 
         await order(f"{members[0]}/maintenance/alarm", action="ACTIVATE", alarm="NOSPACE")
         with pytest.raises(EtcdRefusedError, match="space exceeded"):
-            await stranger.grant_lease(60, timeout_s=TIMEOUT_S)
+            await direct_client.grant_lease(60, timeout_s=TIMEOUT_S)
         waiting = asyncio.create_task(record(nodes, b"for want of space"))
-        view = layout_of(nodes).view(await stranger.txn(layout_of(nodes).look(0), timeout_s=TIMEOUT_S))
+        view = layout_of(nodes).view(await direct_client.txn(layout_of(nodes).look(0), timeout_s=TIMEOUT_S))
         await order(f"{members[0]}/kv/compaction", revision=view.revision, physical=True)
         for member in members:
             await order(f"{member}/maintenance/defragment")
@@ -145,10 +145,10 @@ async def test_writes_wait_while_etcd_has_no_space_and_go_on_when_an_operator_ha
     await all_hold(nodes, {b"for want of space"})
 
 
-async def test_what_an_earlier_leader_sends_late_has_no_effect(
-    nodes: EtcdCluster[Journal], stranger: EtcdClient
+async def test_a_deposed_leaders_late_writes_have_no_effect(
+    nodes: EtcdCluster[Journal], direct_client: EtcdClient
 ) -> None:
-    """As from a process that was stopped in the middle of sending, for as long as it likes."""
+    """Simulates a leader that was paused for a long time in the middle of sending a request."""
     index = await record(nodes, b"of the old leader")
     old = await nodes.leader()
     term = old.node.status.term
@@ -157,71 +157,71 @@ async def test_what_an_earlier_leader_sends_late_has_no_effect(
     await old.node.transfer_leadership(timeout_s=TIMEOUT_S)
     new = await nodes.leader()
     for request in (late, layout.append(term, index, (b"late",)), layout.write_chunk(term, index, 0, b"late")):
-        assert not (await stranger.txn(request, timeout_s=TIMEOUT_S)).succeeded
-    view = layout.view(await stranger.txn(late, timeout_s=TIMEOUT_S))
+        assert not (await direct_client.txn(request, timeout_s=TIMEOUT_S)).succeeded
+    view = layout.view(await direct_client.txn(late, timeout_s=TIMEOUT_S))
     assert (view.term, view.head) == (new.node.status.term, index)
     await record(nodes, b"of the new leader")
     assert b"late" not in await all_hold(nodes, {b"of the new leader"})
 
 
 async def test_an_append_that_is_sent_twice_is_carried_out_once(
-    nodes: EtcdCluster[Journal], stranger: EtcdClient
+    nodes: EtcdCluster[Journal], direct_client: EtcdClient
 ) -> None:
     index = await record(nodes, b"twice")
     term = (await nodes.leader()).node.status.term
     same = layout_of(nodes).append(term, index, (b"twice",))
-    assert not (await stranger.txn(same, timeout_s=TIMEOUT_S)).succeeded
+    assert not (await direct_client.txn(same, timeout_s=TIMEOUT_S)).succeeded
     assert (await all_hold(nodes, {b"twice"})).count(b"twice") == 1
 
 
-async def test_the_log_in_etcd_stays_short(nodes: EtcdCluster[Journal], stranger: EtcdClient) -> None:
+async def test_the_log_in_etcd_stays_short(nodes: EtcdCluster[Journal], direct_client: EtcdClient) -> None:
     before = await record(nodes, b"before many")
     layout = layout_of(nodes)
     async with asyncio.timeout(TIMEOUT_S):
         for start in itertools.count(step=10):
-            # A snapshot begins with a command, so they go on.
+            # Only a new command triggers a snapshot, so keep proposing.
             await asyncio.gather(*(record(nodes, b"%d" % number) for number in range(start, start + 10)))
-            view = layout.view(await stranger.txn(layout.look(0), timeout_s=TIMEOUT_S))
+            view = layout.view(await direct_client.txn(layout.look(0), timeout_s=TIMEOUT_S))
             snapshot_index = view.snapshot.last_included_index if view.snapshot else 0
             if snapshot_index >= before + 200 and view.entries[0][0] > before + 150:
                 return
 
 
-async def end_of(changes: AsyncGenerator[None, None]) -> None:
+async def drain(changes: AsyncGenerator[None, None]) -> None:
     async for _ in changes:
         pass
 
 
-async def test_a_watch_at_a_member_that_fell_silent_ends_so_that_it_can_begin_elsewhere(
+async def test_a_watch_on_an_unresponsive_member_fails_and_can_restart_on_another(
     nodes: EtcdCluster[Journal],
 ) -> None:
     layout = layout_of(nodes)
     asked_first, *_ = nodes.etcd.endpoints
     client = EtcdClient(tuple(nodes.etcd.endpoints.values()))
-    async with contextlib.aclosing(client.watch(layout.news, layout.news_end)) as changes:
+    async with contextlib.aclosing(client.watch(layout.watch_start, layout.watch_end)) as changes:
         await anext(changes)
         nodes.etcd.pause(asked_first)
-        waiting = asyncio.create_task(end_of(changes))
+        waiting = asyncio.create_task(drain(changes))
         await client.txn(layout.look(0), timeout_s=TIMEOUT_S)
         with pytest.raises(EtcdUnavailableError):
             await asyncio.wait_for(waiting, TIMEOUT_S)
-    async with contextlib.aclosing(client.watch(layout.news, layout.news_end)) as changes:
+    async with contextlib.aclosing(client.watch(layout.watch_start, layout.watch_end)) as changes:
         await asyncio.wait_for(anext(changes), TIMEOUT_S)
     nodes.etcd.resume(asked_first)
     await nodes.etcd.healthy(asked_first)
     await client.close()
 
 
-async def test_a_node_that_was_killed_while_it_led_takes_over_from_itself_at_once(
-    nodes: EtcdCluster[Journal], stranger: EtcdClient
+async def test_a_restarted_leader_does_not_wait_for_its_old_lease_to_expire(
+    nodes: EtcdCluster[Journal], direct_client: EtcdClient
 ) -> None:
-    """Its key is still there, and its lease would last for an hour."""
+    """The leader key of the node's previous process still exists, with a lease that would last an hour."""
     for member in list(nodes.members.values()):
         await nodes.stop(member)
     layout, node_id = layout_of(nodes), next(iter(nodes.configs))
-    lease = await stranger.grant_lease(3_600, timeout_s=TIMEOUT_S)
+    lease = await direct_client.grant_lease(3_600, timeout_s=TIMEOUT_S)
     request = layout.campaign(EtcdLeader(node_id, nodes.configs[node_id].peers[node_id]), lease.ID)
-    term = layout.term_won(await stranger.txn(request, timeout_s=TIMEOUT_S), lease.ID)
+    term = layout.term_won(await direct_client.txn(request, timeout_s=TIMEOUT_S), lease.ID)
     assert term is not None
     back = await nodes.start(node_id)
     await back.until(lambda: back.node.status.ready)

@@ -1,4 +1,4 @@
-"""Database nodes as processes, with their log in etcd: killed, and stopped for longer than their lease."""
+"""Database processes with their log in etcd, which are killed or paused for longer than their lease."""
 
 import asyncio
 import signal
@@ -35,7 +35,7 @@ async def database(directory: Path) -> AsyncIterator[DatabaseProcesses]:
 
 
 async def decrement(client: DatabaseClient) -> int:
-    # Reached only when something is broken.
+    # A generous timeout, which expires only if something is broken.
     return await client.decrement_stock(BOOK, 1, timeout_s=4 * TIMEOUT_S)
 
 
@@ -52,7 +52,7 @@ async def test_a_primary_that_is_killed_loses_nothing(database: DatabaseProcesse
     await client.close()
 
 
-async def test_a_primary_that_was_stopped_past_its_lease_does_not_act_on_what_waited_for_it(
+async def test_a_primary_that_was_paused_past_its_lease_does_not_serve_queued_reads(
     database: DatabaseProcesses,
 ) -> None:
     everyone = DatabaseClient(database.addresses)
@@ -69,7 +69,7 @@ async def test_a_primary_that_was_stopped_past_its_lease_does_not_act_on_what_wa
     assert await ask() == before
     database.send_signal(stopped, signal.SIGSTOP)
     try:
-        # They wait in its socket until it goes on, and are the first that it sees then.
+        # These reads wait in the paused primary's socket, and are the first requests that it sees on resuming.
         reads = [asyncio.create_task(ask()) for _ in range(5)]
         await database.until(lambda status: status.is_primary and status.node_id != stopped)
         others = DatabaseClient([address for node, address in database.peers.items() if node != stopped])
@@ -77,7 +77,7 @@ async def test_a_primary_that_was_stopped_past_its_lease_does_not_act_on_what_wa
     finally:
         database.send_signal(stopped, signal.SIGCONT)
     for waiting in reads:
-        # Not led here any more; or the channel has given up on a peer that was silent.
+        # Either the node redirects the read, or the channel has already timed out while the node was paused.
         with pytest.raises((NotLeader, Unavailable, DeadlineExceeded)):
             await waiting
     await database.until(lambda status: status.node_id == stopped and not status.is_primary and status.primary_id)

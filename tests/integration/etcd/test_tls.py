@@ -1,4 +1,4 @@
-"""An etcd that speaks TLS only, and only with those who have a certificate."""
+"""Connections to an etcd that requires mutual TLS."""
 
 import asyncio
 import contextlib
@@ -51,14 +51,14 @@ async def endpoint(identities: Identities, tmp_path: Path) -> AsyncIterator[str]
     await process.wait()
 
 
-async def looks(client: EtcdClient, timeout_s: float) -> int:
-    """The revision of what it sees."""
+async def read_revision(client: EtcdClient, timeout_s: float) -> int:
+    """Reads from etcd, and returns its current revision."""
     return LAYOUT.view(await client.txn(LAYOUT.look(0), timeout_s=timeout_s)).revision
 
 
 @contextlib.asynccontextmanager
 async def own_client(endpoint: str) -> AsyncIterator[EtcdClient]:
-    """Of this process, which has its own certificate."""
+    """A client that uses this process's own certificate."""
     client = EtcdClient((endpoint,))
     try:
         yield client
@@ -66,58 +66,60 @@ async def own_client(endpoint: str) -> AsyncIterator[EtcdClient]:
         await client.close()
 
 
-async def test_whoever_has_a_certificate_is_heard_and_nobody_else(endpoint: str, identities: Identities) -> None:
+async def test_only_a_client_with_a_certificate_can_connect(endpoint: str, identities: Identities) -> None:
     files = identities.files_of(OURS)
     given = {"CA": "ca.pem", "CERTIFICATE": "cert.pem", "KEY": "key.pem"}
 
-    async def looks_with(*names: str, timeout_s: float) -> int:
+    async def read_revision_with(*names: str, timeout_s: float) -> int:
         settings = {f"ETCD_{name}_FILE": str(files / given[name]) for name in names}
         config = from_environment(QueueConfig, {**NODE, "QUEUE": "etcd", "ETCD_ENDPOINTS": endpoint, **settings})
         client = EtcdClient(config.etcd_endpoints, config.etcd_credentials)
         try:
-            return await looks(client, timeout_s)
+            return await read_revision(client, timeout_s)
         finally:
             await client.close()
 
-    assert await looks_with(*given, timeout_s=START_TIMEOUT_S) >= 1
-    for stranger in ((), ("CA",)):
+    assert await read_revision_with(*given, timeout_s=START_TIMEOUT_S) >= 1
+    for incomplete in ((), ("CA",)):
         with pytest.raises(EtcdUnavailableError):
-            await looks_with(*stranger, timeout_s=2)
+            await read_revision_with(*incomplete, timeout_s=2)
 
 
-async def test_a_process_shows_the_certificate_that_it_has_now(
+async def test_a_process_presents_its_current_certificate(
     endpoint: str, identities: Identities, tmp_path: Path
 ) -> None:
-    stranger = Identities(tmp_path / "strangers")
-    use_credentials(stranger.of(OURS))
+    untrusted = Identities(tmp_path / "strangers")
+    use_credentials(untrusted.of(OURS))
     async with own_client(endpoint) as client:
         with pytest.raises(EtcdUnavailableError):
-            await looks(client, 2)
-        shutil.copytree(identities.files_of(OURS), stranger.files_of(OURS), dirs_exist_ok=True)
-        assert await looks(client, START_TIMEOUT_S) >= 1
+            await read_revision(client, 2)
+        shutil.copytree(identities.files_of(OURS), untrusted.files_of(OURS), dirs_exist_ok=True)
+        assert await read_revision(client, START_TIMEOUT_S) >= 1
 
 
-async def test_renewed_certificates_cost_a_watch_that_begins_again(endpoint: str, identities: Identities) -> None:
+async def test_renewing_certificates_only_restarts_the_watch(endpoint: str, identities: Identities) -> None:
     use_credentials(identities.of(OURS))
     async with own_client(endpoint) as client:
-        await looks(client, START_TIMEOUT_S)
+        await read_revision(client, START_TIMEOUT_S)
         for _ in range(2):
-            async with contextlib.aclosing(client.watch(LAYOUT.news, LAYOUT.news_end)) as changes:
+            async with contextlib.aclosing(client.watch(LAYOUT.watch_start, LAYOUT.watch_end)) as changes:
                 await anext(changes)
-                shown = await shown_by(endpoint, identities.files_of(OURS))
+                certificate = await server_certificate(endpoint, identities.files_of(OURS))
                 identities.renew()
-                assert await shown_by(endpoint, identities.files_of(OURS)) != shown, "etcd reads its files again"
-                assert await looks(client, 2) >= 1
+                assert await server_certificate(endpoint, identities.files_of(OURS)) != certificate, (
+                    "etcd reads its files again"
+                )
+                assert await read_revision(client, 2) >= 1
                 with pytest.raises(EtcdUnavailableError):
                     await asyncio.wait_for(anext(changes), 5 * TRY_TIMEOUT_S)
 
 
-async def shown_by(endpoint: str, files: Path) -> bytes:
-    """The certificate."""
+async def server_certificate(endpoint: str, files: Path) -> bytes:
+    """Returns the certificate that the server presents."""
     context = ssl.create_default_context(cafile=files / "ca.pem")
     context.load_cert_chain(files / "cert.pem", files / "key.pem")
     _, writer = await asyncio.open_connection(*endpoint.split(":"), ssl=context)
-    shown = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
+    certificate = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
     writer.transport.abort()
-    assert isinstance(shown, bytes)
-    return shown
+    assert isinstance(certificate, bytes)
+    return certificate

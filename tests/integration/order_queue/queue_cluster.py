@@ -1,4 +1,4 @@
-"""A queue of three nodes on loopback: in this event loop, or as the processes that the system really runs."""
+"""A three-node queue on loopback, either in this event loop or as real processes."""
 
 import asyncio
 import contextlib
@@ -18,13 +18,13 @@ from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.rpc.cluster import ClusterChannel
 
 NODE_IDS = ("order_queue_1", "order_queue_2", "order_queue_3")
-# Reached only when something is broken.
+# A generous timeout, which expires only if something is broken.
 TIMEOUT_S = 100.0
 WAIT_MS = 20_000
 
 
 class QueueClient:
-    """What an orchestrator and an executor do, with numbers for orders."""
+    """Makes the calls of an orchestrator and an executor. Orders are identified by small integers."""
 
     def __init__(self, addresses: Sequence[str]) -> None:
         self._channel = ClusterChannel(addresses)
@@ -50,7 +50,7 @@ class QueueClient:
         return await self.stub.GetQueueStats(pb.GetQueueStatsRequest(), timeout=TIMEOUT_S)
 
     async def all_recorded(self) -> None:
-        """Waits until PostgreSQL has every order that ended."""
+        """Waits until PostgreSQL has every completed order."""
 
         async def is_so() -> bool:
             return (await self.stats()).unrecorded == 0
@@ -77,7 +77,7 @@ class LocalQueue:
     def __init__(
         self, directory: Path, database_url: str, keys_remembered_s: float, etcd_endpoints: tuple[str, ...]
     ) -> None:
-        """Its log is in etcd if that is somewhere, and else the nodes' own."""
+        """The nodes keep their log in etcd if one is given, and otherwise use Raft."""
         ports = reserve_ports(len(NODE_IDS))
         peers = {node_id: f"127.0.0.1:{port}" for node_id, port in zip(NODE_IDS, ports, strict=True)}
         self._configs = {
@@ -107,7 +107,7 @@ class LocalQueue:
         await self.nodes[node_id].start()
 
     async def leader(self) -> str:
-        """The id of the node that leads and is ready."""
+        """Waits for a leader that is ready, and returns its node id."""
         async with asyncio.timeout(TIMEOUT_S):
             while True:
                 for node_id, node in self.nodes.items():
@@ -149,7 +149,7 @@ class QueueProcesses(ReplicatedProcesses):
         self.client = QueueClient(tuple(self.addresses.values()))
 
     async def stop(self, node_id: str) -> int:
-        """As a supervisor does; the exit status."""
+        """Stops the node gracefully, as a supervisor does, and returns its exit status."""
         process = self.processes.pop(node_id)
         process.terminate()
         return await asyncio.wait_for(process.wait(), TIMEOUT_S)

@@ -1,4 +1,4 @@
-"""What a node of the queue does when it begins to lead, step by step."""
+"""The steps that a queue node goes through when it becomes the leader."""
 
 import asyncio
 from dataclasses import replace
@@ -36,12 +36,12 @@ def _consensus(_engine: str, _config: QueueConfig, machine: StateMachine) -> _Co
 
 
 async def _all_have_run() -> None:
-    """Lets every task of the event loop take all steps that wait for nobody else."""
+    """Yields to the event loop until every other task is blocked."""
     for _ in range(10):
         await asyncio.sleep(0)
 
 
-async def test_a_poll_counts_that_comes_before_a_new_leader_is_ready(
+async def test_a_poll_that_arrives_before_a_new_leader_is_ready_still_gets_orders(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(queue_node, "consensus_node", _consensus)
@@ -54,7 +54,7 @@ async def test_a_poll_counts_that_comes_before_a_new_leader_is_ready(
     await node.start()
     await _all_have_run()
     servicer = OrderQueueServicer(consensus, node.machine, node.claims, node.wakeups, words.BOUNDS, archive=None)
-    # The poll is faster than the news that this node leads.
+    # The poll arrives before the node's background task is notified that the node leads.
     consensus.status = replace(consensus.status, term=9, leader_id="db-node1")
     request = pb.DequeueRequest(executor_id="order_executor_1", epoch=1, max_orders=3, wait_ms=WAIT_MS)
     poll = asyncio.create_task(servicer.Dequeue(request, Context()))

@@ -1,4 +1,4 @@
-"""The processes of the queue, killed as machines do it, and ended as supervisors do."""
+"""Queue processes that crash or are shut down gracefully."""
 
 import asyncio
 from pathlib import Path
@@ -12,10 +12,8 @@ from tests.unit.order_queue.words import number_of
 from utils.pb import order_queue_pb2 as pb
 
 
-async def test_a_leader_that_is_killed_takes_no_accepted_order_with_it(
-    tmp_path: Path, postgres: PostgresServer
-) -> None:
-    """Orders stream in while an executor takes them; the leader dies in the middle, then everything does."""
+async def test_a_leader_crash_loses_no_accepted_order(tmp_path: Path, postgres: PostgresServer) -> None:
+    """Orders stream in while an executor dequeues them. The leader is killed midway, and later all nodes are."""
     async with queue_processes(tmp_path, postgres.dsn) as queue:
         leader = await queue.leader()
         quantities = {number: number * 7 % 13 + 1 for number in range(1, 121)}
@@ -32,7 +30,7 @@ async def test_a_leader_that_is_killed_takes_no_accepted_order_with_it(
         clients = [asyncio.create_task(enqueue_one_after_the_other()) for _ in range(16)]
         await some_accepted.wait()
         await queue.kill(leader)
-        assert len(positions) < len(quantities), "nothing was under way any more: this run proves nothing"
+        assert len(positions) < len(quantities), "no order was in flight: this run proves nothing"
         await asyncio.gather(*clients)
         assert len(set(positions.values())) == len(quantities)
 
@@ -44,7 +42,7 @@ async def test_a_leader_that_is_killed_takes_no_accepted_order_with_it(
         for node_id in queue.node_ids:
             await queue.start(node_id)
 
-        # A new leader of everything, and an executor that still holds half of what it took.
+        # All nodes have restarted, and the executor still holds half of the orders that it dequeued.
         rest = await queue.client.poll(*first[25:])
         assert first + rest == sorted(quantities, key=lambda number: (-quantities[number], positions[number]))
         assert {(await queue.client.get(number)).state for number in first[:25]} == {pb.OrderRecord.STATE_APPROVED}
@@ -55,7 +53,7 @@ async def test_a_leader_that_is_killed_takes_no_accepted_order_with_it(
             rows = connection.execute("SELECT order_id FROM order_records WHERE state = 'approved'").fetchall()
         assert sorted(number_of(row[0]) for row in rows) == sorted(first[:25])
 
-        # One that is told to end does so in peace, and whoever waits there is sent on.
+        # A leader that is asked to stop exits cleanly, and redirects the poll that is waiting on it.
         waiting = asyncio.create_task(queue.client.poll(*first[25:], *rest, wait_ms=WAIT_MS))
         leader = await queue.leader()
         assert await queue.stop(leader) == 0

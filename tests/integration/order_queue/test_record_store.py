@@ -11,7 +11,7 @@ from psycopg.rows import dict_row
 
 from order_queue import record_store
 from order_queue.commands import Command, CompleteRefund, Enqueue, ErasePersonalData, MarkSent, TakeBackSent, encode
-from order_queue.record_store import RecordStore, Wanted
+from order_queue.record_store import OrderFilter, RecordStore
 from tests.support.postgres import PostgresServer
 from tests.unit.order_queue import words
 from utils.clocks.history import unpack
@@ -25,7 +25,7 @@ async def store(postgres: PostgresServer) -> AsyncIterator[RecordStore]:
     await opened.close()
 
 
-def ended(*numbers: int) -> list[OrderRecord]:
+def completed(*numbers: int) -> list[OrderRecord]:
     """Records of approved (odd numbers) and rejected (even numbers) orders."""
     machine = words.machine()
     for index, number in enumerate(numbers, 1):
@@ -40,12 +40,12 @@ def rows(postgres: PostgresServer) -> list[dict[str, Any]]:
         return connection.execute("SELECT * FROM order_records ORDER BY order_id").fetchall()
 
 
-async def test_orders_are_kept_with_all_that_is_known_of_them_and_can_be_read(
+async def test_orders_are_stored_with_all_their_fields_and_can_be_read(
     postgres: PostgresServer, store: RecordStore
 ) -> None:
     machine = words.machine()
     machine.apply(1, encode(words.rejection(7)))
-    records = ended(1, 2) + machine.first_unrecorded(1)
+    records = completed(1, 2) + machine.first_unrecorded(1)
     await store.write(records)
     assert [await store.read(record.order_id) for record in records] == records
     assert await store.read(words.order_id(99)) is None
@@ -81,12 +81,12 @@ async def test_orders_are_kept_with_all_that_is_known_of_them_and_can_be_read(
     }
     assert rejected["state"] == "rejected"
     assert [reason["code"] for reason in rejected["reasons"]] == ["out_of_stock"]
-    # By verification, without an order.
+    # An order that verification rejected has a row, but no order details.
     assert (refused["state"], refused["reasons"][0]["code"]) == ("rejected", "card_number_invalid")
     assert refused["items"] is refused["amount_cents"] is refused["accepted_at"] is None
 
 
-async def test_a_refund_is_written_over_what_was_there_and_nothing_older_over_it(store: RecordStore) -> None:
+async def test_a_newer_record_overwrites_a_row_but_an_older_one_does_not(store: RecordStore) -> None:
     machine = words.machine()
     versions: list[OrderRecord] = []
     history: list[Command] = [words.enqueue(1), words.complete(words.approved(1)), words.request_refund(1)]
@@ -95,32 +95,30 @@ async def test_a_refund_is_written_over_what_was_there_and_nothing_older_over_it
         versions += machine.first_unrecorded(1)
     await store.write(versions)
     assert await store.read(words.order_id(1)) == versions[-1]
-    # A leader that was stopped for long comes back.
+    # A deposed leader resumes after a long pause, and writes older versions of the record.
     for older in versions[:-1]:
         await store.write([older])
         assert await store.read(words.order_id(1)) == versions[-1]
 
 
-async def test_it_returns_up_to_which_index_orders_are_old_enough(store: RecordStore) -> None:
+async def test_recorded_before_returns_the_last_index_that_is_old_enough(store: RecordStore) -> None:
     assert await store.recorded_before(0) == 0
-    await store.write(ended(1, 2))
+    await store.write(completed(1, 2))
     assert await store.recorded_before(0) == 3
     assert await store.recorded_before(3_600) == 0
 
 
 async def test_readers_share_a_connection_in_turn(store: RecordStore) -> None:
-    records = ended(*range(1, 30))
+    records = completed(*range(1, 30))
     await store.write(records)
     assert await asyncio.gather(*(store.read(record.order_id) for record in records)) == records
 
 
-async def test_writing_again_changes_nothing_also_by_two_writers_at_once(
-    postgres: PostgresServer, store: RecordStore
-) -> None:
-    """As for a moment when the queue's leader changes."""
-    await store.write(ended(1))
+async def test_writes_are_idempotent_even_with_concurrent_writers(postgres: PostgresServer, store: RecordStore) -> None:
+    """Two writers can briefly overlap when the queue's leader changes."""
+    await store.write(completed(1))
     first = rows(postgres)
-    records, other = ended(*range(1, 100)), RecordStore(postgres.dsn)
+    records, other = completed(*range(1, 100)), RecordStore(postgres.dsn)
     await asyncio.gather(store.write(records), other.write(records))
     await other.close()
     assert rows(postgres)[0] == first[0]
@@ -128,7 +126,7 @@ async def test_writing_again_changes_nothing_also_by_two_writers_at_once(
 
 
 async def test_a_batch_is_written_whole_or_not_at_all(postgres: PostgresServer, store: RecordStore) -> None:
-    [good, bad] = ended(1, 3)
+    [good, bad] = completed(1, 3)
     broken = OrderRecord(bad.order_id, bad.state, position=2**70, fingerprint=bad.fingerprint)
     with pytest.raises(psycopg.Error):
         await store.write([good, broken])
@@ -138,30 +136,30 @@ async def test_a_batch_is_written_whole_or_not_at_all(postgres: PostgresServer, 
 
 
 async def test_it_survives_a_restart_of_postgresql(postgres: PostgresServer, store: RecordStore) -> None:
-    await store.write(ended(1))
+    await store.write(completed(1))
     postgres.stop()
     for _ in range(2):
         with pytest.raises(psycopg.OperationalError):
-            await store.write(ended(2))
+            await store.write(completed(2))
     postgres.start()
-    await store.write(ended(2))
+    await store.write(completed(2))
     assert len(rows(postgres)) == 2
 
 
-@pytest.mark.slow  # psycopg gives a query that hangs 10 s to be cancelled
+@pytest.mark.slow  # psycopg takes 10 s to cancel a query that hangs
 async def test_a_call_times_out_when_postgresql_hangs(
     postgres: PostgresServer, store: RecordStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    await store.write(ended(1))
+    await store.write(completed(1))
     monkeypatch.setattr(record_store, "TIMEOUT_S", 0.3)
     postgres.pause()
     try:
         with pytest.raises(TimeoutError):
-            await store.write(ended(2))
+            await store.write(completed(2))
     finally:
         postgres.resume()
     monkeypatch.undo()
-    await store.write(ended(2))
+    await store.write(completed(2))
     assert len(rows(postgres)) == 2
 
 
@@ -175,7 +173,7 @@ async def test_a_reader_that_times_out_does_not_close_the_connection_of_another(
         assert await (await cursor.execute("SELECT 1")).fetchone() is not None
 
 
-async def test_orders_are_found_until_they_are_sent_and_then_until_they_are_old(store: RecordStore) -> None:
+async def test_orders_are_listed_until_they_are_shipped_and_become_erasable_when_old(store: RecordStore) -> None:
     machine = words.machine()
     sent = Sent("ada", "monday", sent_at_ms=1_000)
     history: list[Command] = [
@@ -188,12 +186,12 @@ async def test_orders_are_found_until_they_are_sent_and_then_until_they_are_old(
         await store.write(machine.first_unrecorded(9))
 
     async def found(**wanted: Any) -> list[int]:
-        return [words.number_of(record.order_id) for record in await store.find(Wanted(**wanted), 9)]
+        return [words.number_of(record.order_id) for record in await store.find(OrderFilter(**wanted), 9)]
 
     assert await found() == [1, 2]
     assert await found(after=1) == await found(to_be_sent=True) == [2]
     assert await found(packing_list="monday") == [1]
-    assert await store.erasable(3_600, 9) == [], "it has only just ended"
+    assert await store.erasable(3_600, 9) == [], "it has only just completed"
     assert await store.erasable(0, 9) == [words.order_id(1)]
     machine.apply(5, encode(TakeBackSent(words.order_id(1), words.BOUNDS)))
     await store.write(machine.first_unrecorded(9))

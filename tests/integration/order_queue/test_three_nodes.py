@@ -1,4 +1,4 @@
-"""The contract of the queue, on each engine: what executors and orchestrators see when its leader changes."""
+"""What executors and orchestrators observe when the queue's leader changes, on each consensus engine."""
 
 import asyncio
 import contextlib
@@ -13,7 +13,7 @@ import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from order_queue.node import QueueNode
-from order_queue.wakeups import WORK, end_of
+from order_queue.wakeups import WORK, completion_of
 from tests.integration.order_queue.queue_cluster import (
     NODE_IDS,
     TIMEOUT_S,
@@ -32,7 +32,7 @@ from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.rpc.channel import Channel
 from utils.rpc.errors import FailedPrecondition, NotLeader, Unavailable
 
-# Takes what local_queue takes besides the directory and the engine.
+# `local_queue` with its directory and engine already bound.
 QueueOn = Callable[..., AbstractAsyncContextManager[LocalQueue]]
 
 
@@ -52,14 +52,16 @@ async def test_priority_claims_and_waiting_callers_outlive_the_leader(queue_on: 
         leader = await queue.leader()
         wakeups = queue.nodes[leader].wakeups
         await eventually_async(
-            lambda: wakeups.is_awaited(WORK) and wakeups.is_awaited(end_of(order_id(2))), "both calls wait", TIMEOUT_S
+            lambda: wakeups.is_awaited(WORK) and wakeups.is_awaited(completion_of(order_id(2))),
+            "both calls wait",
+            TIMEOUT_S,
         )
         await queue.stop(leader)
         await queue.client.enqueue(5)
         assert await executor == [5]
         for number in range(6, 21):
             await queue.client.enqueue(number, number % 5 + 1)
-        # Orders 3 and 4 were in answers that the executor never read.
+        # Orders 3 and 4 were handed out in responses that the executor never received.
         quantities = {3: 1, 4: 1} | {number: number % 5 + 1 for number in range(6, 21)}
         expected = sorted(quantities, key=lambda number: (-quantities[number], number))
         assert await queue.client.poll(2, 5, max_orders=12, epoch=5) == expected[:12]
@@ -71,7 +73,7 @@ async def test_priority_claims_and_waiting_callers_outlive_the_leader(queue_on: 
         assert (await queue.client.get(3)).state == pb.OrderRecord.STATE_REJECTED
 
 
-async def test_every_node_keeps_what_was_accepted_and_redirects_what_only_the_leader_knows(queue_on: QueueOn) -> None:
+async def test_a_follower_has_every_accepted_order_and_redirects_leader_only_requests(queue_on: QueueOn) -> None:
     async with queue_on() as queue:
         records = await asyncio.gather(*(queue.client.enqueue(number) for number in range(200)))
         assert len({record.position for record in records}) == 200
@@ -79,20 +81,20 @@ async def test_every_node_keeps_what_was_accepted_and_redirects_what_only_the_le
         leader = await queue.leader()
         snapshot = queue.nodes[leader].machine.snapshot()
         for node_id, node in queue.nodes.items():
-            await eventually_async(partial(_has_ended, node, 1), "the node has applied the result", TIMEOUT_S)
+            await eventually_async(partial(_has_completed, node, 1), "the node has applied the result", TIMEOUT_S)
             assert node.machine.snapshot() == snapshot, node_id
         follower = next(node_id for node_id in NODE_IDS if node_id != leader)
         async with stub_at(queue.address(follower)) as stub:
             with pytest.raises(NotLeader) as redirect:
                 await stub.Dequeue(poll_request(), timeout=TIMEOUT_S)
             assert redirect.value.leader_address == queue.address(leader)
-            ended = await stub.GetOrder(pb.GetOrderRequest(order_id=order_id(1)), timeout=TIMEOUT_S)
-            assert ended.record.state == pb.OrderRecord.STATE_APPROVED
+            completed = await stub.GetOrder(pb.GetOrderRequest(order_id=order_id(1)), timeout=TIMEOUT_S)
+            assert completed.record.state == pb.OrderRecord.STATE_APPROVED
             with pytest.raises(NotLeader):
                 await stub.GetOrder(pb.GetOrderRequest(order_id=order_id(2)), timeout=TIMEOUT_S)
 
 
-# On etcd the last node that runs leads, and is healthy.
+# Raft only: on etcd, the last running node becomes the leader and stays healthy.
 @pytest.mark.parametrize("queue_on", ["raft"], indirect=True)
 async def test_a_node_is_healthy_while_it_knows_a_leader(queue_on: QueueOn) -> None:
     async with queue_on() as queue:
@@ -104,7 +106,7 @@ async def test_a_node_is_healthy_while_it_knows_a_leader(queue_on: QueueOn) -> N
         await _health_becomes(health_pb2.HealthCheckResponse.NOT_SERVING, queue.address(NODE_IDS[0]))
 
 
-async def test_every_end_is_in_postgresql_once_though_it_was_away_and_the_leader_changed(
+async def test_each_completed_order_is_recorded_once_despite_an_outage_and_a_failover(
     queue_on: QueueOn, postgres: PostgresServer
 ) -> None:
     async with queue_on(postgres.dsn) as queue:
@@ -128,46 +130,46 @@ async def test_every_end_is_in_postgresql_once_though_it_was_away_and_the_leader
         assert states == [(order_id(number), state) for number, state in ends.items()]
 
 
-# The log has no part in what is old.
+# Raft only: eviction does not depend on the consensus engine.
 @pytest.mark.parametrize("queue_on", ["raft"], indirect=True)
-async def test_old_orders_are_forgotten_by_every_node_and_answered_from_postgresql(
+async def test_old_orders_are_evicted_on_every_node_and_served_from_postgresql(
     queue_on: QueueOn, postgres: PostgresServer
 ) -> None:
     async with queue_on(postgres.dsn, keys_remembered_s=0.2) as queue:
         await queue.client.enqueue(1, 3)
         await queue.client.complete(approved(1))
-        ended = await queue.client.get(1)
+        completed = await queue.client.get(1)
         await queue.client.all_recorded()
         later = itertools.count(2)
 
-        async def is_forgotten() -> bool:
-            # Only an order that ends makes the leader look for what is old.
+        async def is_evicted() -> bool:
+            # The leader checks for old orders only after another order is completed.
             number = next(later)
             await queue.client.enqueue(number)
             await queue.client.complete(approved(number))
-            return all(node.machine.is_forgotten(order_id(1)) for node in queue.nodes.values())
+            return all(node.machine.is_evicted(order_id(1)) for node in queue.nodes.values())
 
-        await eventually_async(is_forgotten, "every node has evicted the order", TIMEOUT_S)
-        assert await queue.client.get(1) == await queue.client.enqueue(1, 3) == ended
+        await eventually_async(is_evicted, "every node has evicted the order", TIMEOUT_S)
+        assert await queue.client.get(1) == await queue.client.enqueue(1, 3) == completed
         assert await queue.client.poll() == []
         postgres.stop()
         try:
-            # Asked by itself: a client of the cluster would try every node until its time is over.
+            # Call the leader directly, because a cluster client would retry on every node until it times out.
             async with stub_at(queue.address(await queue.leader())) as stub:
-                with pytest.raises(Unavailable, match="ended long ago"):
+                with pytest.raises(Unavailable, match="was evicted"):
                     await stub.GetOrder(pb.GetOrderRequest(order_id=order_id(1)), timeout=TIMEOUT_S)
             assert (await queue.client.enqueue(next(later))).state == pb.OrderRecord.STATE_PENDING
         finally:
             postgres.start()
 
 
-def _has_ended(node: QueueNode, count: int) -> bool:
-    return node.machine.ended_count == count
+def _has_completed(node: QueueNode, count: int) -> bool:
+    return node.machine.completed_count == count
 
 
 @contextlib.asynccontextmanager
 async def stub_at(address: str) -> AsyncIterator[OrderQueueServiceStub]:
-    """Of one node, and no other."""
+    """A stub that talks to one node and does not follow redirects."""
     channel = Channel(address)
     yield OrderQueueServiceStub(channel)
     await channel.close()

@@ -1,4 +1,4 @@
-"""The data file has the books that the contract's clients expect."""
+"""The data file has the books that clients of the REST API contract expect."""
 
 import pytest
 
@@ -25,15 +25,15 @@ def test_contract_books_have_the_stock_that_clients_expect() -> None:
 
 
 @pytest.mark.parametrize("title", ["Clean Code", "Pragmatic Programmer", "Design Patterns", "Domain-Driven Design"])
-def test_programming_books_of_the_contract_are_on_the_shelf(title: str) -> None:
+def test_programming_books_of_the_contract_are_in_stock(title: str) -> None:
     assert next(book.stock for book in load_catalogue() if book.title == title) > 20
 
 
-def test_at_least_a_hundred_more_books_stand_beside_the_contracts() -> None:
+def test_the_catalogue_has_at_least_a_hundred_books_beyond_the_contract() -> None:
     assert len(load_catalogue()) >= len(CONTRACT_STOCK) + 4 + 105
 
 
 @pytest.mark.parametrize("field", ["book_id", "title", "description"])
-def test_every_book_has_its_own(field: str) -> None:
+def test_the_field_is_unique_across_books(field: str) -> None:
     values = [getattr(book, field) for book in load_catalogue()]
     assert len(set(values)) == len(values)

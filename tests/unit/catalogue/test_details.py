@@ -1,4 +1,4 @@
-"""The shopkeeper's own books stand beside the samples, which may be edited and removed."""
+"""The catalogue combines the shopkeeper's own books with the samples, which can be edited and removed."""
 
 import msgspec
 

@@ -1,4 +1,4 @@
-"""Which node a stale read asks, and under which id a write is repeated."""
+"""How DatabaseClient chooses a node for a stale read, and which request id it uses to retry a write."""
 
 import asyncio
 import contextlib
@@ -16,7 +16,7 @@ from utils.rpc.server import RpcServer
 
 
 class _Unserved(database_pb2_grpc.DatabaseServiceServicer):
-    """What no test here asks for."""
+    """Stubs for the methods that these tests never call."""
 
     async def Read(self, request: Any, context: Any) -> pb.ReadResponse:
         raise NotImplementedError
@@ -32,7 +32,7 @@ class _Unserved(database_pb2_grpc.DatabaseServiceServicer):
 
 
 class Node(_Unserved):
-    """Has two keys; says of their age what it is told; redirects or fails writes as it is told."""
+    """A fake database node with two keys. A test sets its staleness, and the errors with which its writes fail."""
 
     def __init__(self, stale_ms: int | None = 5) -> None:
         self.stale_ms = stale_ms
@@ -46,7 +46,7 @@ class Node(_Unserved):
     async def ReadAll(self, request: pb.ReadAllRequest, context: Any) -> pb.ReadAllResponse:
         assert request.consistency == pb.CONSISTENCY_STALE
         self.reads += 1
-        # One key a page, however many are asked for.
+        # Return one key per page, whatever page size was requested.
         key = "price:b" if request.after_key else "price:a"
         entry = pb.Entry(key=key, value=pb.Value(integer=7), version=1)
         return pb.ReadAllResponse(entries=[entry], more=key == "price:a", stale_ms=self.stale_ms)
@@ -81,26 +81,26 @@ async def test_stale_reads_go_to_the_nodes_in_turn() -> None:
     nodes = [Node(), Node(), Node()]
     async with serving(*nodes) as client:
         for _ in range(6):
-            answer = await client.read_all_stale("price:", timeout_s=60)
-            assert [entry.key for entry in answer.entries] == ["price:a", "price:b"]
-            assert answer.stale_ms == 5
-    # Two pages each time.
+            response = await client.read_all_stale("price:", timeout_s=60)
+            assert [entry.key for entry in response.entries] == ["price:a", "price:b"]
+            assert response.stale_ms == 5
+    # Each read fetches two pages.
     assert [node.reads for node in nodes] == [4, 4, 4]
 
 
-async def test_an_answer_of_known_age_is_preferred() -> None:
+async def test_a_response_with_known_staleness_is_preferred() -> None:
     unsure, sure = Node(stale_ms=None), Node(stale_ms=9)
     async with serving(unsure, sure) as client:
         for _ in range(4):
             assert (await client.read_all_stale("price:", timeout_s=60)).stale_ms == 9
     assert unsure.reads > 0
-    # One of unknown age is better than none, and says so.
+    # If no node knows its staleness, the client still returns a response, with `stale_ms` None.
     async with serving(unsure) as client:
-        answer = await client.read_all_stale("price:", timeout_s=60)
-    assert (answer.stale_ms, len(answer.entries)) == (None, 2)
+        response = await client.read_all_stale("price:", timeout_s=60)
+    assert (response.stale_ms, len(response.entries)) == (None, 2)
 
 
-async def test_nodes_that_are_away_are_passed_over() -> None:
+async def test_unavailable_nodes_are_skipped() -> None:
     nobody = [f"127.0.0.1:{port}" for port in reserve_ports(2)]
     server = RpcServer("127.0.0.1:0", node_id="db-node3")
     database_pb2_grpc.add_DatabaseServiceServicer_to_server(Node(), server)
@@ -114,20 +114,20 @@ async def test_nodes_that_are_away_are_passed_over() -> None:
     await client.close()
 
 
-async def test_a_write_is_repeated_under_its_own_id() -> None:
+async def test_a_write_is_retried_with_the_same_request_id() -> None:
     node = Node()
     node.errors = [Unavailable("lost"), NotLeader("deposed")]
     async with serving(node) as client:
         assert await client.write("motd", "x", timeout_s=60) == 3
         assert len(set(node.writes)) == 1
-        # A refusal is not repeated.
+        # A refused write is not retried.
         node.errors = [FailedPrecondition("another version")]
         with pytest.raises(FailedPrecondition):
             await client.write("motd", "y", timeout_s=60)
         assert (len(node.writes), len(set(node.writes))) == (4, 2)
 
 
-async def test_one_identity_never_has_two_writes_in_flight(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_one_client_id_never_has_two_writes_in_flight(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(db_client, "WRITES_IN_FLIGHT_MAX", 2)
     node = Node()
     async with serving(node) as client:
@@ -140,16 +140,16 @@ async def test_one_identity_never_has_two_writes_in_flight(monkeypatch: pytest.M
         assert len({client_id for client_id, _ in node.writes}) == len(node.writes) == 2
         node.gate.set()
         await asyncio.gather(*first)
-        # Those that come one after another use one of the two, with a sequence that grows.
+        # Sequential writes reuse one of the two client ids, with an increasing sequence number.
         for _ in range(2):
             await client.write("motd", "x", timeout_s=60)
         (identity, third), (same, fourth) = node.writes[2:]
         assert (identity, third, fourth) == (same, 2, 3)
 
 
-async def test_a_fraction_or_a_lone_address_is_refused_with_its_cause() -> None:
-    with pytest.raises(TypeError, match=r"a list, not one text: \['127.0.0.1:1'\]"):
+async def test_a_float_value_or_a_single_address_string_raises_a_clear_error() -> None:
+    with pytest.raises(TypeError, match=r"a list, not a single string: \['127.0.0.1:1'\]"):
         DatabaseClient("127.0.0.1:1")
     async with contextlib.aclosing(DatabaseClient(["127.0.0.1:1"])) as client:
-        with pytest.raises(TypeError, match=r"a whole number or a text, not 9\.99"):
+        with pytest.raises(TypeError, match=r"an integer or a string, not 9\.99"):
             await client.write("price:a", 9.99, timeout_s=1)

@@ -1,4 +1,4 @@
-"""A Raft group of one without a log: a proposal is applied at once, unless a test says otherwise."""
+"""A fake single-node Raft group without a log. It applies proposals immediately, unless a test injects a fault."""
 
 import asyncio
 from dataclasses import dataclass, replace
@@ -23,13 +23,13 @@ class FakeConsensus:
         self._machine = machine
         self.status = FakeStatus()
         self.commands: list[bytes] = []
-        # The next proposals and barriers end with these; `applied_anyway`: after they were applied.
+        # The next proposals and read barriers raise these errors. With `applied_anyway`, the command is applied first.
         self.failures: list[RaftError] = []
         self.applied_anyway = False
-        # While it is clear, nothing becomes committed.
+        # Clear this event to simulate a lost quorum: proposals and read barriers then block.
         self.majority = asyncio.Event()
         self.majority.set()
-        # How often leadership was to be confirmed; set by each time that it was.
+        # `barriers` counts the read barriers that were started. `confirmed` is set whenever one succeeds.
         self.barriers = 0
         self.confirmed = asyncio.Event()
         self._changed = asyncio.Event()
@@ -46,7 +46,7 @@ class FakeConsensus:
         return self.apply(command)
 
     def apply(self, command: bytes) -> Any:
-        """A committed entry, whoever proposed it."""
+        """Applies a command as a committed entry, as if any node had proposed it."""
         self.status = replace(self.status, last_applied=self.status.last_applied + 1)
         return self._machine.apply(self.status.last_applied, command)
 
@@ -68,7 +68,7 @@ class FakeConsensus:
         self.announce()
 
     def announce(self) -> None:
-        """Wakes those who wait for a change of the status."""
+        """Wakes the tasks that are waiting in `changed`."""
         self._changed.set()
         self._changed = asyncio.Event()
 

@@ -1,4 +1,4 @@
-"""What a database node accepts from its environment."""
+"""How a database node reads its settings from the environment."""
 
 import pytest
 
@@ -15,21 +15,21 @@ ENVIRONMENT = {
 }
 
 
-def test_it_reads_the_names_of_the_contract() -> None:
+def test_it_reads_the_documented_variables() -> None:
     config = from_environment(DatabaseConfig, ENVIRONMENT)
     assert (config.node_id, config.port, config.role, config.cluster_id) == ("db-node2", 15052, "replica", "db_node")
     assert config.order_executor == ("x:1", "y:2")
     assert config.consensus is config
 
 
-def test_a_description_may_leave_out_the_node_itself_and_names() -> None:
+def test_peers_may_omit_node_ids_and_the_node_itself() -> None:
     described = {"DB_PEERS": "db-node1:50052,db-node3:50052", "DB_PORT": "50052", "DB_ROLE": "REPLICA"}
     config = from_environment(DatabaseConfig, ENVIRONMENT | described)
     assert config.peers == {f"db-node{number}": f"db-node{number}:50052" for number in (1, 2, 3)}
     assert config.role == "replica"
 
 
-def test_the_hinted_primary_asks_for_votes_first() -> None:
+def test_the_hinted_primary_has_a_shorter_election_timeout() -> None:
     replica = from_environment(DatabaseConfig, ENVIRONMENT)
     primary = from_environment(DatabaseConfig, ENVIRONMENT | {"DB_ROLE": "primary"})
     assert primary.consensus.election_timeout_ms < replica.consensus.election_timeout_ms
@@ -46,6 +46,6 @@ def test_the_hinted_primary_asks_for_votes_first() -> None:
         ("DB_NODE_ID", "db-node4", "db-node4 is not among its own peers"),
     ],
 )
-def test_a_contradiction_is_named(variable: str, value: str, message: str) -> None:
+def test_an_inconsistent_setting_is_reported(variable: str, value: str, message: str) -> None:
     with pytest.raises(ConfigError, match=message):
         from_environment(DatabaseConfig, ENVIRONMENT | {variable: value})

@@ -1,4 +1,4 @@
-"""Keys, versions, reservations, remembered requests, snapshots."""
+"""The database's state machine: keys, versions, reservations, request deduplication and snapshots."""
 
 import pytest
 
@@ -21,12 +21,12 @@ def reason(result: object) -> RefusalReason:
     return result.reason
 
 
-def test_the_version_grows_by_one_with_each_write_and_one_at_another_version_changes_nothing(db: Database) -> None:
+def test_each_write_increments_the_version_and_a_version_conflict_changes_nothing(db: Database) -> None:
     assert reason(db.write("motd", "a", expected_version=1)) is RefusalReason.VERSION_CONFLICT
     assert db.write("motd", "a", expected_version=0) == Written(1)
     assert reason(db.write("motd", "b", expected_version=0)) is RefusalReason.VERSION_CONFLICT
     assert [db.write("motd", "b", expected_version=1), db.write("motd", "b")] == [Written(2), Written(3)]
-    # The type of a key is that of its first value.
+    # A key's first value fixes its type.
     assert reason(db.write("motd", 3)) is RefusalReason.WRONG_VALUE
     entry = db.keyspace.get("motd")
     assert entry is not None
@@ -53,7 +53,7 @@ def test_many_values_are_written_together_and_once(db: Database) -> None:
     command = WriteAll({"stock:Book A": 7, "book:New": "{}", "stock:New": 1}, db.next_request())
     assert db.run(command) == Written(2)
     db.run(DecrementStock("New", 1, RequestId("another client", 1)))
-    # The answer is repeated, and the copy that was sold meanwhile stays sold.
+    # The retry gets the stored result, and does not undo the sale that happened in between.
     assert db.run(command) == Written(2)
     assert db.stock("New") == (0, 0, 2)
 
@@ -76,7 +76,7 @@ def test_if_one_value_is_refused_none_is_written(
     assert db.keyspace.stored == before
 
 
-def test_seed_leaves_what_was_ever_written(db: Database) -> None:
+def test_seed_does_not_overwrite_existing_keys(db: Database) -> None:
     db.decrement("Book A", 10)
     db.run(Seed({"stock:Book A": 10, "stock:Book C": 5}))
     assert db.stock("Book A") == (0, 0, 2)
@@ -106,7 +106,7 @@ def test_abort_gives_the_copies_back(db: Database) -> None:
     assert db.stock("Book A") == (10, 0, 1)
 
 
-def test_no_only_if_no_undecided_order_could_free_the_copies(db: Database) -> None:
+def test_the_vote_is_abort_only_if_no_undecided_order_could_free_the_copies(db: Database) -> None:
     db.prepare(attempt(order=1), Book_B=1)
     assert db.prepare(attempt(order=2), Book_B=2).kind is VoteKind.BUSY
     vote = db.prepare(attempt(order=3), Book_B=3)
@@ -116,23 +116,23 @@ def test_no_only_if_no_undecided_order_could_free_the_copies(db: Database) -> No
 
 
 @pytest.mark.parametrize(("books", "kind"), [({"Book_B": 3}, VoteKind.ABORT), ({"Book_B": 2}, VoteKind.BUSY)])
-def test_an_order_holds_all_that_it_needs_or_nothing(db: Database, books: dict[str, int], kind: VoteKind) -> None:
+def test_an_order_reserves_all_its_copies_or_none(db: Database, books: dict[str, int], kind: VoteKind) -> None:
     db.prepare(attempt(order=1), Book_B=1)
     assert db.prepare(attempt(order=2), Book_A=1, **books).kind is kind
     assert db.stock("Book A") == (10, 0, 1)
 
 
-def test_every_reason_is_told(db: Database) -> None:
+def test_an_abort_vote_lists_every_reason(db: Database) -> None:
     vote = db.prepare(attempt(), Book_A=11, Book_B=1, Unheard_of=1)
     assert [reason.code for reason in vote.reasons] == ["out_of_stock", "book_unknown"]
     assert db.records.in_doubt == ()
 
 
-def test_a_repeated_request_is_answered_and_not_carried_out(db: Database) -> None:
+def test_a_retry_gets_the_stored_result_and_is_not_executed_again(db: Database) -> None:
     command = DecrementStock("Book A", 4, RequestId("c", 1))
     assert db.run(command) == db.run(command) == StockLeft(stock=6, version=2)
     assert db.stock("Book A") == (6, 0, 2)
-    # So is a refusal, whatever has changed since.
+    # A refusal is also returned again, even if the request would now succeed.
     refused = DecrementStock("Book B", 3, RequestId("c", 2))
     first = db.run(refused)
     db.write("stock:Book B", 50)
@@ -147,7 +147,7 @@ def test_a_late_request_is_refused_once_its_client_has_sent_another(db: Database
     assert db.stock("Book A") == (8, 0, 3)
 
 
-def test_clients_are_bounded_and_the_one_that_wrote_longest_ago_goes(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_clients_are_bounded_and_the_least_recent_writer_is_evicted(monkeypatch: pytest.MonkeyPatch) -> None:
     db = Database()
     monkeypatch.setattr(remembered_requests, "CLIENTS_MAX", 2)
     for client, sequence in (("a", 1), ("b", 1), ("a", 2), ("c", 1)):
@@ -167,12 +167,12 @@ def test_the_copies_of_a_committed_order_return_once(db: Database) -> None:
     for machine in (db, again):
         assert machine.restock(attempt(), Book_A=3, Book_B=1) == first
         assert (machine.stock("Book A"), machine.stock("Book B")) == ((10, 0, 3), (2, 0, 3)), "restocked twice"
-        # The commit stands, and is answered as ever.
+        # After the restock, a repeated commit is still acknowledged and does not change the stock.
         assert machine.decide(commit(attempt())).done
         assert machine.stock("Book A") == (10, 0, 3)
 
 
-def test_the_copies_of_a_finished_order_return_once_however_long_ago_it_was(db: Database) -> None:
+def test_a_garbage_collected_order_is_restocked_once(db: Database) -> None:
     db.prepare(attempt())
     db.decide(commit(attempt()))
     db.run(Prepare((), 11))
@@ -184,7 +184,7 @@ def test_the_copies_of_a_finished_order_return_once_however_long_ago_it_was(db: 
     assert db.stock("Book A") == (10, 0, 3), "restocked twice"
 
 
-def test_nothing_returns_of_an_order_that_took_nothing(db: Database) -> None:
+def test_an_uncommitted_order_is_not_restocked(db: Database) -> None:
     db.prepare(attempt(order=1))
     db.prepare(attempt(order=2))
     db.decide(abort(attempt(order=2)))
@@ -194,7 +194,7 @@ def test_nothing_returns_of_an_order_that_took_nothing(db: Database) -> None:
     assert db.snapshot() == before
 
 
-def test_what_cannot_return_as_a_whole_does_not_return_at_all(db: Database) -> None:
+def test_a_restock_is_atomic(db: Database) -> None:
     db.prepare(attempt(), Book_A=3, Book_B=1)
     db.decide(commit(attempt()))
     db.write("stock:Book B", 2**63 - 1)
@@ -219,7 +219,7 @@ def test_a_scan_goes_through_all_keys_of_a_prefix_in_pages(db: Database) -> None
     assert db.keyspace.scan("zzz", "", 10) == ([], False)
 
 
-def test_a_restored_database_goes_on_where_the_other_was(db: Database) -> None:
+def test_a_restored_database_behaves_like_the_original(db: Database) -> None:
     db.prepare(attempt(order=1), Book_B=2)
     db.prepare(attempt(order=2), Book_A=1)
     db.decide(commit(attempt(order=2)))
@@ -240,8 +240,8 @@ def test_a_restored_database_goes_on_where_the_other_was(db: Database) -> None:
     assert again.snapshot() == db.snapshot()
 
 
-def test_a_restored_database_knows_no_epoch_that_the_other_does_not(db: Database) -> None:
-    """The abort of an attempt that was never prepared leaves a mark with the attempt's epoch."""
+def test_a_restored_database_has_the_same_highest_epoch_as_the_original(db: Database) -> None:
+    """Aborting an attempt that was never prepared leaves a record with that attempt's epoch."""
     db.prepare(attempt(order=1, epoch=2))
     db.decide(abort(attempt(order=2, epoch=3)))
     again = Database()

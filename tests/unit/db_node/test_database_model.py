@@ -1,4 +1,4 @@
-"""Never oversold, whatever comes in whatever order: first stock = stock now + copies sold."""
+"""No sequence of commands oversells a book: initial stock = current stock + copies sold."""
 
 from hypothesis import given, strategies as st
 
@@ -18,7 +18,7 @@ def test_copies_are_neither_lost_nor_sold_twice(history: list[tuple[str, Attempt
     held: dict[Attempt, int] = {}
     for what, of in history:
         if what == "prepare":
-            # An attempt always asks for the same: how many is its order's.
+            # Derive the quantity from the order id, so that all attempts of an order request the same quantity.
             quantity = 1 + int(of.order_id, 16) % 4
             vote = db.prepare(of, Book_B=quantity, Book_A=quantity)
             if vote.kind is VoteKind.COMMIT:

@@ -1,4 +1,4 @@
-"""DecisionLogService over a stand-in for consensus: what is refused, what is read, and what a snapshot keeps."""
+"""DecisionLogService on a fake consensus engine: fencing by epoch, paged reads, and validation."""
 
 from typing import Any
 
@@ -59,15 +59,15 @@ async def test_an_epoch_is_raised_by_compare_and_set_and_read_again(primary: Pri
 
 
 async def test_an_epoch_is_above_every_attempt_that_the_database_has_seen(primary: Primary) -> None:
-    """Executors that elected by Raft before have left terms as epochs, and the fence must rise."""
+    """Executors that used Raft earlier had its terms as epochs, and a new epoch must fence those too."""
     primary.db.prepare(attempt(epoch=7))
     primary.db.decide(abort(attempt(epoch=7)))
-    # The order is finished, and forgotten.
+    # Raising `finished_below` garbage-collects the first order's record.
     primary.db.prepare(attempt(epoch=6, order=2), finished_below=1_000)
     assert (await primary.raise_epoch(0)).number == 8
 
 
-async def test_a_deposed_leader_is_told_so_and_nothing_is_recorded(primary: Primary) -> None:
+async def test_a_deposed_leader_is_refused_and_nothing_is_recorded(primary: Primary) -> None:
     old = await primary.raise_epoch(0)
     assert await primary.record(old, RecordDecision(commit(1)), RecordFinished(commit(9).order_id)) == [commit(1), None]
     await primary.raise_epoch(1, "b", "b1")
@@ -78,7 +78,7 @@ async def test_a_deposed_leader_is_told_so_and_nothing_is_recorded(primary: Prim
     assert primary.db.snapshot() == before
 
 
-async def test_decisions_are_read_in_pages_and_the_last_says_what_is_unfinished(
+async def test_decisions_are_paged_and_the_last_page_lists_the_unacknowledged_ones(
     primary: Primary, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(decision_servicer, "PAGE", 3)
@@ -91,7 +91,7 @@ async def test_decisions_are_read_in_pages_and_the_last_says_what_is_unfinished(
     assert await primary.page(5) == ([], False, unfinished)
 
 
-async def test_what_is_finished_is_forgotten_and_counted(primary: Primary) -> None:
+async def test_fully_acknowledged_decisions_are_garbage_collected_and_counted(primary: Primary) -> None:
     epoch = await primary.raise_epoch(0)
     finished = [RecordFinished(commit(number).order_id) for number in (1, 2)]
     await primary.record(epoch, *(RecordDecision(commit(number)) for number in (1, 2, 3)), *finished)
@@ -101,7 +101,7 @@ async def test_what_is_finished_is_forgotten_and_counted(primary: Primary) -> No
     assert (response.finished_below, response.forgotten_count) == (3, 2)
 
 
-async def test_a_replica_answers_nothing_and_an_unknown_outcome_is_said(primary: Primary) -> None:
+async def test_a_replica_redirects_every_call_and_an_unknown_outcome_is_unavailable(primary: Primary) -> None:
     epoch = await primary.raise_epoch(0)
     primary.consensus.failures.append(OutcomeUnknownError("leadership was lost"))
     with pytest.raises(Unavailable):
@@ -143,7 +143,7 @@ EPOCH = pb.Epoch(number=1, node_id="a", incarnation="a1")
         (EPOCH, [proposal(), pb.DecisionCommand(finished_order_id="x" * 32)]),
     ],
 )
-async def test_what_makes_no_sense_is_refused_and_changes_nothing(
+async def test_an_invalid_request_is_refused_and_changes_nothing(
     primary: Primary, epoch: pb.Epoch, commands: list[pb.DecisionCommand]
 ) -> None:
     await primary.raise_epoch(0)

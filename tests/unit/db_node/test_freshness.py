@@ -1,4 +1,4 @@
-"""A replica is as fresh as what it has applied of what the primary had."""
+"""A replica's staleness bound depends on how much of the primary's log it has applied."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -32,7 +32,7 @@ class Pair:
         self._loop.time = lambda: self._time() + self._later_s
 
     def pass_time(self, seconds: float) -> None:
-        """Of which nobody has to wait for any."""
+        """Advances the clock without really waiting."""
         self._later_s += seconds
 
     def primary_applied(self, index: int) -> None:
@@ -65,7 +65,7 @@ async def test_a_replica_is_fresh_only_once_it_has_applied_what_the_primary_had(
     assert pair.freshness.stale_ms is not None
 
 
-async def test_a_replica_that_nobody_reads_stays_as_fresh_as_it_is(pair: Pair) -> None:
+async def test_a_replica_stays_fresh_even_if_nobody_reads_its_staleness(pair: Pair) -> None:
     await pair.primary_freshness.measure()
     for _ in range(20):
         await pair.freshness.measure()
@@ -76,7 +76,7 @@ async def test_a_replica_that_nobody_reads_stays_as_fresh_as_it_is(pair: Pair) -
     assert pair.freshness.stale_ms < 10_000
 
 
-async def test_the_age_of_the_primary_is_part_of_the_replicas(pair: Pair) -> None:
+async def test_a_replicas_staleness_includes_that_of_the_primary(pair: Pair) -> None:
     await pair.primary_freshness.measure()
     pair.pass_time(10)
     await pair.freshness.measure()
@@ -84,7 +84,7 @@ async def test_the_age_of_the_primary_is_part_of_the_replicas(pair: Pair) -> Non
     assert 10_000 <= pair.freshness.stale_ms < 20_000
 
 
-async def test_a_slow_confirmation_counts_from_the_moment_of_asking(pair: Pair) -> None:
+async def test_staleness_counts_from_the_start_of_a_slow_confirmation(pair: Pair) -> None:
     pair.primary.majority.clear()
     measuring = asyncio.create_task(pair.primary_freshness.measure())
     await asyncio.sleep(0)
@@ -110,7 +110,7 @@ async def test_a_replica_that_lags_for_long_gets_fresher_step_by_step(pair: Pair
     assert newer <= older - 10_000
 
 
-async def test_it_goes_on_measuring_after_a_failure(pair: Pair) -> None:
+async def test_measuring_continues_after_a_failure(pair: Pair) -> None:
     pair.primary.failures = [OutcomeUnknownError("deposed")]
     task = asyncio.create_task(pair.primary_freshness.run())
     async with asyncio.timeout(10):

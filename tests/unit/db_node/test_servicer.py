@@ -1,4 +1,4 @@
-"""DatabaseService and the primary's part in two-phase commit, over a stand-in for consensus."""
+"""DatabaseService and the primary's role in two-phase commit, on a fake consensus engine."""
 
 import asyncio
 from collections.abc import Mapping
@@ -47,7 +47,7 @@ class Context:
 
 
 class Primary(DatabaseServicer):
-    """Over one machine; `consensus` says whether it is one."""
+    """A servicer with its own state machine. Its fake `consensus` decides whether it is the primary."""
 
     def __init__(self) -> None:
         self.db = Database()
@@ -114,7 +114,7 @@ async def test_a_write_without_request_id_or_value_is_refused(primary: Primary) 
         with pytest.raises(InvalidArgument):
             await primary.write_all(values)
     assert primary.consensus.commands == []
-    # Zero is a version to expect.
+    # An expected version of 0 is checked, and not treated as unset.
     with pytest.raises(FailedPrecondition):
         await primary.write("price:Book A", 1, expected_version=0)
 
@@ -139,7 +139,7 @@ async def test_an_unknown_consistency_is_refused(primary: Primary) -> None:
         await primary.ReadAll(pb.ReadAllRequest(consistency=consistency), Context())
 
 
-async def test_decrement_says_what_is_left(primary: Primary) -> None:
+async def test_decrement_returns_the_remaining_stock(primary: Primary) -> None:
     response = await primary.decrement("Book A", 3)
     assert (response.stock, response.version) == (7, 2)
     with pytest.raises(FailedPrecondition):
@@ -175,7 +175,7 @@ async def test_a_replica_names_the_primary(primary: Primary) -> None:
         (ProposalRefusedError("too many"), ResourceExhausted),
     ],
 )
-async def test_no_vote_leaves_that_the_cluster_has_not_committed(
+async def test_no_vote_is_returned_before_the_cluster_has_committed_it(
     primary: Primary, failure: RaftError, expected: type[ServiceError]
 ) -> None:
     primary.consensus.failures = [failure]
@@ -191,7 +191,7 @@ async def test_a_vote_waits_for_the_majority(primary: Primary) -> None:
     assert len(primary.consensus.commands) == 1
     assert not vote.done()
     primary.consensus.majority.set()
-    assert [answer.kind for answer in await vote] == [VoteKind.COMMIT]
+    assert [response.kind for response in await vote] == [VoteKind.COMMIT]
 
 
 async def test_an_order_that_names_a_book_twice_needs_the_sum(primary: Primary) -> None:
@@ -219,7 +219,7 @@ async def test_a_call_holds_a_bounded_number_of_orders(primary: Primary, size: i
         await servicer.Decide(request, Context())
 
 
-async def test_read_all_goes_in_pages(primary: Primary) -> None:
+async def test_read_all_is_paged(primary: Primary) -> None:
     first = await primary.ReadAll(pb.ReadAllRequest(prefix="stock:", max_entries=1), Context())
     assert ([entry.key for entry in first.entries], first.more, first.stale_ms) == (["stock:Book A"], True, 0)
     request = pb.ReadAllRequest(prefix="stock:", max_entries=1, after_key="stock:Book A")
@@ -236,7 +236,7 @@ async def test_status_shows_reservations(primary: Primary) -> None:
     assert not status.HasField("stale_ms")
 
 
-async def test_a_stale_read_says_how_old_it_can_be(primary: Primary) -> None:
+async def test_a_stale_read_reports_its_staleness_bound(primary: Primary) -> None:
     assert not (await primary.read("stock:Book A", STALE)).HasField("stale_ms"), "nothing was measured"
     with pytest.raises(Unavailable):
         await primary.read("unheard of", STALE)
@@ -271,7 +271,7 @@ async def test_the_catalogue_is_seeded_by_the_primary_once() -> None:
     assert len(primary.consensus.commands) == 2
 
 
-async def test_copies_return_through_the_log_and_only_those_that_were_sold() -> None:
+async def test_a_restock_is_replicated_and_returns_only_sold_copies() -> None:
     primary = Primary()
     await primary.participant.prepare([transaction(attempt(), ("Book A", 2), ("Book A", 1))], 0)
     participant = ParticipantServicer(primary.participant)
@@ -280,7 +280,7 @@ async def test_copies_return_through_the_log_and_only_those_that_were_sold() -> 
         await participant.Compensate(request, Context())
     assert raised.value.metadata == {"reason": "not_committed"}
     await primary.participant.decide([commit(attempt())])
-    # The first answer is lost.
+    # The first request is applied, but its response is lost.
     primary.consensus.failures, primary.consensus.applied_anyway = [OutcomeUnknownError("?")], True
     with pytest.raises(Unavailable):
         await participant.Compensate(request, Context())

@@ -1,4 +1,4 @@
-"""Commands for tests, with everything that a test does not care about filled in."""
+"""Builds database commands for tests, with defaults for everything that a test does not care about."""
 
 from typing import Any
 
@@ -21,7 +21,7 @@ from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, 
 
 
 class Database(DatabaseMachine):
-    """A machine that takes commands as a test writes them. Book A has 10 copies, Book B has 2."""
+    """A state machine with a helper method for each command. It starts with 10 copies of Book A and 2 of Book B."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -44,7 +44,7 @@ class Database(DatabaseMachine):
         return self.run(DecrementStock(title, quantity, self.next_request()))
 
     def prepare(self, of: Attempt, finished_below: int = 0, **copies: int) -> Vote:
-        """Of one copy of Book A, unless `Book_B=2` or so says otherwise."""
+        """Prepares an order for one copy of Book A, or for the given copies, such as `Book_B=2`."""
         quantities = {title.replace("_", " "): quantity for title, quantity in copies.items()} or {"Book A": 1}
         (vote,) = self.run(Prepare((OrderedCopies(of, 10, quantities),), finished_below))
         return vote
@@ -54,12 +54,12 @@ class Database(DatabaseMachine):
         return acknowledgement
 
     def restock(self, of: Attempt, position: int = 10, **copies: int) -> Any:
-        """As `prepare`."""
+        """Restocks one copy of Book A, or the given copies, such as `Book_B=2`."""
         quantities = {title.replace("_", " "): quantity for title, quantity in copies.items()} or {"Book A": 1}
         return self.run(Restock(of.order_id, position, quantities))
 
     def stock(self, title: str) -> tuple[int, int, int]:
-        """Copies, of which reserved, and the version."""
+        """Returns the book's stock, its reserved copies, and the key's version."""
         entry = self.keyspace.get(stock_key(title))
         assert entry is not None
         assert isinstance(entry.value, int)

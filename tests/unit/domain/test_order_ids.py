@@ -10,7 +10,7 @@ _ids = st.binary(min_size=16, max_size=16).map(bytes.hex)
 
 
 @given(st.lists(_ids), st.lists(_ids))
-def test_it_is_a_set_that_survives_its_dump(added: list[str], others: list[str]) -> None:
+def test_it_behaves_as_a_set_after_dump_and_restore(added: list[str], others: list[str]) -> None:
     ids = OrderIds()
     for order_id in added:
         ids.add(order_id)
@@ -21,7 +21,7 @@ def test_it_is_a_set_that_survives_its_dump(added: list[str], others: list[str])
 
 
 @given(st.lists(_ids, unique=True), st.randoms(use_true_random=False))
-def test_the_order_of_adding_does_not_show(added: list[str], chance: random.Random) -> None:
+def test_the_dump_does_not_depend_on_insertion_order(added: list[str], chance: random.Random) -> None:
     one, other = OrderIds(), OrderIds()
     for order_id in added:
         one.add(order_id)

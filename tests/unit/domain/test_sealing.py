@@ -1,4 +1,4 @@
-"""What an order is delivered by, sealed with keys of the shop."""
+"""Encryption of an order's delivery details with the shop's keys."""
 
 import pytest
 
@@ -15,7 +15,7 @@ DELIVERY = Delivery(
 )
 
 
-def test_only_a_key_of_the_shop_opens_it_and_only_for_its_order() -> None:
+def test_decryption_needs_one_of_the_shops_keys_and_the_same_order_id() -> None:
     sealed = Sealer(["old key"]).seal(DELIVERY.encoded(), "order 1")
     assert b"Ada" not in sealed
     assert Delivery.decoded(Sealer(["new key", "old key"]).open(sealed, "order 1")) == DELIVERY
@@ -30,18 +30,18 @@ def test_only_a_key_of_the_shop_opens_it_and_only_for_its_order() -> None:
             Sealer(keys).open(data, order)
 
 
-def test_the_first_key_seals() -> None:
+def test_the_first_key_encrypts() -> None:
     sealed = Sealer(["new key", "old key"]).seal(b"text", "order 1")
     assert sealed != Sealer(["new key", "old key"]).seal(b"text", "order 1")
     assert Sealer(["new key"]).open(sealed, "order 1") == b"text"
 
 
-def test_a_traceback_shows_nothing_of_it() -> None:
+def test_a_traceback_shows_no_confidential_data() -> None:
     assert not any(text in repr((DELIVERY, DELIVERY.customer, DELIVERY.address)) for text in ("Ada", "ada@", "London"))
 
 
-def test_it_opens_what_the_first_version_has_sealed() -> None:
-    """The bytes are in the records of shops. If this fails, they need another version."""
+def test_data_encrypted_by_the_first_version_is_still_decrypted() -> None:
+    """Shops have stored data in this format. If this test fails, the changed format needs a new version number."""
     sealed = bytes.fromhex(GOLDEN)
     assert Delivery.decoded(Sealer(["a key of the shop"]).open(sealed, "d" * 32)) == DELIVERY
 

@@ -1,4 +1,4 @@
-"""docker/etcd.yaml puts every node that has a log onto etcd, and nobody else near it."""
+"""docker/etcd.yaml moves every node that has a log to etcd, and gives no other service access to etcd."""
 
 from pathlib import Path
 from typing import Any
@@ -16,7 +16,7 @@ def services(file: str) -> dict[str, Any]:
 
 def test_all_nodes_with_a_log_are_on_etcd_and_only_they_reach_it() -> None:
     usual, added = services("docker-compose.yaml"), services("docker/etcd.yaml")
-    # The executor of a profile is there for Bully, which keeps no log.
+    # Skip the executor that is in a Compose profile: it is only for Bully elections, which need no log.
     nodes = {
         name for name, service in usual.items() if service.get("command") in WITH_A_LOG and "profiles" not in service
     }
@@ -30,7 +30,7 @@ def test_all_nodes_with_a_log_are_on_etcd_and_only_they_reach_it() -> None:
     assert all("etcd" not in service.get("networks", []) for service in usual.values())
 
 
-def test_the_members_know_each_other_and_are_contained_as_the_others_are() -> None:
+def test_etcd_members_list_each_other_and_are_hardened_like_other_containers() -> None:
     usual, added = services("docker-compose.yaml"), services("docker/etcd.yaml")
     members = {name: service for name, service in added.items() if name not in usual}
     identities = usual["authority"]["environment"]["IDENTITIES"].split()

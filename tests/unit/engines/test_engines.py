@@ -1,4 +1,4 @@
-"""The settings choose the engine of a node, and it cannot be changed by accident."""
+"""A node's settings select its consensus engine, and the engine cannot be changed by accident."""
 
 from pathlib import Path
 
@@ -53,7 +53,7 @@ def test_old_data_without_a_file_belongs_to_raft(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("variable", BY_VARIABLE)
-def test_a_service_on_etcd_must_be_told_where_it_is(variable: str) -> None:
+def test_a_service_on_etcd_requires_endpoints(variable: str) -> None:
     config_type, environment = BY_VARIABLE[variable]
     on_etcd = {**environment, variable: "etcd"}
     with pytest.raises(ConfigError, match=f"{variable} is etcd, and ETCD_ENDPOINTS names no member"):
@@ -64,13 +64,13 @@ def test_a_service_on_etcd_must_be_told_where_it_is(variable: str) -> None:
 
 
 @pytest.mark.parametrize("variable", BY_VARIABLE)
-def test_another_engine_is_refused(variable: str) -> None:
+def test_an_unknown_engine_is_refused(variable: str) -> None:
     config_type, environment = BY_VARIABLE[variable]
     with pytest.raises(ConfigError, match=f"{variable} must be one of raft, etcd"):
         from_environment(config_type, {**environment, variable: "zookeeper"})
 
 
-def test_a_certificate_comes_with_its_key() -> None:
+def test_a_certificate_requires_its_key() -> None:
     alone = {**NODE, "ETCD_CERTIFICATE": "-----BEGIN CERTIFICATE-----"}
     with pytest.raises(ConfigError, match="ETCD_CERTIFICATE and ETCD_KEY are given together"):
         from_environment(QueueConfig, alone)

@@ -1,4 +1,4 @@
-"""A member of etcd that is of no use is left for the next."""
+"""EtcdClient fails over to the next member when one is unresponsive or cannot serve requests."""
 
 import asyncio
 import contextlib
@@ -13,12 +13,12 @@ from utils.etcd.client import EtcdClient
 from utils.etcd.errors import EtcdRefusedError, EtcdUnavailableError
 from utils.pb import etcd_pb2 as pb, etcd_pb2_grpc
 
-# Reached only when something is broken.
+# A generous timeout, which expires only if something is broken.
 TIMEOUT_S = 30.0
 
 
 class Member(etcd_pb2_grpc.KVServicer, etcd_pb2_grpc.LeaseServicer):
-    """Answers, or refuses every transaction."""
+    """A fake etcd member. If `code` is given, it fails every transaction with that status."""
 
     def __init__(self, code: grpc.StatusCode | None = None, details: str = "") -> None:
         self._code, self._details = code, details
@@ -40,7 +40,7 @@ class Member(etcd_pb2_grpc.KVServicer, etcd_pb2_grpc.LeaseServicer):
 
 
 class MuteMember(Member):
-    """Takes what holders of leases send, and never answers."""
+    """Accepts lease keep-alive requests, but never responds to them."""
 
     async def LeaseKeepAlive(self, request_iterator: Any, context: Any) -> AsyncIterator[pb.LeaseKeepAliveResponse]:
         async for _ in request_iterator:
@@ -50,7 +50,7 @@ class MuteMember(Member):
 
 @contextlib.asynccontextmanager
 async def client_of(*members: Member | None) -> AsyncIterator[EtcdClient]:
-    """None: a member that takes connections and says nothing."""
+    """None stands for a member that accepts connections but never responds."""
     async with contextlib.AsyncExitStack() as running:
         endpoints = []
         for member in members:
@@ -69,15 +69,15 @@ async def client_of(*members: Member | None) -> AsyncIterator[EtcdClient]:
         yield client
 
 
-async def test_a_lease_is_renewed_elsewhere_after_a_member_was_silent() -> None:
+async def test_a_lease_is_renewed_on_another_member_after_a_timeout() -> None:
     async with client_of(None, Member()) as client:
         with pytest.raises(EtcdUnavailableError):
             await client.keep_lease_alive(7, timeout_s=0.1)
         assert await client.keep_lease_alive(7, timeout_s=TIMEOUT_S) == 2
 
 
-async def test_a_task_that_is_cancelled_ends_even_if_etcd_is_late_at_that_moment() -> None:
-    """gRPC loses some of these cancellations. A holder would go on to extend its lease, and wait for itself."""
+async def test_a_cancellation_that_coincides_with_a_timeout_is_not_lost() -> None:
+    """gRPC swallows some of these cancellations. A node would then keep renewing its lease and never stop."""
     timeout_s, apart_s = 0.1, 0.000_2
 
     async def hold(client: EtcdClient) -> None:
@@ -96,12 +96,12 @@ async def test_a_task_that_is_cancelled_ends_even_if_etcd_is_late_at_that_moment
 
 
 @pytest.mark.parametrize("code", [grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.FAILED_PRECONDITION])
-async def test_a_learner_is_passed_by(code: grpc.StatusCode) -> None:
+async def test_a_learner_is_skipped(code: grpc.StatusCode) -> None:
     async with client_of(Member(code, "etcdserver: rpc not supported for learner"), Member()) as client:
         assert (await client.txn(pb.TxnRequest(), timeout_s=TIMEOUT_S)).succeeded
 
 
-async def test_an_etcd_without_space_says_so_and_where_help_is() -> None:
+async def test_an_out_of_space_error_points_to_the_docs() -> None:
     full = Member(grpc.StatusCode.RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")
     async with client_of(full) as client:
         with pytest.raises(EtcdRefusedError, match=r"space exceeded .*docs/engines\.md"):

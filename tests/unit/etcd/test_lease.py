@@ -1,4 +1,4 @@
-"""A lease ends for its holder before it ends in etcd, and once over it stays over."""
+"""A lease expires for its holder before it expires in etcd, and then stays expired."""
 
 import asyncio
 
@@ -12,7 +12,7 @@ GRANTED_S = 1
 
 
 class EtcdDouble:
-    """Grants and extends after `late_s` seconds; `ttl_s` is what it says then, None: nothing for as long as it may."""
+    """Responds after `late_s` seconds, and renews leases for `ttl_s`. If `ttl_s` is None, renewals time out."""
 
     def __init__(self) -> None:
         self.late_s = 0.0
@@ -30,20 +30,20 @@ class EtcdDouble:
         await asyncio.sleep(self.late_s if self.ttl_s is not None else timeout_s)
         if self.ttl_s is None:
             self.given_up += 1
-            raise EtcdUnavailableError("away")
+            raise EtcdUnavailableError("unavailable")
         return self.ttl_s
 
     async def revoke_lease(self, lease_id: int, *, timeout_s: float) -> None:
         self.revoked.append(lease_id)
         if self.ttl_s is None:
-            raise EtcdUnavailableError("away")
+            raise EtcdUnavailableError("unavailable")
 
 
 async def granted(etcd: EtcdDouble) -> Lease:
     return await Lease.grant(etcd, GRANTED_S)
 
 
-async def test_it_counts_from_before_it_was_asked_for_and_a_little_less() -> None:
+async def test_the_ttl_counts_from_the_request_and_allows_for_clock_drift() -> None:
     etcd = EtcdDouble()
     etcd.late_s = 0.3
     asked_at = asyncio.get_running_loop().time()
@@ -61,39 +61,39 @@ async def test_it_is_held_for_as_long_as_it_is_extended() -> None:
     assert not keeping.done()
     etcd.ttl_s = 0
     await asyncio.wait_for(keeping, 5)
-    assert not lease.is_held, "etcd has said that it is over"
+    assert not lease.is_held, "etcd reported that the lease expired"
 
 
-async def test_it_ends_by_itself_when_nobody_answers() -> None:
+async def test_it_expires_when_etcd_does_not_respond() -> None:
     etcd = EtcdDouble()
     lease = await granted(etcd)
     etcd.ttl_s = None
     await asyncio.wait_for(lease.keep_alive(), 5)
     assert etcd.asked >= 2, "it has been tried more than once"
-    assert etcd.given_up == etcd.asked, "the client learns that a member is silent, and leaves it"
+    assert etcd.given_up == etcd.asked, "a timeout makes the client fail over"
     assert not lease.is_held
 
 
-async def test_an_answer_that_comes_after_its_end_brings_nothing_back(monkeypatch: pytest.MonkeyPatch) -> None:
-    """As in a process that was stopped between the question and the answer."""
+async def test_a_late_response_does_not_revive_an_expired_lease(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Simulates a process that was paused between the request and the response."""
     etcd = EtcdDouble()
     lease = await granted(etcd)
     loop = asyncio.get_running_loop()
     before = loop.time
 
-    async def answer_late(lease_id: int, *, timeout_s: float) -> int:
+    async def respond_late(lease_id: int, *, timeout_s: float) -> int:
         monkeypatch.setattr(loop, "time", lambda: before() + 3_600)
         return GRANTED_S
 
-    monkeypatch.setattr(etcd, "keep_lease_alive", answer_late)
+    monkeypatch.setattr(etcd, "keep_lease_alive", respond_late)
     await lease.keep_alive()
     assert not lease.is_held
     monkeypatch.undo()
-    assert not lease.is_held, "it stays over"
+    assert not lease.is_held, "the lease stays expired"
 
 
 @pytest.mark.parametrize("ttl_s", [GRANTED_S, None])
-async def test_who_gives_it_up_does_not_hold_it_whatever_etcd_says(ttl_s: int | None) -> None:
+async def test_a_revoked_lease_is_not_held_even_if_etcd_is_unavailable(ttl_s: int | None) -> None:
     etcd = EtcdDouble()
     lease = await granted(etcd)
     etcd.ttl_s = ttl_s

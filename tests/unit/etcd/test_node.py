@@ -1,4 +1,4 @@
-"""A node on etcd without etcd."""
+"""Tests of EtcdNode that need no running etcd."""
 
 import asyncio
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Runs the tests in virtual time, so that long waits take none."""
+"""Runs the tests in virtual time, so that long waits finish instantly."""
 
 from tests.unit.order_executor.virtual_time import VirtualTimeLoop
 

@@ -1,4 +1,4 @@
-"""The queue's service with a fake consensus."""
+"""The queue's service on a fake consensus engine."""
 
 import asyncio
 from collections.abc import Coroutine
@@ -40,7 +40,7 @@ class FakeArchive(RecordStore):
 
 
 class Harness:
-    """Built inside a test's event loop."""
+    """One queue node with helper methods for its RPCs. Create it inside the test's event loop."""
 
     def __init__(self, bounds: Bounds = words.BOUNDS, archive: FakeArchive | None = None) -> None:
         self.machine = words.machine()
@@ -56,17 +56,17 @@ class Harness:
         for command in commands:
             self.consensus.apply(encode(command))
 
-    def forget(self, number: int) -> None:
-        """Moves an ended order to the archive. The queue forgets it and all that ended before."""
+    def evict(self, number: int) -> None:
+        """Moves a completed order to the archive. This also evicts all orders that were completed before it."""
         record = self.machine.record(words.order_id(number))
         assert record is not None
         self.archive.records[record.order_id] = record
-        self.commit(words.mark_recorded(record.ended_index), words.forget(record.ended_index))
+        self.commit(words.mark_recorded(record.ended_index), words.evict(record.ended_index))
 
     def lose_leadership(self) -> None:
-        """Does what the node does when it loses leadership."""
+        """Steps down, releases the claims and wakes waiting calls, as QueueNode does."""
         self.consensus.lose_leadership()
-        self.claims.forget()
+        self.claims.release_all()
         self.wakeups.wake_all()
 
     async def enqueue(self, number: int, quantity: int = 1, *, body: int = 1) -> pb.OrderRecord:
@@ -129,7 +129,7 @@ def rejected(number: int, *, epoch: int = 1) -> pb.OrderResult:
 
 
 async def started(call: Coroutine[Any, Any, Any]) -> "asyncio.Task[Any]":
-    """Starts a call, and returns its task once the call waits for something."""
+    """Starts a call, and returns its task once the call is blocked."""
     task = asyncio.create_task(call)
     for _ in range(5):
         await asyncio.sleep(0)

@@ -21,6 +21,6 @@ def test_a_node_is_configured_by_its_environment() -> None:
 
 @pytest.mark.parametrize("name", ["QUEUE_WAITING_MAX", "QUEUE_UNRECORDED_MAX", "QUEUE_RECORD_INTERVAL_MS"])
 @pytest.mark.parametrize("value", ["0", "-1", "many", "1.5"])
-def test_a_wrong_bound_is_named(name: str, value: str) -> None:
+def test_an_invalid_limit_is_reported_by_name(name: str, value: str) -> None:
     with pytest.raises(ConfigError, match=name):
         from_environment(QueueConfig, {**ENVIRONMENT, name: value})

@@ -47,7 +47,7 @@ async def test_leadership_is_confirmed_before_orders_are_handed_out() -> None:
     assert not queue.claims.held
 
 
-async def test_it_is_also_confirmed_for_an_order_that_comes_during_the_poll() -> None:
+async def test_leadership_is_also_confirmed_for_an_order_that_arrives_during_the_poll() -> None:
     queue = Harness()
     poll = await started(queue.poll(wait_ms=WAIT_MS))
     queue.consensus.majority.clear()
@@ -71,7 +71,7 @@ async def test_orders_are_chosen_after_leadership_was_confirmed() -> None:
     assert await poll == [3, 2]
 
 
-async def test_a_poll_whose_orders_end_while_leadership_is_confirmed_goes_on_waiting() -> None:
+async def test_a_poll_keeps_waiting_if_its_orders_complete_while_leadership_is_confirmed() -> None:
     queue = Harness()
     queue.commit(words.enqueue(1))
     queue.consensus.majority.clear()
@@ -106,7 +106,7 @@ async def test_a_late_duplicate_of_an_older_poll_is_healed_by_the_next_poll() ->
     queue.commit(words.enqueue(1), words.enqueue(2))
     assert await queue.poll(max_orders=1) == [1]
     waiting = await started(queue.poll(1, 2, wait_ms=WAIT_MS))
-    await queue.poll(max_orders=1)  # the first poll again; nobody reads its answer
+    await queue.poll(max_orders=1)  # a delayed duplicate of the first poll, whose response nobody reads
     assert await waiting == []
     assert await queue.poll(1, 2) == []
 
@@ -126,7 +126,7 @@ async def test_a_new_executor_takes_over_what_the_old_one_held_and_ends_its_poll
     queue.commit(words.enqueue(1), words.enqueue(2))
     assert await queue.poll(epoch=1, max_orders=2) == [1, 2]
     old = await started(queue.poll(1, 2, epoch=1, wait_ms=WAIT_MS))
-    # It recovered order 2 from its own log, and knows nothing of order 1.
+    # The new executor recovered order 2 from its decision log, but does not know about order 1.
     assert await queue.poll(2, epoch=2, executor_id="order_executor_2") == [1]
     assert await old == []
 
@@ -155,7 +155,7 @@ async def test_a_poll_that_outlives_its_leaders_term_hands_out_nothing() -> None
     queue.commit(words.enqueue(1))
     assert await poll == []
     assert not queue.claims.held
-    # The highest epoch stays known.
+    # The queue still remembers the highest epoch, and refuses a lower one.
     with pytest.raises(FailedPrecondition):
         await queue.poll(epoch=3)
 

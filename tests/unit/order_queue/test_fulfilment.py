@@ -1,4 +1,4 @@
-"""Orders are listed, marked as sent, and lose their personal data: the machine and the service."""
+"""Listing orders, marking them as shipped, and erasing personal data, in the state machine and the service."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -11,7 +11,7 @@ from order_queue import fulfilment_servicer
 from order_queue.commands import Bounds, Enqueue
 from order_queue.eraser import Eraser
 from order_queue.fulfilment_servicer import FulfilmentServicer
-from order_queue.record_store import Wanted
+from order_queue.record_store import OrderFilter
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, FakeArchive, Harness
 from utils.domain.order_record import OrderRecord
@@ -27,7 +27,7 @@ def enqueue(number: int) -> Enqueue:
 
 
 class Archive(FakeArchive):
-    async def find(self, wanted: Wanted, count: int) -> list[OrderRecord]:
+    async def find(self, wanted: OrderFilter, count: int) -> list[OrderRecord]:
         if self.failure is not None:
             raise self.failure
         found = sorted(filter(wanted.includes, self.records.values()), key=lambda record: record.position)
@@ -38,7 +38,7 @@ class Archive(FakeArchive):
 
 
 class Fulfilment(Harness):
-    """A queue in which the orders of these numbers are approved."""
+    """A queue in which the orders with the given numbers are approved."""
 
     def __init__(self, *approved: int, bounds: Bounds = words.BOUNDS) -> None:
         super().__init__(bounds, Archive())
@@ -46,7 +46,7 @@ class Fulfilment(Harness):
         self.commit(*map(enqueue, approved), words.complete(*map(words.approved, approved)))
 
     async def list(self, **wanted: Any) -> list[int]:
-        """The numbers of all orders, page by page."""
+        """Reads all pages, and returns the numbers of the listed orders."""
         found: list[int] = []
         while True:
             page = await self.fulfilment.ListOrders(pb.ListOrdersRequest(**wanted), Context())
@@ -73,7 +73,7 @@ class Fulfilment(Harness):
         return record
 
 
-async def test_of_two_who_pack_at_once_the_first_gets_the_order() -> None:
+async def test_the_first_of_two_concurrent_packers_gets_the_order() -> None:
     queue = Fulfilment(1)
     assert (await queue.send(1, "monday", "ada")).sent.packing_list == "monday"
     again = await queue.send(1, "other", "bob")
@@ -82,7 +82,7 @@ async def test_of_two_who_pack_at_once_the_first_gets_the_order() -> None:
     assert await queue.list(packing_list="monday") == [1]
 
 
-async def test_a_mark_whose_answer_was_lost_can_be_repeated() -> None:
+async def test_a_mark_whose_response_was_lost_can_be_retried() -> None:
     queue = Fulfilment(1)
     queue.consensus.failures = [OutcomeUnknownError("lost")]
     with pytest.raises(Unavailable):
@@ -90,12 +90,12 @@ async def test_a_mark_whose_answer_was_lost_can_be_repeated() -> None:
     assert (await queue.send(1)).sent.packing_list == "monday"
 
 
-async def test_a_mark_by_mistake_is_taken_back_and_the_order_is_packed_again() -> None:
+async def test_an_order_that_is_marked_as_not_shipped_is_packed_again() -> None:
     queue = Fulfilment(1)
     await queue.send(1, "monday")
     sent_index = queue.kept(1).changed_index
     assert not (await queue.unsend(1)).HasField("sent")
-    # Otherwise PostgreSQL would not take the change.
+    # `changed_index` must increase, or PostgreSQL would ignore the update.
     assert queue.kept(1).changed_index > sent_index
     assert await queue.list(packing_list="monday") == []
     assert await queue.list(to_be_sent=True) == [1]
@@ -105,7 +105,7 @@ async def test_a_mark_by_mistake_is_taken_back_and_the_order_is_packed_again() -
     assert not (await queue.unsend(1, "tuesday")).HasField("sent")
 
 
-async def test_what_cannot_be_sent_again_stays_sent() -> None:
+async def test_an_order_that_cannot_be_shipped_again_stays_marked_as_shipped() -> None:
     queue = Fulfilment(1, 2)
     for number in (1, 2):
         await queue.send(number)
@@ -118,7 +118,7 @@ async def test_what_cannot_be_sent_again_stays_sent() -> None:
         await queue.unsend(9)
 
 
-async def test_only_orders_that_are_owed_and_have_an_address_are_sent() -> None:
+async def test_only_approved_unrefunded_orders_with_an_address_are_shipped() -> None:
     queue = Fulfilment(1)
     queue.commit(enqueue(2), enqueue(3), words.complete(words.rejected(3)))
     queue.commit(words.enqueue(4), words.complete(words.approved(4)), words.request_refund(1))
@@ -132,7 +132,7 @@ async def test_only_orders_that_are_owed_and_have_an_address_are_sent() -> None:
     assert await queue.list(to_be_sent=True) == []
 
 
-async def test_an_erased_order_keeps_what_the_accounts_need() -> None:
+async def test_an_erased_order_keeps_its_accounting_data() -> None:
     queue = Fulfilment(1)
     with pytest.raises(FailedPrecondition, match="still has to be sent"):
         await queue.erase(1)
@@ -153,10 +153,10 @@ async def test_a_rejected_order_keeps_no_personal_data() -> None:
     assert SEALED not in queue.machine.snapshot()
 
 
-async def test_orders_that_only_postgresql_knows_are_sent_and_erased_as_well() -> None:
+async def test_evicted_orders_can_be_shipped_and_erased() -> None:
     queue = Fulfilment(1, 2)
-    queue.forget(1)
-    # Both ended at the same index.
+    queue.evict(1)
+    # Both orders were completed at the same log index, so both were evicted.
     queue.archive.records[words.order_id(2)] = msgspec.structs.replace(
         queue.archive.records[words.order_id(1)], order_id=words.order_id(2), position=2
     )
@@ -164,7 +164,7 @@ async def test_orders_that_only_postgresql_knows_are_sent_and_erased_as_well() -
     with pytest.raises(FailedPrecondition, match="still has to be sent"):
         await queue.erase(1)
     assert (await queue.send(1)).sent.operator == "ada"
-    # The queue knows more than PostgreSQL now.
+    # The queue's record of order 1 is now newer than PostgreSQL's, and takes precedence.
     assert await queue.list(to_be_sent=True) == [2]
     assert await queue.list() == [1, 2]
     queue.archive.failure = psycopg.OperationalError("gone")
@@ -173,10 +173,10 @@ async def test_orders_that_only_postgresql_knows_are_sent_and_erased_as_well() -
             await call
 
 
-async def test_the_log_does_not_get_again_what_is_erased() -> None:
+async def test_erasing_an_evicted_order_puts_no_personal_data_into_the_log() -> None:
     queue = Fulfilment(1)
     await queue.send(1)
-    queue.forget(1)
+    queue.evict(1)
     proposed: list[bytes] = []
     propose = queue.consensus.propose
 
@@ -203,9 +203,9 @@ async def test_pages_miss_nothing_and_repeat_nothing(
     assert await queue.list(to_be_sent=True) == [1, 2, 3, 4, 5]
 
 
-async def test_a_follower_and_a_full_queue_refuse() -> None:
+async def test_a_follower_and_a_full_queue_refuse_requests() -> None:
     queue = Fulfilment(1, bounds=Bounds(pending_max=5, unrecorded_max=1))
-    with pytest.raises(ResourceExhausted, match="full: 1 ended orders"):
+    with pytest.raises(ResourceExhausted, match="full: 1 completed orders"):
         await queue.send(1)
     queue.lose_leadership()
     for call in (queue.list(), queue.send(1), queue.erase(1)):
@@ -213,14 +213,14 @@ async def test_a_follower_and_a_full_queue_refuse() -> None:
             await call
 
 
-async def test_the_eraser_erases_old_orders_that_are_sent() -> None:
+async def test_the_eraser_erases_old_shipped_orders() -> None:
     queue = Fulfilment(1)
-    queue.forget(1)
+    queue.evict(1)
     eraser = Eraser(queue.consensus, queue.archive, queue.fulfilment, after_days=30)
     await eraser.erase_old()
-    assert queue.machine.is_forgotten(words.order_id(1))
+    assert queue.machine.is_evicted(words.order_id(1))
     await queue.send(1)
-    queue.forget(1)
+    queue.evict(1)
     await eraser.erase_old()
     assert queue.kept(1).erased_index
 

@@ -29,7 +29,7 @@ def test_removed_orders_do_not_pile_up_in_the_heap() -> None:
 
 
 def test_counting_the_orders_ahead_does_not_look_at_every_order() -> None:
-    """Thousands of customers may ask once a second, on the event loop that also sends the heartbeats."""
+    """Thousands of customers may poll once a second, on the event loop that also sends Raft's heartbeats."""
     looks = 0
 
     class Position(int):
@@ -77,7 +77,7 @@ def test_it_agrees_with_a_sorted_list(steps: list[tuple[int, bool]], count: int)
 
 
 class _StopsInside(set[str]):
-    """An empty set that blocks the thread that looks something up in it."""
+    """An empty set whose membership test blocks the calling thread."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -106,11 +106,11 @@ def test_a_call_from_another_thread_waits_for_the_lock(call: Callable[[OrderHeap
     slow = threading.Thread(target=lambda: heap.first(1, excluding=stops_inside), daemon=True)
     slow.start()
     assert stops_inside.inside.wait(timeout=30)
-    # The slow call has taken "a" from the heap, and not put it back yet.
+    # The blocked call has popped "a" from the heap, and has not pushed it back yet.
     second = threading.Thread(target=call, args=(heap,), daemon=True)
     second.start()
     second.join(timeout=0.1)
-    assert second.is_alive(), "without the lock it would end now"
+    assert second.is_alive(), "without the lock the call would have returned"
     stops_inside.go_on.set()
     slow.join(timeout=30)
     second.join(timeout=30)

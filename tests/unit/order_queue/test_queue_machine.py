@@ -8,7 +8,7 @@ from order_queue.commands import (
     Bounds,
     Command,
     Completed,
-    Forgot,
+    Evicted,
     Full,
     InArchive,
     Registered,
@@ -42,7 +42,7 @@ def test_the_first_command_for_an_order_id_wins_with_its_fingerprint(first: Comm
     assert waiting(machine) == ([order_id(1)] if registered.record.state is OrderState.PENDING else [])
 
 
-def test_orders_that_ended_at_the_same_index_are_recorded_together() -> None:
+def test_orders_completed_at_the_same_index_are_recorded_together() -> None:
     machine = words.machine()
     applied(machine, enqueue(1), enqueue(2), rejection(3), complete(approved(2), approved(1)), rejection(4))
     assert [record.order_id for record in machine.first_unrecorded(2)] == [order_id(n) for n in (3, 2, 1)]
@@ -69,11 +69,11 @@ def test_an_order_arrives_at_its_index_and_waits() -> None:
 def test_a_different_result_is_an_alarm_and_changes_nothing(other: Any) -> None:
     machine = words.machine()
     _, first, second = applied(machine, enqueue(1), complete(approved(1)), complete(other))
-    assert second == Completed((), (ResultAlarm(other, first.ended[0]),))
-    assert machine.record(order_id(1)) == first.ended[0]
+    assert second == Completed((), (ResultAlarm(other, first.records[0]),))
+    assert machine.record(order_id(1)) == first.records[0]
 
 
-def test_a_result_for_an_order_that_never_waited_is_an_alarm() -> None:
+def test_a_result_for_an_order_that_was_never_pending_is_an_alarm() -> None:
     machine = words.machine()
     first, second = applied(machine, rejection(2), complete(approved(1), rejected(2)))
     assert second.alarms == (ResultAlarm(approved(1), None), ResultAlarm(rejected(2), first.record))
@@ -90,18 +90,18 @@ def test_the_queue_is_full_at_its_bound_and_has_room_again_after_a_result() -> N
     assert again.is_new
 
 
-def test_too_many_unrecorded_ends_stop_new_orders_but_no_result() -> None:
+def test_too_many_unrecorded_orders_block_new_orders_but_not_results() -> None:
     bounds = Bounds(pending_max=100, unrecorded_max=2)
     machine = words.machine()
     applied(machine, enqueue(1, bounds=bounds), enqueue(2, bounds=bounds), rejection(3, bounds=bounds))
     result, refused = applied(machine, complete(approved(1), approved(2)), enqueue(4, bounds=bounds), start=4)
-    assert len(result.ended) == 2
-    assert refused == Full("ended orders that are not recorded yet", 2)
+    assert len(result.records) == 2
+    assert refused == Full("completed orders that are not recorded yet", 2)
     _, accepted = applied(machine, mark_recorded(4), enqueue(4, bounds=bounds), start=6)
     assert accepted.is_new
 
 
-def test_ended_orders_of_an_earlier_version_are_kept_as_this_version_writes_them() -> None:
+def test_completed_orders_from_an_earlier_version_are_re_encoded() -> None:
     """Otherwise nodes with the same state would have different snapshots."""
     machine, restored = words.machine(), words.machine()
     applied(machine, enqueue(1), complete(approved(1)))
@@ -128,12 +128,12 @@ def test_restoring_takes_little_more_memory_than_the_state() -> None:
     assert peak_bytes < 1.5 * kept_bytes
 
 
-def test_a_forgotten_order_does_not_run_again() -> None:
+def test_an_evicted_order_does_not_run_again() -> None:
     machine = words.machine()
     machine.apply(1, encode(words.enqueue(1)))
     machine.apply(2, encode(words.complete(words.approved(1))))
     machine.apply(3, encode(words.mark_recorded(2)))
-    assert machine.apply(4, encode(words.forget(2))) == Forgot(1)
+    assert machine.apply(4, encode(words.evict(2))) == Evicted(1)
     assert machine.apply(5, encode(words.enqueue(1))) == InArchive()
     assert machine.apply(6, encode(words.rejection(1))) == InArchive()
-    assert (machine.pending_count, machine.ended_count) == (0, 1)
+    assert (machine.pending_count, machine.completed_count) == (0, 1)

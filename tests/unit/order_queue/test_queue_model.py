@@ -1,4 +1,4 @@
-"""Compares the machine with a simple model. The commands come in any order, repeated and contradictory."""
+"""Compares the state machine with a simple model, under reordered, duplicated and conflicting commands."""
 
 from hypothesis import given, settings, strategies as st
 
@@ -8,7 +8,7 @@ from order_queue.commands import (
     CompleteOrders,
     CompleteRefund,
     Enqueue,
-    Forget,
+    Evict,
     MarkRecorded,
     RecordRejection,
     RequestRefund,
@@ -18,7 +18,7 @@ from tests.unit.order_queue import words
 from tests.unit.order_queue.words import (
     approved,
     enqueue,
-    forget,
+    evict,
     mark_recorded,
     order_id,
     rejected,
@@ -35,7 +35,7 @@ _commands: st.SearchStrategy[Command] = st.one_of(
     st.builds(lambda n: rejection(n, bounds=_BOUNDS), _numbers),
     st.lists(_results, min_size=1, max_size=4).map(lambda results: CompleteOrders(tuple(results))),
     st.builds(mark_recorded, st.integers(0, 60)),
-    st.builds(forget, st.integers(0, 60), st.integers(1, 4)),
+    st.builds(evict, st.integers(0, 60), st.integers(1, 4)),
     st.builds(lambda n, archived: request_refund(n, bounds=_BOUNDS, archived=archived), _numbers, st.booleans()),
     st.builds(lambda n: CompleteRefund(order_id(n), "REF"), _numbers),
 )
@@ -44,10 +44,10 @@ _commands: st.SearchStrategy[Command] = st.one_of(
 class _Model:
     def __init__(self) -> None:
         self.waiting: dict[str, tuple[int, int]] = {}
-        self.ended: dict[str, tuple[OrderState, str]] = {}
+        self.completed: dict[str, tuple[OrderState, str]] = {}
         self.unrecorded: list[tuple[int, str]] = []
-        self.forgotten: set[str] = set()
-        # Whether the refund is complete.
+        self.evicted: set[str] = set()
+        # For each order with a refund request, whether the refund is complete.
         self.refunds: dict[str, bool] = {}
         # The log index of the order's latest change.
         self.changed_at: dict[str, int] = {}
@@ -66,8 +66,8 @@ class _Model:
                         self._end(index, result.order_id, (result.state, result.confirmation_code))
             case MarkRecorded(up_to_index):
                 self.unrecorded = [entry for entry in self.unrecorded if entry[0] > up_to_index]
-            case Forget(up_to_index, orders_max):
-                self._forget(up_to_index, orders_max)
+            case Evict(up_to_index, orders_max):
+                self._evict(up_to_index, orders_max)
             case RequestRefund(refunded_id, archived=archived):
                 self._request_refund(index, refunded_id, is_archived=archived is not None)
             case CompleteRefund(refunded_id):
@@ -78,44 +78,44 @@ class _Model:
             self.refunds[refunded_id] = True
             self._change(index, refunded_id)
 
-    def _forget(self, up_to_index: int, orders_max: int) -> None:
+    def _evict(self, up_to_index: int, orders_max: int) -> None:
         recorded = [at for at in self.changed_at.items() if all(at[1] < index for index, _ in self.unrecorded)]
-        old = [ended_id for ended_id, at in recorded if at <= up_to_index]
-        for ended_id in [ended_id for ended_id in old if self.refunds.get(ended_id, True)][:orders_max]:
-            del self.ended[ended_id], self.changed_at[ended_id]
-            self.refunds.pop(ended_id, None)
-            self.forgotten.add(ended_id)
+        old = [completed_id for completed_id, at in recorded if at <= up_to_index]
+        for completed_id in [completed_id for completed_id in old if self.refunds.get(completed_id, True)][:orders_max]:
+            del self.completed[completed_id], self.changed_at[completed_id]
+            self.refunds.pop(completed_id, None)
+            self.evicted.add(completed_id)
 
     def _request_refund(self, index: int, refunded_id: str, *, is_archived: bool) -> None:
-        state, _ = self.ended.get(refunded_id, (None, ""))
-        if refunded_id in self.forgotten and is_archived:
+        state, _ = self.completed.get(refunded_id, (None, ""))
+        if refunded_id in self.evicted and is_archived:
             state = OrderState.APPROVED
         unfinished = [done for done in self.refunds.values() if not done]
         if state is OrderState.APPROVED and refunded_id not in self.refunds and len(unfinished) < 6 and self._has_room:
             self.refunds[refunded_id] = False
-            self.forgotten.discard(refunded_id)
-            self.ended.setdefault(refunded_id, (OrderState.APPROVED, ""))
+            self.evicted.discard(refunded_id)
+            self.completed.setdefault(refunded_id, (OrderState.APPROVED, ""))
             self._change(index, refunded_id)
 
     def by_priority(self) -> list[str]:
         return sorted(self.waiting, key=self.waiting.__getitem__)
 
     def _has_room_for(self, new_id: str) -> bool:
-        known = new_id in self.waiting or new_id in self.ended or new_id in self.forgotten
+        known = new_id in self.waiting or new_id in self.completed or new_id in self.evicted
         return not known and self._has_room
 
     @property
     def _has_room(self) -> bool:
         return len(self.waiting) < 6 and len(self.unrecorded) < 5
 
-    def _end(self, index: int, ended_id: str, end: tuple[OrderState, str]) -> None:
-        self.ended[ended_id] = end
-        self._change(index, ended_id)
+    def _end(self, index: int, completed_id: str, end: tuple[OrderState, str]) -> None:
+        self.completed[completed_id] = end
+        self._change(index, completed_id)
 
-    def _change(self, index: int, ended_id: str) -> None:
-        self.changed_at[ended_id] = index
-        self.unrecorded = [entry for entry in self.unrecorded if entry[1] != ended_id]
-        self.unrecorded.append((index, ended_id))
+    def _change(self, index: int, completed_id: str) -> None:
+        self.changed_at[completed_id] = index
+        self.unrecorded = [entry for entry in self.unrecorded if entry[1] != completed_id]
+        self.unrecorded.append((index, completed_id))
 
 
 @settings(max_examples=200, deadline=None)
@@ -141,15 +141,15 @@ def test_the_machine_agrees_with_its_model_and_with_a_copy_restored_on_the_way(
         assert [(r.changed_index, r.order_id) for r in machine.first_unrecorded(99)] == model.unrecorded
         unfinished = {refunded_id for refunded_id, is_done in model.refunds.items() if not is_done}
         assert {record.order_id for record in machine.unfinished_refunds(99)} == unfinished
-        assert {n for n in range(1, 13) if machine.is_forgotten(order_id(n))} == {
-            n for n in range(1, 13) if order_id(n) in model.forgotten
+        assert {n for n in range(1, 13) if machine.is_evicted(order_id(n))} == {
+            n for n in range(1, 13) if order_id(n) in model.evicted
         }
         for place, waiting_id in enumerate(by_priority):
             ahead = [other for other in by_priority[:place] if other not in excluded_ids]
             assert machine.ahead_of(waiting_id, excluding=excluded_ids) == len(ahead)
     for number in range(1, 13):
         record = machine.record(order_id(number))
-        end = model.ended.get(order_id(number))
+        end = model.completed.get(order_id(number))
         if record is None or not record.ended_index:
             assert end is None
             assert (record is not None) == (order_id(number) in model.waiting)

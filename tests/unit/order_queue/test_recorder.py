@@ -1,4 +1,4 @@
-"""When ended orders are written and marked. tests/integration/order_queue tests the rows in a real PostgreSQL."""
+"""When the recorder writes, marks and evicts completed orders. tests/integration/order_queue uses a real PostgreSQL."""
 
 import asyncio
 import contextlib
@@ -10,7 +10,7 @@ import structlog
 
 from order_queue.commands import Bounds
 from order_queue.record_store import RecordStore
-from order_queue.recorder import BATCH_MAX, FORGOTTEN_MAX, OrderRecorder
+from order_queue.recorder import BATCH_MAX, EVICT_BATCH_MAX, OrderRecorder
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Harness
@@ -22,13 +22,13 @@ KEYS_REMEMBERED_S = 0.0
 
 
 class FakeStore(RecordStore):
-    """Keeps the ids of the records that it is given. Raises the `failures` first, one at each write."""
+    """Keeps the ids of the written records. Each write first raises the next of the `failures`, if there is one."""
 
     def __init__(self) -> None:
         self.batches: list[list[str]] = []
         self.failures: list[Exception] = []
         self.closed = 0
-        # What `recorded_before` returns.
+        # The return value of `recorded_before`.
         self.old_up_to = 0
         self.tried = asyncio.Event()
 
@@ -73,7 +73,7 @@ async def recording(
         assert task.cancelled() or task.exception() is None
 
 
-async def test_ended_orders_are_written_in_order_and_marked() -> None:
+async def test_completed_orders_are_written_in_order_and_marked() -> None:
     queue, store = Harness(), FakeStore()
     queue.commit(words.enqueue(1), words.enqueue(2), words.rejection(3))
     async with recording(queue, store):
@@ -84,7 +84,7 @@ async def test_ended_orders_are_written_in_order_and_marked() -> None:
     assert store.closed == 1
 
 
-async def test_orders_that_end_together_are_written_together() -> None:
+async def test_orders_that_complete_together_are_written_together() -> None:
     queue, store = Harness(), FakeStore()
     async with recording(queue, store, interval_s=0.05):
         await asyncio.sleep(0)
@@ -95,7 +95,7 @@ async def test_orders_that_end_together_are_written_together() -> None:
     assert [len(batch) for batch in store.batches] == [20]
 
 
-async def test_orders_that_end_while_others_are_written_wait_for_each_other() -> None:
+async def test_orders_that_complete_during_a_write_are_batched() -> None:
     queue = Harness()
 
     class BusyStore(FakeStore):
@@ -122,7 +122,7 @@ async def test_a_backlog_is_written_in_bounded_batches() -> None:
 
 
 @pytest.mark.parametrize("failure", [psycopg.OperationalError("gone"), OSError("no route"), TimeoutError()], ids=type)
-async def test_without_postgresql_nothing_is_marked_until_it_is_back(failure: Exception) -> None:
+async def test_nothing_is_marked_until_postgresql_recovers(failure: Exception) -> None:
     queue, store = Harness(), FakeStore()
     queue.commit(words.rejection(1))
     store.failures = [failure] * 4
@@ -144,7 +144,7 @@ async def test_orders_that_were_written_but_not_marked_are_written_again() -> No
     assert store.order_ids == [words.order_id(1)] * 2
 
 
-async def test_only_the_leader_writes_and_a_new_leader_goes_on() -> None:
+async def test_only_the_leader_writes_and_a_new_leader_resumes() -> None:
     queue, store = Harness(), FakeStore()
     queue.lose_leadership()
     async with recording(queue, store):
@@ -158,27 +158,27 @@ async def test_only_the_leader_writes_and_a_new_leader_goes_on() -> None:
     assert store.order_ids == [words.order_id(1)]
 
 
-async def test_old_orders_are_forgotten_in_bounded_batches() -> None:
+async def test_old_orders_are_evicted_in_bounded_batches() -> None:
     queue, store = Harness(), FakeStore()
     bounds = Bounds(pending_max=9, unrecorded_max=9_999)
-    queue.commit(*(words.rejection(number, bounds=bounds) for number in range(FORGOTTEN_MAX + 1)))
-    store.old_up_to = FORGOTTEN_MAX + 1
+    queue.commit(*(words.rejection(number, bounds=bounds) for number in range(EVICT_BATCH_MAX + 1)))
+    store.old_up_to = EVICT_BATCH_MAX + 1
     async with recording(queue, store):
-        await eventually_async(lambda: queue.machine.is_forgotten(words.order_id(0)), "the order is evicted")
+        await eventually_async(lambda: queue.machine.is_evicted(words.order_id(0)), "the order is evicted")
         queue.commit(words.rejection(5_000))
         await eventually_async(
-            lambda: queue.machine.is_forgotten(words.order_id(FORGOTTEN_MAX)), "the order is evicted"
+            lambda: queue.machine.is_evicted(words.order_id(EVICT_BATCH_MAX)), "the order is evicted"
         )
-    assert not queue.machine.is_forgotten(words.order_id(5_000))
-    assert queue.machine.ended_count == FORGOTTEN_MAX + 2
+    assert not queue.machine.is_evicted(words.order_id(5_000))
+    assert queue.machine.completed_count == EVICT_BATCH_MAX + 2
 
 
-async def test_the_oldest_orders_are_forgotten_when_there_are_too_many() -> None:
+async def test_the_oldest_orders_are_evicted_when_there_are_too_many() -> None:
     queue, store = Harness(), FakeStore()
     queue.commit(*(words.rejection(number) for number in range(8)))
     async with recording(queue, store, remembered_max=5):
         await eventually_async(lambda: queue.machine.remembered_count == 5, "the oldest orders are evicted")
-        assert [queue.machine.is_forgotten(words.order_id(number)) for number in range(8)] == [True] * 3 + [False] * 5
+        assert [queue.machine.is_evicted(words.order_id(number)) for number in range(8)] == [True] * 3 + [False] * 5
         store.failures = [psycopg.OperationalError("gone")] * 2
         queue.commit(*(words.rejection(number) for number in range(8, 12)))
         await eventually_async(lambda: len(store.failures) == 1, "a write has failed")
@@ -189,10 +189,10 @@ async def test_the_oldest_orders_are_forgotten_when_there_are_too_many() -> None
 async def test_orders_are_recorded_also_when_their_age_cannot_be_read() -> None:
     queue, store = Harness(), FakeStore()
 
-    async def away(age_s: float) -> int:
+    async def unavailable(age_s: float) -> int:
         raise psycopg.OperationalError("gone")
 
-    store.recorded_before = away
+    store.recorded_before = unavailable
     queue.commit(words.rejection(1))
     async with recording(queue, store):
         await eventually_async(lambda: queue.machine.unrecorded_count == 0, "all orders are recorded")

@@ -1,4 +1,4 @@
-"""Refunds in the machine, in the service and in the recorder."""
+"""Refunds in the state machine, the service and the recorder."""
 
 from typing import Any
 
@@ -62,7 +62,7 @@ def test_a_refund_is_completed_once() -> None:
 def test_refunds_are_bounded() -> None:
     machine = approved_orders(1, 2, 3)
     bounds = Bounds(pending_max=1, unrecorded_max=3)
-    assert apply(machine, request_refund(1, bounds=bounds)) == [Full("ended orders that are not recorded yet", 3)]
+    assert apply(machine, request_refund(1, bounds=bounds)) == [Full("completed orders that are not recorded yet", 3)]
     _, first, second = apply(
         machine, words.mark_recorded(4), request_refund(1, bounds=bounds), request_refund(2, bounds=bounds)
     )
@@ -70,16 +70,16 @@ def test_refunds_are_bounded() -> None:
     assert second == Full("unfinished refunds", 1)
 
 
-def test_a_refund_is_forgotten_only_when_postgresql_has_its_end() -> None:
+def test_a_refunded_order_is_evicted_only_after_postgresql_has_the_completed_refund() -> None:
     machine = approved_orders(1, 2)
-    apply(machine, request_refund(1), words.mark_recorded(4), words.forget(99))
-    assert machine.is_forgotten(words.order_id(2))
-    assert unfinished(machine) == [1], "an unfinished refund was forgotten"
-    (_, forgot) = apply(machine, completion(1), words.forget(99))
-    assert forgot.orders == 0
-    (_, kept, gone) = apply(machine, words.mark_recorded(7), words.forget(6), words.forget(7))
+    apply(machine, request_refund(1), words.mark_recorded(4), words.evict(99))
+    assert machine.is_evicted(words.order_id(2))
+    assert unfinished(machine) == [1], "an unfinished refund was evicted"
+    (_, evicted) = apply(machine, completion(1), words.evict(99))
+    assert evicted.orders == 0
+    (_, kept, gone) = apply(machine, words.mark_recorded(7), words.evict(6), words.evict(7))
     assert (kept.orders, gone.orders) == (0, 1)
-    assert machine.is_forgotten(words.order_id(1))
+    assert machine.is_evicted(words.order_id(1))
     assert apply(machine, completion(1)) == [RefundCompleted(words.order_id(1), is_new=False, is_alarm=False)]
 
 
@@ -93,7 +93,7 @@ def test_a_restored_machine_knows_its_refunds() -> None:
     assert copy.first_unrecorded(9) == machine.first_unrecorded(9)
 
 
-# The service
+# Tests of RefundService
 
 
 class RefundHarness(Harness):
@@ -190,7 +190,7 @@ async def test_a_malformed_request_does_not_reach_the_log(fields: dict[str, Any]
     assert queue.consensus.status.last_applied == index
 
 
-async def test_a_follower_sends_everybody_to_the_leader_also_while_they_wait() -> None:
+async def test_a_follower_redirects_new_and_waiting_calls() -> None:
     queue = queue_with_approved(1, 2)
     asking = await started(queue.request(1, wait_ms=WAIT_MS))
     polling = await started(queue.poll_refunds(1, wait_ms=WAIT_MS))
@@ -200,9 +200,9 @@ async def test_a_follower_sends_everybody_to_the_leader_also_while_they_wait() -
             await call
 
 
-async def test_an_order_that_only_postgresql_knows_is_refunded_if_postgresql_answers() -> None:
+async def test_an_evicted_order_is_refunded_if_postgresql_is_available() -> None:
     queue = queue_with_approved(1, 2)
-    queue.forget(1)
+    queue.evict(1)
     before = queue.machine.snapshot()
     queue.archive.failure = psycopg.OperationalError("gone")
     with pytest.raises(Unavailable, match="PostgreSQL cannot return"):
@@ -216,7 +216,7 @@ async def test_an_order_that_only_postgresql_knows_is_refunded_if_postgresql_ans
 async def test_a_full_queue_takes_no_refund() -> None:
     queue = RefundHarness(Bounds(pending_max=5, unrecorded_max=1))
     queue.commit(words.enqueue(1), words.complete(words.approved(1)))
-    with pytest.raises(ResourceExhausted, match="full: 1 ended orders"):
+    with pytest.raises(ResourceExhausted, match="full: 1 completed orders"):
         await queue.request(1)
 
 

@@ -1,4 +1,4 @@
-"""Enqueue, RecordRejection, GetOrder, Complete, GetQueueStats."""
+"""The queue's Enqueue, RecordRejection, GetOrder, Complete and GetQueueStats methods."""
 
 import asyncio
 from typing import Any
@@ -8,7 +8,7 @@ import pytest
 import structlog
 
 from order_queue.commands import Bounds
-from order_queue.wakeups import end_of
+from order_queue.wakeups import completion_of
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import (
     WAIT_MS,
@@ -26,7 +26,7 @@ from utils.raft.errors import OutcomeUnknownError
 from utils.rpc.errors import NotFound, NotLeader, ResourceExhausted, Unavailable
 
 
-async def test_enqueue_answers_the_record_that_won() -> None:
+async def test_enqueue_returns_the_first_record_of_an_order() -> None:
     queue = Harness()
     first = await queue.enqueue(1, 3, body=7)
     assert first == pb.OrderRecord(
@@ -40,7 +40,7 @@ async def test_enqueue_answers_the_record_that_won() -> None:
     assert await queue.enqueue(1, 9, body=8) == first
 
 
-async def test_a_rejection_is_kept_and_answers_a_later_enqueue() -> None:
+async def test_a_later_enqueue_returns_the_stored_rejection() -> None:
     queue = Harness()
     record = (await queue.servicer.RecordRejection(rejection_request(1), Context())).record
     assert record.state == pb.OrderRecord.STATE_REJECTED
@@ -59,7 +59,7 @@ async def test_a_full_queue_refuses_new_orders_before_they_reach_the_log_and_kno
     assert await queue.enqueue(1) == first
 
 
-async def test_a_queue_that_fills_up_while_the_proposal_travels_refuses_too() -> None:
+async def test_a_queue_that_fills_up_while_the_proposal_is_in_flight_refuses_too() -> None:
     queue = Harness(Bounds(pending_max=1, unrecorded_max=10))
     filler = words.enqueue(9, bounds=Bounds(pending_max=1, unrecorded_max=10))
     travelling = queue.consensus.propose
@@ -103,7 +103,7 @@ async def test_a_follower_redirects_everything_that_needs_the_leader() -> None:
         assert redirect.value.leader_address == queue.consensus.status.leader_address
 
 
-async def test_only_a_confirmed_leader_says_pending_or_unknown_but_any_node_knows_an_end() -> None:
+async def test_only_a_confirmed_leader_reports_pending_or_unknown_but_any_node_reports_completed() -> None:
     queue = Harness()
     queue.commit(words.enqueue(1), words.enqueue(2))
     await queue.complete(approved(2))
@@ -118,7 +118,7 @@ async def test_only_a_confirmed_leader_says_pending_or_unknown_but_any_node_know
     assert (await queue.get(2)).state == pb.OrderRecord.STATE_APPROVED
 
 
-async def test_a_waiting_caller_gets_the_end_of_an_order_at_once() -> None:
+async def test_a_waiting_caller_is_woken_as_soon_as_its_order_completes() -> None:
     queue = Harness()
     queue.commit(words.enqueue(1), words.enqueue(2))
     calls = [await started(queue.get(1, WAIT_MS)) for _ in range(3)]
@@ -128,7 +128,7 @@ async def test_a_waiting_caller_gets_the_end_of_an_order_at_once() -> None:
     assert {(await call).state for call in calls} == {pb.OrderRecord.STATE_APPROVED}
 
 
-async def test_an_enqueue_may_wait_for_the_end_of_its_order() -> None:
+async def test_an_enqueue_may_wait_for_its_order_to_complete() -> None:
     queue = Harness()
     request = enqueue_request(1)
     request.wait_ms = WAIT_MS
@@ -141,7 +141,7 @@ async def test_an_enqueue_may_wait_for_the_end_of_its_order() -> None:
     assert (await queue.servicer.Enqueue(request, Context())).record.state == pb.OrderRecord.STATE_PENDING
 
 
-async def test_an_accepted_order_is_answered_also_if_its_leader_is_deposed_while_it_waits() -> None:
+async def test_an_enqueue_succeeds_even_if_the_leader_is_deposed_while_it_waits() -> None:
     queue = Harness()
     request = enqueue_request(1)
     request.wait_ms = WAIT_MS
@@ -150,7 +150,7 @@ async def test_an_accepted_order_is_answered_also_if_its_leader_is_deposed_while
     assert (await enqueued).record.state == pb.OrderRecord.STATE_PENDING
 
 
-async def test_an_answer_that_may_be_stale_needs_no_majority() -> None:
+async def test_a_read_that_may_be_stale_needs_no_majority() -> None:
     queue = Harness()
     queue.commit(words.enqueue(1))
     queue.consensus.majority.clear()
@@ -163,11 +163,11 @@ async def test_an_answer_that_may_be_stale_needs_no_majority() -> None:
         await queue.servicer.GetOrder(request, Context())
 
 
-async def test_a_wait_without_an_end_answers_pending() -> None:
+async def test_a_wait_that_times_out_returns_pending() -> None:
     queue = Harness()
     queue.commit(words.enqueue(1))
     assert (await queue.get(1, wait_ms=30)).state == pb.OrderRecord.STATE_PENDING
-    # The caller's own patience is shorter than the wait that it asks for.
+    # The caller's deadline is shorter than the wait that it requests.
     assert (await queue.get(1, WAIT_MS, timeout_s=1.03)).state == pb.OrderRecord.STATE_PENDING
 
 
@@ -178,16 +178,16 @@ async def test_waiting_leaves_nothing_behind() -> None:
     await queue.get(1, wait_ms=1)
     call.cancel()
     await asyncio.wait((call,))
-    assert not queue.wakeups.is_awaited(end_of(words.order_id(1)))
+    assert not queue.wakeups.is_awaited(completion_of(words.order_id(1)))
 
 
-async def test_a_different_result_is_answered_as_success_and_raises_an_alarm() -> None:
+async def test_a_conflicting_result_returns_success_and_raises_an_alarm() -> None:
     queue = Harness()
     queue.commit(words.enqueue(1))
     with structlog.testing.capture_logs() as logs:
         await queue.complete(approved(1))
         await queue.complete(approved(1, epoch=2))
-        assert [entry["log_level"] for entry in logs] == ["info"], "the same may come again"
+        assert [entry["log_level"] for entry in logs] == ["info"], "a retry is not an alarm"
         await queue.complete(rejected(1, epoch=2), approved(2, epoch=2))
     assert [(entry["log_level"], entry["order_id"], entry["state_kept"]) for entry in logs[1:]] == [
         ("error", words.order_id(1), "approved"),
@@ -216,54 +216,54 @@ async def test_a_pending_order_says_how_many_come_before_it() -> None:
     assert await queue.orders_ahead(2) is None
 
 
-async def test_an_order_that_is_forgotten_is_answered_from_the_archive() -> None:
+async def test_an_evicted_order_is_served_from_the_archive() -> None:
     queue = Harness()
     first = await queue.enqueue(1)
     await queue.complete(approved(1))
-    ended = await queue.get(1)
-    queue.forget(1)
-    assert await queue.get(1) == await queue.enqueue(1) == ended
+    completed = await queue.get(1)
+    queue.evict(1)
+    assert await queue.get(1) == await queue.enqueue(1) == completed
     rejection = await queue.servicer.RecordRejection(rejection_request(1), Context())
-    assert (rejection.record, ended.fingerprint) == (ended, first.fingerprint)
+    assert (rejection.record, completed.fingerprint) == (completed, first.fingerprint)
     assert queue.machine.pending_count == 0
-    # A follower answers it, too.
+    # A follower also serves the evicted order from the archive.
     queue.lose_leadership()
-    assert await queue.get(1) == ended
+    assert await queue.get(1) == completed
 
 
-async def test_an_order_that_is_forgotten_while_leadership_is_confirmed_is_not_unknown() -> None:
-    """A restarted leader applies old entries while its leadership is confirmed."""
+async def test_an_order_evicted_while_leadership_is_confirmed_is_still_found() -> None:
+    """A restarted leader replays old log entries, including evictions, while it confirms its leadership."""
     queue = Harness()
     queue.consensus.majority.clear()
     call = await started(queue.get(1))
     queue.commit(words.enqueue(1), words.complete(words.approved(1)))
-    queue.forget(1)
+    queue.evict(1)
     queue.consensus.majority.set()
     assert (await call).state == pb.OrderRecord.STATE_APPROVED
 
 
 @pytest.mark.parametrize("failure", [psycopg.OperationalError("gone"), OSError("no route"), TimeoutError(), None])
-async def test_without_its_archive_a_forgotten_order_is_neither_run_again_nor_unknown(
+async def test_without_its_archive_an_evicted_order_is_neither_run_again_nor_unknown(
     failure: Exception | None,
 ) -> None:
     queue = Harness()
     await queue.enqueue(1)
     await queue.complete(approved(1))
-    queue.forget(1)
+    queue.evict(1)
     queue.archive.failure = failure
     queue.archive.records.clear()
     for ask in (queue.get, queue.enqueue):
-        with pytest.raises(Unavailable, match="ended long ago"):
+        with pytest.raises(Unavailable, match="was evicted"):
             await ask(1)
     assert queue.machine.pending_count == 0
 
 
-async def test_a_late_result_of_a_forgotten_order_changes_nothing_and_alarms_nobody() -> None:
+async def test_a_late_result_for_an_evicted_order_is_ignored_without_an_alarm() -> None:
     queue = Harness()
     await queue.enqueue(1)
     await queue.complete(approved(1))
-    queue.forget(1)
+    queue.evict(1)
     with structlog.testing.capture_logs() as logs:
         await queue.complete(approved(1))
     assert logs == []
-    assert queue.machine.ended_count == 1
+    assert queue.machine.completed_count == 1

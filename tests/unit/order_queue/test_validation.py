@@ -175,5 +175,5 @@ async def test_a_wrong_poll_is_refused(fields: dict[str, Any], named: str) -> No
         await servicer.Dequeue(pb.DequeueRequest(**{**good, **fields}), Context())
 
 
-def test_a_poll_gets_no_more_than_one_answer_can_carry() -> None:
+def test_a_poll_gets_no_more_orders_than_fit_into_one_response() -> None:
     assert validation.handed_out_max("max_orders", 10**6) == validation.HANDED_OUT_MAX

@@ -1,6 +1,6 @@
-"""Makes orders, results and commands from the few values that matter to a test."""
+"""Builds orders, results and commands from the few values that matter to a test."""
 
-from order_queue.commands import Bounds, CompleteOrders, Enqueue, Forget, MarkRecorded, RecordRejection, RequestRefund
+from order_queue.commands import Bounds, CompleteOrders, Enqueue, Evict, MarkRecorded, RecordRejection, RequestRefund
 from order_queue.queue_machine import QueueMachine
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
 from utils.domain.order_record import OrderRecord, OrderResult, OrderState
@@ -61,14 +61,14 @@ def mark_recorded(up_to_index: int) -> MarkRecorded:
     return MarkRecorded(up_to_index)
 
 
-def forget(up_to_index: int, orders_max: int = 100) -> Forget:
-    return Forget(up_to_index, orders_max)
+def evict(up_to_index: int, orders_max: int = 100) -> Evict:
+    return Evict(up_to_index, orders_max)
 
 
 def request_refund(
     number: int, *, restock: bool = True, bounds: Bounds = BOUNDS, archived: bool = False
 ) -> RequestRefund:
-    """With `archived`, the request carries the record from PostgreSQL: the order was approved."""
+    """With `archived`, the request carries an approved order's record, as if read from PostgreSQL."""
     known = OrderRecord(order_id(number), OrderState.APPROVED, 1, fingerprint(1), order=order(number), ended_index=1)
     at_ms = 1_900_000_000_000
     return RequestRefund(
