@@ -1,8 +1,8 @@
-"""Everything that the bookstore does differently on Linux and on macOS. docs/operations.md lists the effects.
+"""Everything that differs between Linux and macOS. docs/operations.md lists the effects.
 
-No other module of the product asks which system it runs on. Checks are written as `sys.platform == ...`, so that
-`mypy --platform darwin` finds a call that macOS lacks. They also look for the call itself, because some builds of
-Python for Linux lack it, too.
+No other product module checks the platform. Checks are written as `sys.platform == ...`, so that `mypy --platform
+darwin` detects calls that macOS lacks. They also use `hasattr`, because some Linux builds of Python lack those calls
+too.
 """
 
 import contextlib
@@ -19,7 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-# macOS starts a process with a limit of 256 open files. This is enough for every process but the orchestrator.
+# The open-file limit that every process except the orchestrator needs. The default on macOS is only 256.
 OPEN_FILES: Final = 1024
 
 # OPEN_MAX. macOS may refuse a higher soft limit, even if it reports no hard limit.
@@ -36,12 +36,12 @@ def is_linux() -> bool:
 def sync(descriptor: int) -> None:
     """Makes a file or a directory durable, even across a power cut. Raises OSError."""
     if sys.platform == "darwin":
-        # There, fsync leaves the data in the drive's volatile cache.
+        # On macOS, fsync leaves the data in the drive's volatile cache.
         try:
             fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
         except OSError as error:
-            # Some file systems, such as SMB, lack F_FULLFSYNC. After any other error, a second sync could report
-            # success for data that is lost.
+            # Fall back to fsync only if the file system (such as SMB) lacks F_FULLFSYNC. After an I/O error, a second
+            # sync could report success for lost data.
             if error.errno not in _UNSUPPORTED:
                 raise
             os.fsync(descriptor)
@@ -50,7 +50,7 @@ def sync(descriptor: int) -> None:
 
 
 def sync_data(descriptor: int) -> None:
-    """Like `sync`, but may leave out metadata that no reader needs, such as times."""
+    """Like `sync`, but may skip metadata that is not needed to read the data, such as timestamps."""
     if sys.platform == "linux" and hasattr(os, "fdatasync"):
         os.fdatasync(descriptor)
     else:
@@ -58,15 +58,15 @@ def sync_data(descriptor: int) -> None:
 
 
 def drop_page_cache(descriptor: int) -> None:
-    """Makes the next read of a synced file come from the disk. It does nothing on macOS, which lacks posix_fadvise."""
+    """Evicts a synced file from the page cache. Does nothing on macOS, which lacks posix_fadvise."""
     if sys.platform == "linux" and hasattr(os, "posix_fadvise"):
         os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def cut_beginning(descriptor: int, length: int) -> bool:
-    """Atomically removes the first `length` bytes of a file. Returns False if the file system cannot do it.
+    """Atomically removes the first `length` bytes of a file. Returns False if the file system cannot do that.
 
-    ext4 and XFS can, for a multiple of their block size.
+    ext4 and XFS support it if `length` is a multiple of the block size.
     """
     if not is_linux():
         return False
@@ -75,7 +75,7 @@ def cut_beginning(descriptor: int, length: int) -> bool:
 
 
 def allow_open_files(count: int = OPEN_FILES) -> None:
-    """Raises the limit to `count`, or as far as this process is allowed to. Children inherit it."""
+    """Raises the soft limit on open files to `count`, or as far as allowed. Child processes inherit it."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = count if hard == resource.RLIM_INFINITY else min(count, hard)
     if sys.platform == "darwin":
@@ -85,12 +85,12 @@ def allow_open_files(count: int = OPEN_FILES) -> None:
 
 
 def set_send_timeout(port: int, timeout_s: float) -> bool:
-    """Has the kernel close each connection to this process's `port` whose peer accepts no data for `timeout_s`.
+    """Makes the kernel close connections to this process's `port` whose peer accepts no data for `timeout_s`.
 
-    Connections inherit the timeout from the listening socket. Returns False if there is no such socket yet.
+    Connections inherit the timeout from the listening socket. Returns False if that socket does not exist yet.
 
-    Raises NotImplementedError on macOS. It has PERSIST_TIMEOUT and TCP_RXT_CONNDROPTIME in place of TCP_USER_TIMEOUT,
-    but accepted connections do not inherit them.
+    Raises NotImplementedError on macOS, where accepted connections do not inherit the equivalents of TCP_USER_TIMEOUT
+    (PERSIST_TIMEOUT and TCP_RXT_CONNDROPTIME).
     """
     if sys.platform == "linux" and hasattr(socket, "TCP_USER_TIMEOUT"):
         if (listening := _listening(port)) is None:
@@ -104,7 +104,7 @@ def set_send_timeout(port: int, timeout_s: float) -> bool:
 def _listening(port: int) -> socket.socket | None:
     """Returns a duplicate of this process's socket that listens on the port, or None. It works on Linux only."""
     for file in Path("/proc/self/fd").iterdir():
-        # The file may have been closed since.
+        # The descriptor may have been closed since the directory was listed.
         with contextlib.suppress(OSError):
             if not str(file.readlink()).startswith("socket:"):
                 continue
@@ -121,29 +121,29 @@ def why_no_packet_loss() -> str:
 
 
 def open_pidfd(pid: int) -> int:
-    """Returns a descriptor that refers to the process. Raises OSError, always so on macOS."""
+    """Returns a file descriptor for the process. Raises OSError on failure, and always on macOS."""
     if sys.platform == "linux" and hasattr(os, "pidfd_open"):
         return os.pidfd_open(pid)
     raise OSError(errno.ENOSYS, "only Linux has pidfd_open")
 
 
 def die_with_parent() -> None:
-    """Runs in the child, as `preexec_fn`. Linux then kills it when its parent dies. See also `killed_if_orphaned`."""
+    """A `preexec_fn` that makes Linux kill the child when its parent dies. For macOS, see `killed_if_orphaned`."""
     if is_linux():
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
 @contextlib.contextmanager
 def killed_if_orphaned(pid: int) -> Iterator[None]:
-    """Runs in the parent. If it dies within the block, its child `pid` is killed. Linux has `die_with_parent` for that.
+    """Kills the child `pid` if this process dies inside the block. On Linux, `die_with_parent` does that instead.
 
-    macOS has no parent-death signal. There, a shell waits for the end of a pipe that only this process holds open.
+    macOS has no parent-death signal, so a watchdog shell waits for EOF on a pipe that only this process holds open.
     """
     if is_linux():
         yield
         return
     command = ("/bin/sh", "-c", 'read -r _; kill -KILL "$0"', str(pid))
-    # In a session of its own, Ctrl-C does not reach it.
+    # Start a new session, so that Ctrl-C does not kill the watchdog.
     with subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True) as watchdog:
         try:
             yield
@@ -153,16 +153,16 @@ def killed_if_orphaned(pid: int) -> Iterator[None]:
 
 
 def set_session_niceness(niceness: int) -> None:
-    """Linux may share the CPU between sessions first (autogroups). A process's niceness then counts only within one."""
+    """Sets the niceness of this session's Linux autogroup. A process's own niceness counts only within its group."""
     if is_linux():
         with contextlib.suppress(OSError):
             Path("/proc/self/autogroup").write_text(str(niceness))
 
 
 def not_as_root() -> tuple[str, ...]:
-    """Returns a prefix for a command that refuses to run as root. Raises PermissionError for root on macOS.
+    """Returns a prefix that lets root run a command that refuses root. Raises PermissionError for root on macOS.
 
-    Root runs the command in a user namespace, where another user owns root's files. The namespace resets the
+    The command runs in a user namespace that maps root to an unprivileged user. Entering the namespace resets the
     parent-death signal, so `setpriv` sets it again.
     """
     if os.geteuid() != 0:

@@ -1,1 +1,1 @@
-"""The certificates that prove the identity of each process, and the calls that each may make. See README.md."""
+"""Process certificates for mutual TLS, and the permissions for each RPC. See README.md."""

@@ -1,8 +1,8 @@
 """The commands of the certificate authority. utils/identity/config.py lists their environment variables.
 
-python -m utils.identity issue      gives a certificate to each process that has none or an old one
+python -m utils.identity issue      issues each certificate that is missing or due for renewal
 python -m utils.identity keep       repeats `issue` until SIGTERM or SIGINT
-python -m utils.identity replace    makes a new authority, which takes over by itself
+python -m utils.identity replace    creates a new authority, which starts signing after the overlap period
 python -m utils.identity show DIR   shows the owner of the certificate in DIR and how long it is valid
 """
 
@@ -55,7 +55,7 @@ def _issue(authorities: Authorities, config: AuthorityConfig) -> None:
 
 
 def _keep(authorities: Authorities, config: AuthorityConfig) -> None:
-    """A certificate is due for half of its lifetime. This looks several times within that half."""
+    """Renews certificates until signalled, checking several times in the second half of a certificate's lifetime."""
     stopping = threading.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: stopping.set())
@@ -69,7 +69,7 @@ def _show(directory: Path) -> None:
     left = certificate.not_after - datetime.now(UTC)
     print(f"{certificate.identity.uri}, at {', '.join(sorted(certificate.hosts))}, valid for {left}")
     if left < (certificate.not_after - certificate.not_before) / 4:
-        sys.exit("its renewal is late: does the authority run?")
+        sys.exit("the certificate's renewal is overdue: is `python -m utils.identity keep` running?")
 
 
 if __name__ == "__main__":

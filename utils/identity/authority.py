@@ -1,8 +1,8 @@
-"""The certificate authority of one system, in a directory that no service can read.
+"""The certificate authority (CA) of a deployment, stored in a directory that no service can read.
 
-It is replaced without a gap. All processes trust a new authority from the next distribution on, and it signs only
-`overlap` later. They trust the old one until the last certificate that it signed has expired. Which authority signs and
-which are trusted depends only on their certificates, so an interrupted run leaves nothing half done.
+The CA rotates without downtime. Processes trust a new CA from the next distribution on, but it starts signing only
+`overlap` later. The old CA stays trusted until the last certificate it signed has expired. All of this is derived from
+the CA certificates alone, so an interrupted run leaves no inconsistent state.
 """
 
 import fcntl
@@ -30,7 +30,7 @@ from utils.identity.spiffe import TRUST_DOMAIN, Identity
 LIFETIME = timedelta(hours=24)
 OVERLAP = timedelta(hours=1)
 AUTHORITY_LIFETIME = timedelta(days=365)
-# The clocks of two machines may differ by so much.
+# The tolerated clock skew between machines.
 SKEW = timedelta(minutes=5)
 
 
@@ -48,7 +48,7 @@ class Authority:
 
     @property
     def name(self) -> str:
-        """The issuer in the certificates that it signs."""
+        """The issuer name in the certificates that this CA signs."""
         return self.certificate.subject.rfc4514_string()
 
     @property
@@ -63,7 +63,7 @@ class Issued:
 
 
 class Authorities:
-    """The signing authority, older ones that are still trusted, and perhaps the next one."""
+    """The current CA, older CAs that are still trusted, and the next CA if a rotation has begun."""
 
     def __init__(
         self,
@@ -73,7 +73,7 @@ class Authorities:
         overlap: timedelta = OVERLAP,
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
     ) -> None:
-        """`lifetime` is that of issued certificates. `overlap` is how long a new authority waits before it signs."""
+        """`lifetime` applies to issued certificates. `overlap` is how long a new CA is trusted before it signs."""
         self._directory = directory
         self.overlap = overlap
         self.now = now
@@ -88,7 +88,7 @@ class Authorities:
             yield
 
     def refresh(self) -> None:
-        """Makes the first authority, makes each next one in time, and deletes those that are not trusted."""
+        """Creates a CA if there is none or the newest is near expiry, and deletes CAs that are no longer trusted."""
         trusted = self._trusted()
         if not trusted or trusted[-1].certificate.not_valid_after_utc - self.now() < AUTHORITY_LIFETIME / 4:
             self.replace()
@@ -100,13 +100,13 @@ class Authorities:
                 authority.path.with_suffix(".key").unlink()
 
     def replace(self) -> None:
-        """Makes a new authority. It is trusted at once and signs after `overlap`."""
+        """Creates a new CA, which is trusted immediately and starts signing after `overlap`."""
         now = self.now()
         number = max((authority.number for authority in self._all()), default=0) + 1
         name = x509.Name(
             [
                 x509.NameAttribute(NameOID.ORGANIZATION_NAME, TRUST_DOMAIN),
-                # The number tells two trusted authorities apart.
+                # The number gives each CA a distinct name.
                 x509.NameAttribute(NameOID.COMMON_NAME, f"{TRUST_DOMAIN} authority {number}"),
             ]
         )
@@ -123,7 +123,7 @@ class Authorities:
             .sign(key, hashes.SHA256())
         )
         path = self._directory / f"authority-{number}.pem"
-        # An authority exists once it has a certificate, so the certificate comes last.
+        # Write the certificate last: CAs are found by their certificate files, so the key must already exist.
         write_file(path.with_suffix(".key"), _key_pem(key), mode=0o600)
         write_file(path, certificate.public_bytes(Encoding.PEM), mode=0o644)
 
@@ -139,7 +139,7 @@ class Authorities:
         return b"".join(authority.certificate.public_bytes(Encoding.PEM) for authority in self._trusted())
 
     def issue(self, identity: Identity, hosts: Collection[str]) -> Issued:
-        """Makes a key and its certificate. `hosts` are the names and addresses at which others reach the owner."""
+        """Creates a key and its certificate. `hosts` are the host names and IP addresses of the owner."""
         signer, now = self.signer, self.now()
         key = ec.generate_private_key(ec.SECP256R1())
         subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, identity.node_id)])
@@ -159,10 +159,10 @@ class Authorities:
         return Issued(certificate.public_bytes(Encoding.PEM), _key_pem(key))
 
     def _trusted(self) -> list[Authority]:
-        """Returns the oldest authority first."""
+        """Returns the trusted CAs, oldest first."""
         now = self.now()
         authorities = [each for each in self._all() if each.certificate.not_valid_after_utc > now]
-        # When an authority has signed for a whole lifetime, all certificates of those before it have expired.
+        # Once a CA has been signing for one certificate lifetime, all certificates from older CAs have expired.
         settled = [each for each in authorities[1:] if each.made_at + self.overlap + self.lifetime <= now]
         return authorities[authorities.index(settled[-1]) :] if settled else authorities
 

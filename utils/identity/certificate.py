@@ -1,4 +1,4 @@
-"""Reads certificates. They are X.509-SVIDs (SPIFFE X509-SVID, sections 2 and 3): their only URI is the identity."""
+"""Parses X.509-SVIDs: certificates whose only URI is the owner's identity (SPIFFE X509-SVID, sections 2 and 3)."""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -11,14 +11,14 @@ from utils.identity.spiffe import Identity
 @dataclass(frozen=True)
 class Certificate:
     identity: Identity
-    # The host names and addresses of its owner.
+    # The host names and IP addresses that the certificate is valid for.
     hosts: frozenset[str]
     not_before: datetime
     not_after: datetime
     issuer: str
 
     def trouble(self, now: datetime, where: str = "") -> str | None:
-        """Returns what to do if the certificate has expired, else None."""
+        """Returns an error message with renewal instructions if the certificate has expired, else None."""
         if now < self.not_after:
             return None
         return (
@@ -28,7 +28,7 @@ class Certificate:
 
 
 def read_certificate(pem: bytes) -> Certificate:
-    """Does not check the chain. Raises ValueError if `pem` is no certificate or names no identity of this system."""
+    """Parses `pem` without verifying its chain. Raises ValueError if it is malformed or has no valid identity."""
     certificate = x509.load_pem_x509_certificate(pem)
     try:
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value

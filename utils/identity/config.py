@@ -8,10 +8,9 @@ from utils.identity.distribution import CertificateOwner
 
 @dataclass(frozen=True, kw_only=True)
 class TlsConfig:
-    # The directory of ca.pem, cert.pem and key.pem. Without one the process speaks clear text, and everybody may call
-    # everything.
+    # The directory with ca.pem, cert.pem and key.pem. If unset, the process uses no TLS and allows every call.
     tls_dir: str = variable("TLS_DIR", default="")
-    # "off" is for teaching without TLS.
+    # "off" disables TLS and authorisation, for teaching.
     mutual_tls: str = variable("MUTUAL_TLS", default="on", choices=("on", "off"))
 
 
@@ -19,14 +18,14 @@ class TlsConfig:
 class AuthorityConfig:
     """The settings of `python -m utils.identity`."""
 
-    # The keys of the authority. No other process may read them.
+    # Holds the CA's private keys. No other process may be able to read it.
     authority_dir: str = variable("AUTHORITY_DIR")
-    # Gets a directory of files for each process.
+    # The output directory, with one subdirectory of TLS files per process.
     granted_dir: str = variable("GRANTED_DIR")
-    # Separated by spaces. Each is service/node or service/node=host,host.
+    # A space-separated list of service/node or service/node=host,host.
     identities: str = variable("IDENTITIES")
     certificate_hours: float = variable("CERTIFICATE_HOURS", default=24.0, minimum=0.01, maximum=24 * 30)
-    # For how long a new authority is trusted before it signs. All processes must get their files within this time.
+    # How long a new CA is trusted before it signs. The new ca.pem must reach every process within this time.
     authority_overlap_hours: float = variable("AUTHORITY_OVERLAP_HOURS", default=1.0, minimum=0, maximum=24 * 30)
 
     @property

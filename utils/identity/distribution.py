@@ -1,4 +1,4 @@
-"""Writes and renews the files of each process (utils.identity.files)."""
+"""Writes and renews the TLS files of each process (see utils.identity.files)."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -9,14 +9,14 @@ from utils.identity.authority import Authorities
 from utils.identity.files import CERTIFICATE, KEY, TRUSTED, TlsFiles, write_file
 from utils.identity.spiffe import Identity
 
-# In every certificate: a health check calls its own process, and ports may be published on loopback.
+# Every certificate includes these hosts, because health checks and published ports use loopback.
 LOOPBACK = ("localhost", "127.0.0.1")
 
 
 @dataclass(frozen=True)
 class CertificateOwner:
     identity: Identity
-    # The names and addresses at which others reach it.
+    # The host names and IP addresses at which others reach the owner.
     hosts: frozenset[str]
 
     @classmethod
@@ -31,9 +31,9 @@ class CertificateOwner:
 
 
 def distribute(authorities: Authorities, owners: Iterable[CertificateOwner], to: Path) -> list[Identity]:
-    """Writes the files that are due into `to`/<node>. Returns the identities with new certificates. Idempotent.
+    """Writes missing or outdated TLS files to `to`/<node>, and returns the identities that got a new certificate.
 
-    A certificate is due at half of its lifetime, and when the signing authority or the hosts of the owner have changed.
+    Idempotent. A certificate is renewed after half its lifetime, or when the signing CA or its hosts change.
     """
     renewed = []
     with authorities.held():
@@ -41,7 +41,7 @@ def distribute(authorities: Authorities, owners: Iterable[CertificateOwner], to:
         for owner in owners:
             directory = to / owner.identity.node_id
             directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-            # A new certificate is useful only where its authority is trusted, so this file comes first.
+            # Write the CA bundle first, so that a new certificate's issuer is already trusted.
             trusted = directory / TRUSTED
             if not trusted.exists() or trusted.read_bytes() != authorities.bundle:
                 write_file(trusted, authorities.bundle, mode=0o644)

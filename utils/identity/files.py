@@ -1,4 +1,4 @@
-"""The files that prove the identity of a process: `ca.pem`, `cert.pem` and `key.pem`. They change while it runs."""
+"""Loads a process's TLS files, `ca.pem`, `cert.pem` and `key.pem`, which may be renewed while it runs."""
 
 import os
 import ssl
@@ -22,9 +22,9 @@ TRUSTED, CERTIFICATE, KEY = "ca.pem", "cert.pem", "key.pem"
 
 @dataclass(frozen=True)
 class TlsMaterial:
-    """The contents of the files at one moment."""
+    """A consistent snapshot of the three TLS files."""
 
-    # The authorities that the process trusts.
+    # The certificates of the trusted CAs.
     trusted_pem: bytes
     certificate_pem: bytes
     key_pem: bytes = field(repr=False)
@@ -32,7 +32,7 @@ class TlsMaterial:
 
 
 class TlsFiles:
-    """Reads the files again when they have changed. Thread-safe."""
+    """The TLS files in a directory, reloaded when they change. Thread-safe."""
 
     def __init__(self, directory: Path) -> None:
         """Raises ConfigError if a file is missing or broken, or if the certificate has expired."""
@@ -45,7 +45,7 @@ class TlsFiles:
             raise ConfigError(trouble)
 
     def current(self) -> TlsMaterial:
-        """Returns the newest complete set. While files are being replaced, that is the set before."""
+        """Returns the latest consistent set of files. During a renewal, that is still the previous set."""
         stamp = self._stamp_now()
         if stamp != self._stamp:
             with self._lock:
@@ -64,7 +64,7 @@ class TlsFiles:
         return context
 
     def trouble(self) -> str | None:
-        """Returns why peers refuse the certificate that `current` last returned, or None."""
+        """Returns the reason why peers would reject the certificate that `current` last returned, or None."""
         return self._material.certificate.trouble(datetime.now(UTC), f" in {self._directory}")
 
     def _read_again(self, stamp: tuple[tuple[int, int], ...]) -> None:
@@ -79,7 +79,7 @@ class TlsFiles:
             log.info("the certificate was renewed", identity=certificate.identity.uri, until=until)
 
     def _stamp_now(self) -> tuple[tuple[int, int], ...]:
-        """Runs before every call. It leaves out the key, because a new key always comes before its certificate."""
+        """Detects changes before every RPC. It skips the key, which is always written before its certificate."""
         return _stamp(self._trusted), _stamp(self._certificate)
 
     def _read(self) -> TlsMaterial:
@@ -95,10 +95,10 @@ class TlsFiles:
         try:
             private_key = load_pem_private_key(key, password=None)
         except ValueError:
-            # The message of the library might quote the key, so it is not passed on.
+            # Drop the library's error message, which might quote the key.
             raise ConfigError(f"TLS_DIR: {self._directory / KEY} holds no private key in PEM") from None
         if private_key.public_key() != x509.load_pem_x509_certificate(certificate).public_key():
-            raise ConfigError(f"TLS_DIR: {self._directory / KEY} is not the key of {CERTIFICATE} beside it")
+            raise ConfigError(f"TLS_DIR: {self._directory / KEY} does not match {CERTIFICATE}")
         return TlsMaterial(trusted, certificate, key, read)
 
     def _bytes(self, name: str) -> bytes:
@@ -111,7 +111,7 @@ class TlsFiles:
 
 def _stamp(path: str) -> tuple[int, int]:
     try:
-        # Follows links: Kubernetes swaps a link to a new directory.
+        # os.stat follows symbolic links, which Kubernetes swaps to update a secret.
         status = os.stat(path)  # noqa: PTH116 a Path would cost more than the call
     except OSError:
         return (0, 0)
@@ -119,7 +119,7 @@ def _stamp(path: str) -> tuple[int, int]:
 
 
 def write_file(path: Path, data: bytes, *, mode: int) -> None:
-    """Replaces the file atomically, even at a power cut. It never has more permissions than `mode`."""
+    """Replaces the file atomically, even across a power cut. Its permissions never exceed `mode`."""
     partial = path.with_name(f"{path.name}.partial")
     partial.unlink(missing_ok=True)
     descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)

@@ -1,7 +1,7 @@
-"""The table of permissions: for each gRPC method, the services that may call it. All other calls are refused.
+"""The permission table: which services may call each gRPC method. All other calls are denied.
 
-`SAME` stands for the service that is called. It lets the nodes of a cluster call each other, and a process check its
-own health.
+`SAME` means the callee's own service. It lets the nodes of a cluster call each other, and a process check its own
+health.
 """
 
 from collections.abc import Mapping
@@ -17,11 +17,11 @@ ORDER_QUEUE: Final = "order_queue"
 ORDER_EXECUTOR: Final = "order_executor"
 DB_NODE: Final = "db_node"
 PAYMENT: Final = "payment"
-# The participants of two-phase commit beside the database. Each is a single process. Add a new participant here.
+# The two-phase commit participants other than the database, each a single process. Add new participants here.
 PARTICIPANTS: Final = (PAYMENT,)
-# People, with `python -m bookstore`.
+# The identity of people who run `python -m bookstore`.
 OPERATOR: Final = "operator"
-# The page that shows the bookstore at work, in containers.
+# The lab page, when it runs in a container.
 LAB: Final = "lab"
 SERVICES: Final = (
     ORCHESTRATOR, TRANSACTION_VERIFICATION, FRAUD_DETECTION, SUGGESTIONS, ORDER_QUEUE, ORDER_EXECUTOR, DB_NODE,
@@ -69,7 +69,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "Decide": (ORDER_EXECUTOR,),
         "Compensate": (ORDER_EXECUTOR,),
     },
-    # For participants in doubt.
+    # Participants call this to resolve transactions that are in doubt.
     "bookstore.v1.CoordinatorService": {"Resolve": (DB_NODE, *PARTICIPANTS)},
     "bookstore.v1.OrderExecutorService": {"GetExecutorStatus": (ORCHESTRATOR, OPERATOR, LAB)},
     "bookstore.v1.PaymentService": {"GetPayment": (OPERATOR, LAB), "ListCaptures": (OPERATOR,)},
@@ -82,7 +82,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "DecrementStock": (OPERATOR,),
     },
     "bookstore.v1.StoryService": {"GetStory": (ORCHESTRATOR,)},
-    # Consensus. The servicers of Raft and Bully also check that the sender of a message is the node of the certificate.
+    # Consensus. The Raft and Bully servicers also check that a message's sender matches the caller's certificate.
     "bookstore.v1.raft.RaftService": {
         "Deliver": (SAME,),
         "GetRaftStatus": (ORCHESTRATOR, OPERATOR, LAB),

@@ -9,16 +9,15 @@ _SEGMENT = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9._-]{0,127}")
 
 @dataclass(frozen=True)
 class Identity:
-    """The service decides which calls the process may make."""
+    """A process's identity. Permissions depend only on `service`."""
 
     service: str
     node_id: str
 
     def __post_init__(self) -> None:
-        """Raises ValueError."""
         for name in (self.service, self.node_id):
             if not _SEGMENT.fullmatch(name):
-                raise ValueError(f"{name!r} cannot be part of a SPIFFE ID: letters, digits, '.', '-' and '_' can")
+                raise ValueError(f"{name!r} cannot be part of a SPIFFE ID: use letters, digits, '.', '-' and '_'")
 
     @property
     def uri(self) -> str:
@@ -26,7 +25,7 @@ class Identity:
 
     @classmethod
     def from_uri(cls, uri: str) -> "Identity":
-        """Raises ValueError for a URI of another system."""
+        """Raises ValueError if the URI is malformed or belongs to another trust domain."""
         scheme, _, rest = uri.partition("://")
         domain, *path = rest.split("/")
         if scheme != "spiffe" or domain != TRUST_DOMAIN or len(path) != 2:

@@ -1,4 +1,4 @@
-"""Generates the Python code of utils/pb/*.proto, or checks that what is committed is fresh.
+"""Generates Python code from utils/pb/*.proto, or checks that the committed code is up to date.
 
 python -m utils.pb.generate [--check]
 """
@@ -36,7 +36,7 @@ def generate(output: Path) -> None:
 
 
 def stale_files(fresh: Path) -> list[str]:
-    """Returns the names of generated files that differ from `fresh`: changed, missing or superfluous ones."""
+    """Returns the names of generated files that are changed, missing or extra compared with the tree at `fresh`."""
 
     def generated(root: Path) -> dict[str, bytes]:
         directory = root / PROTO_DIRECTORY
@@ -50,14 +50,14 @@ def stale_files(fresh: Path) -> list[str]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m utils.pb.generate", description=__doc__.splitlines()[0])
-    parser.add_argument("--check", action="store_true", help="only say whether the committed code is fresh")
+    parser.add_argument("--check", action="store_true", help="only check that the committed code is up to date")
     if not parser.parse_args().check:
         generate(ROOT)
         return
     with tempfile.TemporaryDirectory() as scratch:
         generate(Path(scratch))
         if stale := stale_files(Path(scratch)):
-            raise SystemExit(f"not fresh, run `make proto`: {', '.join(stale)}")
+            raise SystemExit(f"generated code is out of date, run `make proto`: {', '.join(stale)}")
 
 
 if __name__ == "__main__":

@@ -20,8 +20,8 @@ DESCRIPTOR: _descriptor.FileDescriptor
 
 @_typing.final
 class Call(_message.Message):
-    """Carries many unary calls between two processes on one stream. gRPC's cost depends on the number of HTTP/2 messages,
-    not on the calls in them. So a call on a busy stream takes a thirtieth of the CPU of a separate unary call.
+    """Multiplexes unary calls between two processes on one stream. gRPC's CPU cost is per HTTP/2 message, so a call batched
+    on a busy stream costs about 1/30 of a separate unary call.
     """
 
     DESCRIPTOR: _descriptor.Descriptor
@@ -32,15 +32,15 @@ class Call(_message.Message):
     TIMEOUT_MS_FIELD_NUMBER: _builtins.int
     TRACEPARENTS_FIELD_NUMBER: _builtins.int
     id: _builtins.int
-    """Unique on the stream."""
+    """Unique within the stream."""
     method: _builtins.str
     """The full name, such as "/bookstore.v1.PaymentService/GetPayment"."""
     request: _builtins.bytes
     timeout_ms: _builtins.int
-    """Counts from the receipt of the call."""
+    """Measured from when the server receives the call."""
     @_builtins.property
     def traceparents(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """W3C Trace Context: the spans that the call belongs to. A call for several orders names one of each. Usually none."""
+        """The call's parent spans (W3C Trace Context): one per traced order in the request. Usually empty."""
 
     def __init__(
         self,
@@ -67,7 +67,7 @@ class CallBatch(_message.Message):
     CANCELLED_FIELD_NUMBER: _builtins.int
     PING_FIELD_NUMBER: _builtins.int
     ping: _builtins.int
-    """The receiver answers with the same number in `pong`."""
+    """The receiver echoes this number in `pong`."""
     @_builtins.property
     def calls(self) -> _containers.RepeatedCompositeFieldContainer[Global___Call]: ...
     @_builtins.property

@@ -1,1 +1,1 @@
-"""Calls between services. `channel` and `cluster` make them, `server` answers them, `errors` lists how they fail."""
+"""RPC between services: `channel` and `cluster` are the clients, `server` is the server, `errors` has the errors."""

@@ -1,4 +1,4 @@
-"""Sends many items in one call: while a call is under way, the next items gather for the following one."""
+"""Batches items into RPCs: items submitted while one call is in flight are sent together in the next call."""
 
 import asyncio
 from collections import deque
@@ -16,18 +16,18 @@ ITEMS_MAX = 64
 CALLS_MAX = 16
 HOLD_S = 0.02
 
-# These errors are about the peer and not about the items.
+# These errors concern the peer, so retrying the items one by one would not help.
 _PEER_ERRORS = (Unavailable, DeadlineExceeded, ResourceExhausted)
 
 
 class Batcher(Generic[_Item, _Result]):
-    """Sends items with `send`, which returns one result for each item, in their order.
+    """Sends batches of items with `send`, which must return one result per item, in order.
 
-    A call holds back the next one for `hold_s` seconds; after that, up to `calls_max` calls run at once. Each call is a
-    task that `start` creates, so a TaskGroup's `create_task` makes the calls end with the group.
+    A call in flight delays the next by up to `hold_s` seconds. At most `calls_max` calls run concurrently. `start`
+    creates each call's task; pass a TaskGroup's `create_task` to cancel the calls with the group.
 
-    A call may fail because of one item. Then each item is sent alone, so that no other item suffers. If the peer is
-    away or full, this would not help, and all items fail.
+    If a batch fails, its items are retried one by one, so that a bad item fails alone. If the peer is unavailable,
+    overloaded or times out, all items fail without a retry.
     """
 
     def __init__(
@@ -50,16 +50,16 @@ class Batcher(Generic[_Item, _Result]):
         self._called_at = 0.0
         self._timer: asyncio.Handle | None = None
         self._timer_at = 0.0
-        # The spans that each waiting item belongs to, if it is traced.
+        # The trace context of each waiting item that is traced.
         self._traceparents: dict[asyncio.Future[_Result], tracing.Traceparents] = {}
 
     @property
     def idle(self) -> bool:
-        """No item waits, and no call is under way."""
+        """True if no item is waiting and no call is in flight."""
         return not self._waiting and not self._calls
 
     def submit(self, item: _Item) -> asyncio.Future[_Result]:
-        """The future ends with the item's result, or with the ServiceError that `send` raised."""
+        """Returns a future for the item's result, or for the ServiceError that `send` raised."""
         future: asyncio.Future[_Result] = self._loop.create_future()
         self._waiting.append((item, future))
         if traceparents := tracing.here():
@@ -68,7 +68,7 @@ class Batcher(Generic[_Item, _Result]):
         return future
 
     async def close(self) -> None:
-        """Cancels the items that wait and the calls that are under way."""
+        """Cancels the waiting items and the calls in flight."""
         for _, future in self._waiting:
             future.cancel()
         for call in self._calls:
@@ -76,7 +76,7 @@ class Batcher(Generic[_Item, _Result]):
         await asyncio.gather(*self._calls, return_exceptions=True)
 
     def _schedule(self) -> None:
-        """Sets the timer of the next call. It never fires in this turn of the loop, so that more items can join."""
+        """Schedules the next call, for a later iteration of the event loop so that more items can join the batch."""
         if not self._waiting or len(self._calls) >= self._calls_max:
             return
         at = self._called_at + self._hold_s if self._calls else 0.0
@@ -84,9 +84,9 @@ class Batcher(Generic[_Item, _Result]):
             if self._timer_at <= at:
                 return
             self._timer.cancel()
-        self._timer, self._timer_at = self._loop.call_at(at, self._leave), at
+        self._timer, self._timer_at = self._loop.call_at(at, self._flush), at
 
-    def _leave(self) -> None:
+    def _flush(self) -> None:
         self._timer = None
         batch = [self._waiting.popleft() for _ in range(min(self._items_max, len(self._waiting)))]
         traceparents: tracing.Traceparents = ()
@@ -95,14 +95,14 @@ class Batcher(Generic[_Item, _Result]):
         batch = [(item, future) for item, future in batch if not future.done()]
         if batch:
             self._called_at = self._loop.time()
-            # The timer has the context of the item that set it.
+            # The timer inherited the trace context of a single item. Use the contexts of the whole batch instead.
             with tracing.apart(traceparents):
                 call = self._start(self._exchange(batch))
             self._calls.add(call)
-            call.add_done_callback(self._ended)
+            call.add_done_callback(self._on_call_done)
         self._schedule()
 
-    def _ended(self, call: asyncio.Task[None]) -> None:
+    def _on_call_done(self, call: asyncio.Task[None]) -> None:
         self._calls.discard(call)
         self._schedule()
 

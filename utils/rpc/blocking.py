@@ -1,4 +1,4 @@
-"""Lets threads make calls, through an event loop in a thread of its own."""
+"""Lets synchronous code make RPCs, by running an event loop in a background thread."""
 
 import asyncio
 import threading
@@ -12,7 +12,7 @@ _T = TypeVar("_T")
 
 
 class BlockingRuntime:
-    """An event loop in a daemon thread. All channels of a threaded program belong to it."""
+    """An event loop in a daemon thread. A threaded program must use all its channels on this loop."""
 
     def __init__(self) -> None:
         self._loop = uvloop.new_event_loop()
@@ -24,7 +24,7 @@ class BlockingRuntime:
         return asyncio.run_coroutine_threadsafe(coroutine, self._loop)
 
     def run(self, coroutine: Coroutine[Any, Any, _T]) -> _T:
-        """Waits for a coroutine without a timeout. Not for the thread of the loop."""
+        """Blocks until the coroutine returns, with no timeout. Calling this on the loop's own thread deadlocks."""
         return self.submit(coroutine).result()
 
     def close(self) -> None:

@@ -1,7 +1,7 @@
-"""The client side of calls between services. Generated stubs accept these channels in place of gRPC's own.
+"""The RPC client. Generated stubs accept these channels in place of gRPC's own.
 
-All unary calls to a peer share one bidirectional stream, in batches (utils/pb/multiplex.proto). Every call needs a
-timeout. It returns the peer's response or raises one of `utils.rpc.errors`.
+All unary calls to a peer are batched on one bidirectional stream (utils/pb/multiplex.proto). Every call requires a
+timeout, and either returns the peer's response or raises an error from `utils.rpc.errors`.
 """
 
 import asyncio
@@ -19,13 +19,13 @@ from utils.rpc.errors import DeadlineExceeded, Unavailable, from_status
 from utils.rpc.outbox import Outbox
 from utils.rpc.transport import Credentials, open_channel, own_credentials
 
-# A peer that is stopped (SIGSTOP) or cut off still accepts small writes for a long time. It only stops answering.
+# Small writes to a paused (SIGSTOP) or partitioned peer keep succeeding, so only unanswered pings reveal the failure.
 PING_INTERVAL_S = 0.5
 SILENCE_S_MAX = 1.5
 
 
 class StubChannel:
-    """Makes the unary calls of generated stubs through `call`."""
+    """Base class that routes the unary calls of generated stubs through `call`."""
 
     async def call(self, method: str, request: bytes, *, timeout_s: float) -> bytes:
         """Takes and returns serialized messages. Raises ServiceError."""
@@ -41,20 +41,17 @@ class StubChannel:
 
 
 class Channel(StubChannel):
-    """A channel to one peer at host:port. It connects when it is first used, and reconnects by itself.
-
-    Belongs to one event loop.
-    """
+    """A channel to one peer at host:port, for use on a single event loop. It connects lazily and reconnects."""
 
     def __init__(self, address: str, credentials: Credentials | None = None) -> None:
         self.address = address
         self._credentials = credentials or own_credentials()
-        self._ending: set[asyncio.Task[None]] = set()
+        self._draining: set[asyncio.Task[None]] = set()
         self._stream: _Stream | None = None
         self._open()
 
     def stream_stream(self, *arguments: Any, **options: Any) -> Any:
-        """Called by generated stubs. Each such call has a gRPC stream of its own."""
+        """Called by generated stubs. Streaming calls are not multiplexed: each has its own gRPC stream."""
         return self._grpc_channel.stream_stream(*arguments, **options)
 
     stream_unary = unary_stream = stream_stream
@@ -62,22 +59,22 @@ class Channel(StubChannel):
     async def call(self, method: str, request: bytes, *, timeout_s: float) -> bytes:
         """Raises what the peer raised, Unavailable, or DeadlineExceeded."""
         if timeout_s <= 0:
-            raise DeadlineExceeded(f"{method} was not called: no time was left")
+            raise DeadlineExceeded(f"{method} was not called: the deadline has passed")
         count("rpc.client.calls")
         silent = self._stream is not None and self._stream.fell_silent
         if silent or self._version is not self._credentials.version:
             self._replace()
         if trouble := self._credentials.trouble():
             raise Unavailable(f"{method} was not called: {trouble}")
-        if self._stream is None or self._stream.ended:
+        if self._stream is None or self._stream.closed:
             self._stream = _Stream(self.address, self._exchange())
         return await self._stream.call(method, request, timeout_s)
 
     async def close(self) -> None:
-        """Makes the calls in progress raise Unavailable."""
-        for task in self._ending:
+        """Closes the channel. Calls in flight raise Unavailable."""
+        for task in self._draining:
             task.cancel()
-        await asyncio.gather(*self._ending, return_exceptions=True)
+        await asyncio.gather(*self._draining, return_exceptions=True)
         if self._stream is not None:
             await self._stream.close()
         await self._grpc_channel.close()
@@ -91,19 +88,19 @@ class Channel(StubChannel):
         self._exchange = multiplex_pb2_grpc.MultiplexServiceStub(self._grpc_channel).Exchange
 
     def _replace(self) -> None:
-        """Opens a new connection for new calls. The calls in progress end on the old one.
+        """Opens a new connection for new calls, and lets calls in flight finish on the old one.
 
-        This is needed after credentials were renewed and after a peer fell silent. If the peer has moved to another
-        address, TCP would notice only after a quarter of an hour.
+        This is needed when the credentials are renewed or the peer stops responding. If the peer's address has changed,
+        TCP would take about 15 minutes to detect the dead connection.
         """
-        task = asyncio.create_task(_end(self._stream, self._grpc_channel))
-        self._ending.add(task)
-        task.add_done_callback(self._ending.discard)
+        task = asyncio.create_task(_drain_and_close(self._stream, self._grpc_channel))
+        self._draining.add(task)
+        task.add_done_callback(self._draining.discard)
         self._stream = None
         self._open()
 
 
-async def _end(stream: "_Stream | None", grpc_channel: grpc.aio.Channel) -> None:
+async def _drain_and_close(stream: "_Stream | None", grpc_channel: grpc.aio.Channel) -> None:
     try:
         if stream is not None:
             await stream.drained()
@@ -114,7 +111,7 @@ async def _end(stream: "_Stream | None", grpc_channel: grpc.aio.Channel) -> None
 
 
 class _Stream:
-    """A stream to a peer. At its first failure it ends for good, with all calls on it."""
+    """A multiplexed stream to a peer. The first failure closes it permanently and fails all its calls."""
 
     def __init__(self, address: str, exchange: Any) -> None:
         self._address = address
@@ -122,10 +119,10 @@ class _Stream:
         self._ids = itertools.count(1)
         self._pending: dict[int, asyncio.Future[bytes]] = {}
         self._outbox: Outbox[multiplex_pb2.CallBatch] = Outbox()
-        self._heard_at = asyncio.get_running_loop().time()
-        # Whether the peer has answered. The end of the stream leaves it as it is.
+        self._last_response_at = asyncio.get_running_loop().time()
+        # True once the peer has responded. It is not reset when the stream closes.
         self._is_open = False
-        self.ended = False
+        self.closed = False
         self.fell_silent = False
         self._task = asyncio.create_task(self._run())
 
@@ -133,8 +130,8 @@ class _Stream:
         call_id = next(self._ids)
         future = asyncio.get_running_loop().create_future()
         if not self._pending:
-            # An idle stream is not pinged, so only silence from here on counts.
-            self._heard_at = asyncio.get_running_loop().time()
+            # An idle stream is not pinged, so restart the silence timer.
+            self._last_response_at = asyncio.get_running_loop().time()
         self._pending[call_id] = future
         call = multiplex_pb2.Call(
             id=call_id,
@@ -149,17 +146,17 @@ class _Stream:
                 response: bytes = await future
                 return response
         except TimeoutError:
-            raise DeadlineExceeded(f"{method} at {self._address} did not answer within {timeout_s:.3f} s") from None
+            raise DeadlineExceeded(f"{method} at {self._address} did not respond within {timeout_s:.3f} s") from None
         finally:
-            # An answer removes the call, and so does the end of the stream.
+            # If the call is still pending, it timed out or was cancelled: tell the peer to cancel it too.
             if self._pending.pop(call_id, None) is not None:
                 self._outbox.put(multiplex_pb2.CallBatch(cancelled=[call_id]))
 
     async def drained(self) -> None:
-        """Waits until no call is in progress. The stream must not get new calls."""
+        """Waits until no call is in flight. The caller must not start new calls on this stream."""
         while self._pending:
             await asyncio.wait(list(self._pending.values()))
-            # `call` removes its future only when it continues.
+            # Yield, so that `call` can resume and remove its future.
             await asyncio.sleep(0)
 
     async def close(self) -> None:
@@ -176,13 +173,13 @@ class _Stream:
             error = errors.exceptions[0]
             why = error.details() or "no reason given" if isinstance(error, grpc.aio.AioRpcError) else str(error)
         finally:
-            self.ended = True
+            self.closed = True
             if self._is_open:
                 metrics.record("bookstore.connections.open", -1)
             self._exchange.cancel()
             for future in self._pending.values():
                 if not future.done():
-                    future.set_exception(Unavailable(f"{self._address} is not available: {why}"))
+                    future.set_exception(Unavailable(f"{self._address} is unavailable: {why}"))
             self._pending.clear()
 
     async def _write(self) -> None:
@@ -194,7 +191,7 @@ class _Stream:
             try:
                 await self._exchange.write(batch)
             except asyncio.InvalidStateError:
-                # gRPC raises this when the stream has ended. `_read` gets the reason.
+                # gRPC raises this once the stream has closed. `_read` reports the cause.
                 await asyncio.Event().wait()
 
     async def _read(self) -> None:
@@ -203,7 +200,7 @@ class _Stream:
             if not self._is_open:
                 self._is_open = True
                 metrics.record("bookstore.connections.open", 1)
-            self._heard_at = loop.time()
+            self._last_response_at = loop.time()
             for outcome in batch.outcomes:
                 future = self._pending.pop(outcome.id, None)
                 if future is None or future.done():
@@ -212,7 +209,7 @@ class _Stream:
                     future.set_exception(from_status(status_pb2.Status.FromString(outcome.status)))
                 else:
                     future.set_result(outcome.response)
-        raise Unavailable("the peer ended the stream")
+        raise Unavailable("the peer closed the stream")
 
     async def _watch(self) -> None:
         loop = asyncio.get_running_loop()
@@ -221,10 +218,10 @@ class _Stream:
             await asyncio.sleep(PING_INTERVAL_S)
             if not self._pending:
                 continue
-            # If this task wakes up late, the whole process was held up and could not hear the peer.
+            # A late wake-up means that this process was stalled, so the silence is not the peer's fault.
             if loop.time() - woken_at > 2 * PING_INTERVAL_S:
-                self._heard_at = loop.time()
-            if loop.time() - self._heard_at > SILENCE_S_MAX:
+                self._last_response_at = loop.time()
+            if loop.time() - self._last_response_at > SILENCE_S_MAX:
                 self.fell_silent = True
                 raise Unavailable(f"silent for {SILENCE_S_MAX} s")
             self._outbox.put(multiplex_pb2.CallBatch(ping=number))

@@ -9,10 +9,10 @@ from utils.rpc.transport import Credentials, backoff_s
 
 
 class ClusterChannel(StubChannel):
-    """A call may reach the cluster more than once, so its method must be idempotent.
+    """A channel to a cluster's leader. A call may be delivered more than once, so its method must be idempotent.
 
-    A call is retried only if another node may answer it: after NotLeader, Unavailable and Unauthenticated. A node whose
-    clock is wrong answers every call with Unauthenticated.
+    A call is retried only if another node might succeed: after NotLeader, Unavailable or Unauthenticated. The last is
+    included because a node with a wrong clock rejects every certificate.
     """
 
     def __init__(self, addresses: Sequence[str], credentials: Credentials | None = None) -> None:
@@ -23,39 +23,39 @@ class ClusterChannel(StubChannel):
         self._target = addresses[0]
 
     async def call(self, method: str, request: bytes, *, timeout_s: float) -> bytes:
-        """Returns the leader's response or raises its error. Raises Unavailable if no leader answers in time."""
+        """Returns the leader's response or raises its error. Raises Unavailable if no leader responds in time."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + timeout_s
         attempt = 0
-        asked: set[str] = set()
+        tried: set[str] = set()
         unreachable: set[str] = set()
-        error: ServiceError = Unavailable(f"{method}: no time was left to find a leader")
+        error: ServiceError = Unavailable(f"{method}: the deadline passed before a leader was found")
         while (remaining := deadline - loop.time()) > 0:
             target = self._target
             leader = ""
             try:
                 return await self._channels[target].call(method, request, timeout_s=remaining)
             except DeadlineExceeded:
-                self._turn_from(target)
+                self._switch_target(target)
                 if not attempt:
                     raise
-                # The last node may have had no time to answer. The caller learns what the others said.
+                # The last node may have had almost no time to respond, so report the previous attempt's error.
                 break
             except NotLeader as failure:
                 error, leader = failure, failure.leader_address
             except (Unavailable, Unauthenticated) as failure:
                 error = failure
                 unreachable.add(target)
-            asked.add(target)
-            # The leader's own address may not be reachable from here, and it takes long to find out. So an address that
-            # is not known is tried only once, after all the known ones.
-            may_follow = leader not in unreachable and (leader in self._channels or asked >= self._channels.keys())
-            self._turn_from(target, leader if may_follow else "")
+            tried.add(target)
+            # The leader's advertised address may be unreachable from here, which is slow to detect. So an unknown
+            # address is tried only once, after all known addresses.
+            may_follow = leader not in unreachable and (leader in self._channels or tried >= self._channels.keys())
+            self._switch_target(target, leader if may_follow else "")
             attempt += 1
-            # A redirect is followed at once, unless the nodes keep naming each other.
+            # Follow a redirect without backoff, unless the nodes keep redirecting to each other.
             if self._target != leader or attempt > len(self._channels):
                 await asyncio.sleep(min(backoff_s(attempt), max(0.0, deadline - loop.time())))
-        raise Unavailable(f"no leader answered {method} within {timeout_s:.3f} s: {error.message}", **error.metadata)
+        raise Unavailable(f"no leader served {method} within {timeout_s:.3f} s: {error.message}", **error.metadata)
 
     async def close(self) -> None:
         await asyncio.gather(*(channel.close() for channel in self._channels.values()))
@@ -63,10 +63,10 @@ class ClusterChannel(StubChannel):
     # For contextlib.aclosing.
     aclose = close
 
-    def _turn_from(self, failed: str, leader: str = "") -> None:
-        """Sends the next calls to `leader`, or to the next known address if it is empty."""
+    def _switch_target(self, failed: str, leader: str = "") -> None:
+        """Directs later calls to `leader`, or to the next known address if `leader` is empty."""
         if self._target != failed:
-            return  # another call has turned away already
+            return  # A concurrent call has already switched the target.
         if leader and leader != failed:
             if leader not in self._channels:
                 self._channels[leader] = Channel(leader, self._credentials)

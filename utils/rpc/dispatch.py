@@ -1,4 +1,4 @@
-"""Runs the method of a servicer within its deadline, and turns every exception into a ServiceError."""
+"""Runs a servicer's method with a deadline, and converts every exception to a ServiceError."""
 
 import asyncio
 import sys
@@ -18,20 +18,20 @@ log = get_logger()
 
 
 class CallContext:
-    """What a servicer learns about a call.
+    """The `context` argument of a servicer's method.
 
-    `abort`, `set_code` and `set_details` exist for the servicer of gRPC's health package, and for generated methods,
-    which report that they are not implemented.
+    `abort`, `set_code` and `set_details` exist only for gRPC's health servicer and for the generated default methods,
+    which report UNIMPLEMENTED.
     """
 
     def __init__(self, deadline: float, caller: Identity | None = None) -> None:
-        """`deadline` is a time of the event loop. `caller` is None in clear text."""
+        """`deadline` is in event loop time. `caller` is None without TLS."""
         self._deadline = deadline
         self.caller = caller
         self.code: grpc.StatusCode | None = None
 
     def time_remaining(self) -> float:
-        """Seconds until the caller gives up."""
+        """Returns the seconds left until the call's deadline."""
         return max(0.0, self._deadline - asyncio.get_running_loop().time())
 
     async def abort(self, code: grpc.StatusCode, details: str = "") -> NoReturn:
@@ -52,7 +52,7 @@ async def run_unary(
     timeout_s: float,
     caller: Identity | None = None,
 ) -> Any:
-    """Returns the response. Raises ServiceError, whatever the method raised."""
+    """Returns the method's response. Any exception from the method is raised as a ServiceError."""
     count(f"rpc.server.{method}")
     began_at = asyncio.get_running_loop().time()
     context = CallContext(began_at + timeout_s, caller)
@@ -63,11 +63,11 @@ async def run_unary(
         raise
     except Exception as error:
         if isinstance(error, TimeoutError) and scope.expired():
-            raise DeadlineExceeded(f"{method} did not end within {timeout_s:.3f} s") from None
+            raise DeadlineExceeded(f"{method} did not finish within {timeout_s:.3f} s") from None
         if isinstance(error, NotImplementedError) and context.code is grpc.StatusCode.UNIMPLEMENTED:
             raise Unimplemented(f"{method} is not served here") from None
         log.exception("a call failed", method=method)
-        raise Internal(f"{method} failed; the service's log says why") from None
+        raise Internal(f"{method} failed; see the service's log") from None
     finally:
         duration_s = asyncio.get_running_loop().time() - began_at
         failure = sys.exception()

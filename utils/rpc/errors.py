@@ -1,7 +1,7 @@
-"""One exception for each way in which a call can fail.
+"""The exceptions of RPCs, one per kind of failure.
 
-Servicers raise these. `utils.rpc` turns them into a google.rpc.Status with an ErrorInfo (AIP-193) and back, so the
-caller catches what the callee raised.
+Servicers raise them. `utils.rpc` sends them as a google.rpc.Status with an ErrorInfo (AIP-193), so the caller catches
+the same exception that the callee raised.
 """
 
 from typing import ClassVar
@@ -14,7 +14,7 @@ _MESSAGE_LENGTH_MAX = 1_000
 
 
 class ServiceError(Exception):
-    """Any failure of a call. Programs read `metadata`, people read the message. Neither holds card data."""
+    """Base class of RPC failures. `metadata` is for programs, the message for people. Neither may hold card data."""
 
     grpc_code: ClassVar[int] = code_pb2.INTERNAL
 
@@ -62,13 +62,13 @@ class ResourceExhausted(ServiceError):
 
 
 class Unavailable(ServiceError):
-    """The callee could not be reached, or cannot answer now. It may have carried out the call."""
+    """The callee is unreachable or temporarily unavailable. The call may still have taken effect."""
 
     grpc_code = code_pb2.UNAVAILABLE
 
 
 class NotLeader(Unavailable):
-    """The callee does not lead its cluster and did nothing."""
+    """The callee is not its cluster's leader. The call had no effect."""
 
     @property
     def leader_address(self) -> str:
@@ -85,7 +85,7 @@ class Unimplemented(ServiceError):
 
 
 class Internal(ServiceError):
-    """The callee has a defect. Its log has the details."""
+    """The callee failed with an unexpected exception. Its log has the details."""
 
 
 _NOT_LEADER = "NOT_LEADER"

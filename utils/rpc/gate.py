@@ -1,4 +1,4 @@
-"""Decides whether a caller may make a call."""
+"""Authenticates and authorises incoming calls."""
 
 from datetime import UTC, datetime
 from typing import Any
@@ -14,10 +14,10 @@ log = get_logger()
 
 
 def certificate_of(context: Any) -> Certificate | None:
-    """Returns the caller's certificate from gRPC's context of a call, or None in clear text.
+    """Returns the caller's certificate from a call's gRPC context, or None without TLS.
 
-    gRPC has checked the certificate's chain and dates when the connection was made. Raises Unauthenticated if the
-    certificate names no identity of this system.
+    gRPC verified its chain and validity period during the handshake. Raises Unauthenticated if the certificate has no
+    identity in this trust domain.
     """
     presented = context.auth_context().get("x509_pem_cert")
     if not presented:
@@ -29,15 +29,15 @@ def certificate_of(context: Any) -> Certificate | None:
 
 
 def check_sender(caller: Identity | None, node_id: str) -> None:
-    """Raises PermissionDenied if a caller sends a message in the name of another node."""
+    """Raises PermissionDenied if the authenticated caller is not the node that its message names as the sender."""
     if caller is not None and caller.node_id != node_id:
         raise PermissionDenied(f"{caller.uri} cannot speak for {node_id!r}")
 
 
 def check_caller(own: Identity | None, caller: Certificate | None, method: str) -> None:
-    """Raises Unauthenticated and PermissionDenied. `own` is None in clear text, where everybody may call everything.
+    """Raises Unauthenticated or PermissionDenied. Without TLS (`own` is None), every call is allowed.
 
-    Each call is checked, because a connection may outlive the certificate that it was made with.
+    Expiry is checked on every call, because a connection can outlive its certificate.
     """
     if own is None:
         return

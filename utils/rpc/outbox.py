@@ -1,16 +1,16 @@
-"""Messages that wait for one writer, which takes them in batches."""
+"""A message queue that a single writer drains in batches."""
 
 import asyncio
 from typing import Generic, TypeVar
 
 _T = TypeVar("_T")
 
-# The limit of a batch, unless a single message is larger. Far below the largest message that gRPC accepts.
+# The size limit of a batch, far below gRPC's message limit. A larger message is sent in a batch of its own.
 BATCH_BYTES_MAX = 1024 * 1024
 
 
 class Outbox(Generic[_T]):
-    """Messages gather while the writer writes. So the busier the stream, the larger the batches."""
+    """Messages accumulate while the writer is busy, so batches grow with the load."""
 
     def __init__(self, batch_max: int = 256) -> None:
         self._batch_max = batch_max
@@ -27,7 +27,7 @@ class Outbox(Generic[_T]):
         self._filled.set()
 
     def close(self) -> None:
-        """Ends all waiting. The remaining messages can still be taken."""
+        """Wakes all waiters. The remaining messages can still be taken."""
         self._closed = True
         self._filled.set()
 
@@ -36,7 +36,7 @@ class Outbox(Generic[_T]):
         await self._filled.wait()
 
     async def take(self) -> list[_T]:
-        """Waits for at least one message and takes the oldest ones. Returns none if the outbox is closed and empty."""
+        """Waits for a message and removes the oldest batch. Returns [] once the outbox is closed and empty."""
         await self._filled.wait()
         batch: list[_T] = []
         bytes_left = BATCH_BYTES_MAX

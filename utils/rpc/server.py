@@ -1,4 +1,4 @@
-"""The server side of calls between services. Each unary method can be called by plain gRPC or on a shared stream."""
+"""The RPC server. It serves each unary method both over plain gRPC and on a multiplexed stream."""
 
 import asyncio
 import contextlib
@@ -24,11 +24,11 @@ from utils.rpc.transport import SERVER_OPTIONS, Credentials, bind, own_credentia
 
 log = get_logger()
 
-# For callers that set no deadline.
+# The timeout of a call that has no deadline.
 TIMEOUT_S_DEFAULT = 30.0
-# For each multiplexed stream. No service needs nearly as many.
+# The limit on concurrent calls per multiplexed stream. It is far above what any service needs.
 CALLS_RUNNING_MAX = 4_096
-# The attributes of a gRPC handler for the other kinds of methods.
+# The attributes of a gRPC method handler that hold a streaming method.
 _STREAMS = ("unary_stream", "stream_unary", "stream_stream")
 
 
@@ -69,7 +69,7 @@ class RpcServer:
             method = f"/{service}/{name}"
             if handler.unary_unary is not None:
                 self._handlers[method] = handler
-                # If gRPC decoded the request, it would answer a malformed one with UNKNOWN and log a traceback.
+                # Pass raw bytes: gRPC's decoding would fail a malformed request with UNKNOWN and log a traceback.
                 wrapped[name] = grpc.unary_unary_rpc_method_handler(self._unary(method))
             else:
                 kind = next(kind for kind in _STREAMS if getattr(handler, kind) is not None)
@@ -77,10 +77,10 @@ class RpcServer:
         self._grpc_server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler(service, wrapped),))
 
     async def start(self) -> None:
-        """Starts to answer calls. The health service reports NOT_SERVING until `set_serving(True)`."""
-        # It copies the list of services, which is complete only now.
-        describing = reflection.aio.ReflectionServicer([*self._services, reflection.SERVICE_NAME])
-        reflection_pb2_grpc.add_ServerReflectionServicer_to_server(describing, self)
+        """Starts accepting calls. The health service reports NOT_SERVING until `set_serving(True)`."""
+        # The reflection servicer copies the list of services, so create it after all are registered.
+        reflection_servicer = reflection.aio.ReflectionServicer([*self._services, reflection.SERVICE_NAME])
+        reflection_pb2_grpc.add_ServerReflectionServicer_to_server(reflection_servicer, self)
         await self.set_serving(False)
         await self._grpc_server.start()
         log.info("serving", address=self._bind_address, port=self.port)
@@ -92,7 +92,7 @@ class RpcServer:
             await self._health.set(name, status)
 
     async def stop(self, grace_s: float = 2.0) -> None:
-        """Refuses new calls, and gives the calls in progress `grace_s` seconds to end."""
+        """Rejects new calls, and gives calls in flight `grace_s` seconds to finish."""
         self._stopping.set()
         await self._health.enter_graceful_shutdown()
         await self._grpc_server.stop(grace_s)
@@ -162,7 +162,7 @@ class _Introspection(introspection_pb2_grpc.IntrospectionServiceServicer):
         return introspection_pb2.GetCountersResponse(node_id=self._node_id, counters=counters())
 
 
-# Takes a method, the request, the caller's certificate and the timeout in seconds.
+# The arguments are the method, the request, the caller's certificate and the timeout in seconds.
 _Respond = Callable[[str, bytes, Certificate | None, float], Awaitable[bytes]]
 
 
@@ -175,9 +175,9 @@ class _Multiplex(multiplex_pb2_grpc.MultiplexServiceServicer):
         self, request_iterator: AsyncIterator[multiplex_pb2.CallBatch], context: Any
     ) -> AsyncIterator[multiplex_pb2.OutcomeBatch]:
         calls = _StreamCalls(self._respond, self._stopping, certificate_of(context))
-        ends = [asyncio.create_task(calls.read(request_iterator)), asyncio.create_task(calls.drained())]
-        for end in ends:
-            end.add_done_callback(lambda _: calls.outbox.close())
+        tasks = [asyncio.create_task(calls.read(request_iterator)), asyncio.create_task(calls.drained())]
+        for task in tasks:
+            task.add_done_callback(lambda _: calls.outbox.close())
         try:
             while messages := await calls.outbox.take():
                 batch = multiplex_pb2.OutcomeBatch()
@@ -188,24 +188,24 @@ class _Multiplex(multiplex_pb2_grpc.MultiplexServiceServicer):
                         batch.outcomes.append(message)
                 yield batch
         finally:
-            for end in ends:
-                end.cancel()
+            for task in tasks:
+                task.cancel()
             calls.cancel_all()
 
 
 class _StreamCalls:
-    """The calls on one stream. They are cancelled when it ends, because nobody can receive their outcomes."""
+    """The calls running on one stream. They are cancelled when it closes, since no response could be delivered."""
 
     def __init__(self, respond: _Respond, stopping: asyncio.Event, caller: Certificate | None) -> None:
         self._respond = respond
         self._stopping = stopping
         self._caller = caller
         self._running: dict[int, asyncio.Task[None]] = {}
-        # Outcomes, and the numbers of pings to answer.
+        # Holds call outcomes, and ping numbers (int) to echo as pongs.
         self.outbox: Outbox[multiplex_pb2.Outcome | int] = Outbox()
 
     async def read(self, batches: AsyncIterator[multiplex_pb2.CallBatch]) -> None:
-        """Starts the calls that arrive, until the caller ends the stream."""
+        """Starts each incoming call, until the caller closes the stream."""
         async for batch in batches:
             count("rpc.server.messages")
             for call in batch.calls:
@@ -217,7 +217,7 @@ class _StreamCalls:
                 self.outbox.put(batch.ping)
 
     async def drained(self) -> None:
-        """Waits until the server stops and the calls in progress have ended."""
+        """Waits until the server is stopping and all calls in flight have finished."""
         await self._stopping.wait()
         if self._running:
             await asyncio.wait(self._running.values())
@@ -244,7 +244,7 @@ class _StreamCalls:
         except ServiceError as error:
             outcome.status = to_status(error).SerializeToString()
         except asyncio.CancelledError:
-            # The caller has given up. If this were raised again, its traceback would keep the request in memory until
-            # the next call is cancelled.
+            # The caller cancelled the call. Do not re-raise: the traceback would keep the request in memory until the
+            # next cancellation.
             return
         self.outbox.put(outcome, len(outcome.response))

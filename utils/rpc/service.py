@@ -23,9 +23,8 @@ log = get_logger()
 def run_service(main: Callable[[asyncio.Event], Coroutine[Any, Any, None]]) -> None:
     """Runs `main(stopping)` until it returns. SIGTERM and SIGINT set `stopping`, and `main` should then return.
 
-    Channels and servers use the certificate that the environment names (utils/identity). The process ends with status 2
-    and one line after a configuration error or if its data has a later format. After any other error it ends with
-    status 1 and a traceback.
+    Channels and servers use the certificate in TLS_DIR (utils/identity). A configuration error, or stored data in a
+    newer format, exits with status 2 and a one-line message. Any other error exits with status 1 and a traceback.
     """
 
     async def run() -> None:
@@ -48,7 +47,7 @@ def run_service(main: Callable[[asyncio.Event], Coroutine[Any, Any, None]]) -> N
         print(f"data: {error}", file=sys.stderr)
         raise SystemExit(2) from None
     except Exception:
-        log.exception("the service ended with an error")
+        log.exception("the service exited with an error")
         raise SystemExit(1) from None
     finally:
         stop_telemetry()

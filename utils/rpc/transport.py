@@ -21,35 +21,34 @@ _LIMITS = [
 ]
 SERVER_OPTIONS = [
     *_LIMITS,
-    # A second process on a port in use must fail, not share it.
+    # Binding to a port in use must fail, instead of sharing the port.
     ("grpc.so_reuseport", 0),
 ]
 CHANNEL_OPTIONS = [
     *_LIMITS,
-    # A peer that comes back, perhaps at another address, is found at once.
+    # Reconnect quickly when a peer recovers, possibly at a new address.
     ("grpc.initial_reconnect_backoff_ms", 50),
     ("grpc.max_reconnect_backoff_ms", 500),
-    # Despite its name this is the timeout of one attempt to connect. By default, a peer that drops packets holds a call
-    # for 20 s.
+    # Despite its name, this is the connect timeout. With the default, a peer that drops packets stalls a call for 20 s.
     ("grpc.min_reconnect_backoff_ms", 1_000),
     ("grpc.dns_min_time_between_resolutions_ms", 500),
     ("grpc.use_local_subchannel_pool", 1),
     ("grpc.enable_retries", 0),
 ]
-# A proxy that the environment names is for the web. Only calls to an etcd outside of the system may use it.
+# Internal calls ignore the environment's HTTP proxy. Only calls to an external etcd may use it.
 PROXY_OPTIONS = [("grpc.enable_http_proxy", 0)]
 
 
 class Credentials:
-    """What proves the identity of this process to its peers. This class proves nothing: it stands for clear text."""
+    """The credentials of this process. This base class means no TLS and no authentication."""
 
     identity: Identity | None = None
-    # For channels, beside CHANNEL_OPTIONS.
+    # Channel options in addition to CHANNEL_OPTIONS.
     options: Sequence[tuple[str, str]] = ()
 
     @property
     def version(self) -> object:
-        """Changes when the credentials are renewed. Then open channels have to be replaced."""
+        """A value that changes when the credentials are renewed. Open channels must then reconnect."""
         return None
 
     def channel(self) -> grpc.ChannelCredentials | None:
@@ -63,15 +62,15 @@ class Credentials:
         return None
 
     def trouble(self) -> str | None:
-        """Returns why peers refuse this process, or None."""
+        """Returns the reason why peers would reject these credentials, or None if they are valid."""
         return None
 
 
 class MutualTls(Credentials):
-    """Both sides show a certificate. gRPC speaks TLS 1.2 and 1.3."""
+    """Client and server both present a certificate. gRPC supports TLS 1.2 and 1.3."""
 
     def __init__(self, files: TlsFiles, *, host: str = "") -> None:
-        """`host` is the name in the certificates of the servers, if it differs from the address to call."""
+        """`host` is the name to expect in the server's certificate, if it differs from the address called."""
         self._files = files
         if host:
             self.options = [("grpc.ssl_target_name_override", host)]
@@ -105,7 +104,7 @@ _own = CLEAR_TEXT
 
 
 def use_credentials(credentials: Credentials) -> None:
-    """Makes these the credentials of this process. Channels and servers that are opened later use them by default."""
+    """Sets the default credentials of the channels and servers that this process opens from now on."""
     global _own  # noqa: PLW0603 a process has one identity
     _own = credentials
 
@@ -120,10 +119,10 @@ def credentials_from(config: TlsConfig) -> Credentials:
         return CLEAR_TEXT
     files = TlsFiles(Path(config.tls_dir))
 
-    def ends_at() -> float:
+    def expires_at() -> float:
         return files.current().certificate.not_after.timestamp()
 
-    metrics.watch("bookstore.certificate.end", ends_at)
+    metrics.watch("bookstore.certificate.end", expires_at)
     return MutualTls(files)
 
 
@@ -131,10 +130,10 @@ def open_channel(address: str, credentials: Credentials | None = None) -> grpc.a
     """Returns a gRPC channel to host:port, which connects when it is first used."""
     credentials = credentials or _own
     options = [*CHANNEL_OPTIONS, *PROXY_OPTIONS, *credentials.options]
-    proof = credentials.channel()
-    if proof is None:
+    tls = credentials.channel()
+    if tls is None:
         return grpc.aio.insecure_channel(address, options=options)
-    return grpc.aio.secure_channel(address, proof, options=options)
+    return grpc.aio.secure_channel(address, tls, options=options)
 
 
 def bind(server: grpc.aio.Server, address: str, credentials: Credentials | None = None) -> int:
@@ -145,14 +144,14 @@ def bind(server: grpc.aio.Server, address: str, credentials: Credentials | None 
     host, _, port = address.rpartition(":")
     if ":" in host and not host.startswith("["):
         address = f"[{host}]:{port}"
-    proof = (credentials or _own).server()
-    if proof is None:
+    tls = (credentials or _own).server()
+    if tls is None:
         return server.add_insecure_port(address)
-    return server.add_secure_port(address, proof)
+    return server.add_secure_port(address, tls)
 
 
 def listen(host: str, port: int) -> socket.socket:
-    """Returns a listening socket for what is not gRPC. "::" also means IPv4, as for gRPC. Port 0 picks a free one.
+    """Returns a listening socket for a non-gRPC server. As in gRPC, "::" includes IPv4 and port 0 picks a free port.
 
     Raises OSError if the port is in use.
     """
@@ -163,9 +162,9 @@ def listen(host: str, port: int) -> socket.socket:
 
 
 def backoff_s(attempt: int, longest_s: float = 0.32) -> float:
-    """Returns how long to wait before retry number `attempt` (1, 2, ...), and counts the retry.
+    """Returns the delay before retry number `attempt` (1, 2, ...), and counts the retry in the metrics.
 
-    The time doubles from 20 ms up to `longest_s`. Half of it is random.
+    The delay doubles from 20 ms up to `longest_s`. Random jitter shortens it by up to half.
     """
     metrics.record("bookstore.retries")
     longest: float = min(longest_s, 0.02 * 2 ** min(attempt - 1, 20))

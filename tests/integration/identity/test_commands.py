@@ -1,4 +1,4 @@
-"""`python -m utils.identity` as whoever runs a system meets it."""
+"""The commands of `python -m utils.identity`, as an operator uses them."""
 
 import os
 import signal
@@ -19,15 +19,15 @@ Run = Callable[..., str]
 
 @pytest.fixture
 def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Run:
-    """What the command prints. Raises SystemExit with what it complains about."""
+    """Returns a function that runs the command and returns its output, or raises SystemExit with its error."""
 
     def run_it(*arguments: str, **settings: str) -> str:
-        told = {
+        defaults = {
             "AUTHORITY_DIR": str(tmp_path / "authority"),
             "GRANTED_DIR": str(tmp_path / "granted"),
             "IDENTITIES": "order_queue/order_queue_1 operator/operator",
         }
-        for name, value in (told | settings).items():
+        for name, value in (defaults | settings).items():
             monkeypatch.setenv(name, value)
         monkeypatch.setattr(sys, "argv", ["utils.identity", *arguments])
         command_line.main()
@@ -36,21 +36,21 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureF
     return run_it
 
 
-def test_issue_gives_each_its_certificate_once_and_shows_whose_it_is(run: Run, tmp_path: Path) -> None:
+def test_issue_is_idempotent_and_show_prints_the_owner(run: Run, tmp_path: Path) -> None:
     assert run("issue").count("a new certificate for spiffe://bookstore/") == 2
     assert run("issue") == ""
     shown = run("show", str(tmp_path / "granted/order_queue_1"))
     assert "spiffe://bookstore/order_queue/order_queue_1, at 127.0.0.1, localhost, order_queue_1" in shown
 
 
-def test_replace_has_everybody_trust_the_next_authority(run: Run, tmp_path: Path) -> None:
+def test_replace_makes_every_process_trust_the_new_authority(run: Run, tmp_path: Path) -> None:
     run("issue")
     run("replace")
     for name in ("order_queue_1", "operator"):
         assert (tmp_path / "granted" / name / "ca.pem").read_text().count("BEGIN") == 2
 
 
-def test_keep_renews_in_time_and_ends_when_it_is_told_to(
+def test_keep_renews_before_expiry_and_exits_on_sigterm(
     run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = datetime.now(UTC)
@@ -58,7 +58,7 @@ def test_keep_renews_in_time_and_ends_when_it_is_told_to(
     seen: dict[bytes, datetime] = {}
 
     class Wait(threading.Event):
-        """Takes no time; the clock moves on all the same."""
+        """An event whose `wait` advances the fake clock instead of sleeping."""
 
         def wait(self, timeout: float | None = None) -> bool:
             nonlocal now

@@ -21,13 +21,13 @@ class PaymentDouble(payment_pb2_grpc.PaymentServiceServicer):
         self._released.set()
 
     async def called(self, times: int) -> None:
-        """Waits until so many calls have come."""
+        """Waits until `times` calls have arrived in total."""
         reached = asyncio.Event()
         self._milestones.append((times, reached))
         await reached.wait()
 
     def block(self, order_id: str = "") -> None:
-        """Calls for this order wait until they are cancelled."""
+        """Makes calls for this order block until they are released or cancelled."""
         self._blocked = order_id
 
     async def GetPayment(self, request: payment_pb2.GetPaymentRequest, context: Any) -> payment_pb2.GetPaymentResponse:

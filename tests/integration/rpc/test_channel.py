@@ -1,4 +1,4 @@
-"""Calls over a real socket: results, errors, deadlines, cancellation, and peers that go away."""
+"""RPCs over a real socket: responses, errors, deadlines, cancellation and peer failures."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -50,7 +50,7 @@ def stub_of(channel: object) -> payment_pb2_grpc.PaymentServiceStub:
 
 
 class Relay:
-    """A proxy in front of a server. After `move`, the old connections hang for ever."""
+    """A TCP proxy in front of a server. After `move`, existing connections silently drop all data."""
 
     def __init__(self, port: int) -> None:
         self._port = port
@@ -69,12 +69,12 @@ class Relay:
         await asyncio.gather(*(end.wait_closed() for end in self._ends), return_exceptions=True)
 
     async def _connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        reader_beyond, writer_beyond = await asyncio.open_connection("127.0.0.1", self._port)
-        self._ends += writer, writer_beyond
+        upstream_reader, upstream_writer = await asyncio.open_connection("127.0.0.1", self._port)
+        self._ends += writer, upstream_writer
         moves = self._moves
         await asyncio.gather(
-            self._pump(reader, writer_beyond, moves),
-            self._pump(reader_beyond, writer, moves),
+            self._pump(reader, upstream_writer, moves),
+            self._pump(upstream_reader, writer, moves),
         )
 
     async def _pump(self, source: asyncio.StreamReader, sink: asyncio.StreamWriter, moves: int) -> None:
@@ -153,14 +153,16 @@ async def test_calls_of_grpc_tools_get_the_status_that_they_expect_and_leave_no_
     assert "Traceback" not in "".join(capsys.readouterr())
 
 
-async def test_a_defect_is_internal_and_tells_the_caller_nothing_of_it(double: PaymentDouble, channel: Channel) -> None:
+async def test_an_unexpected_exception_becomes_internal_and_leaks_no_details(
+    double: PaymentDouble, channel: Channel
+) -> None:
     double.error = KeyError("4111111111111111")
     with pytest.raises(errors.Internal) as caught:
         await stub_of(channel).GetPayment(Get(), timeout=5)
     assert "4111" not in caught.value.message
 
 
-async def test_deadline_ends_the_call_here_and_the_work_there(double: PaymentDouble, channel: Channel) -> None:
+async def test_a_deadline_fails_the_call_and_cancels_the_handler(double: PaymentDouble, channel: Channel) -> None:
     double.block()
     with pytest.raises(errors.DeadlineExceeded):
         await stub_of(channel).GetPayment(Get(), timeout=0.1)
@@ -190,15 +192,15 @@ async def test_slow_calls_do_not_hold_up_quick_ones(double: PaymentDouble, chann
     slow.cancel()
 
 
-async def test_large_calls_that_come_together_are_more_than_one_message(channel: Channel) -> None:
-    """gRPC would end the stream after a message that is too large, with all calls on it."""
-    # The size of the largest order, and the most calls that one client may have in progress.
+async def test_large_concurrent_calls_are_split_into_several_messages(channel: Channel) -> None:
+    """An oversized message would make gRPC close the stream and fail all calls on it."""
+    # Send 128 calls, the most that one client may have in flight, each the size of the largest order.
     order_id = "a" * 175_000
     calls = (stub_of(channel).GetPayment(Get(order_id=order_id), timeout=30) for _ in range(128))
     assert {response.order_id for response in await asyncio.gather(*calls)} == {order_id}
 
 
-async def test_calls_in_progress_fail_at_once_when_the_peer_ends(double: PaymentDouble, server: RpcServer) -> None:
+async def test_calls_in_flight_fail_immediately_when_the_peer_stops(double: PaymentDouble, server: RpcServer) -> None:
     double.block()
     channel = Channel(f"127.0.0.1:{server.port}")
     call = asyncio.ensure_future(stub_of(channel).GetPayment(Get(), timeout=30))
@@ -209,7 +211,7 @@ async def test_calls_in_progress_fail_at_once_when_the_peer_ends(double: Payment
     await channel.close()
 
 
-async def test_channel_finds_a_peer_that_came_back(double: PaymentDouble) -> None:
+async def test_channel_reconnects_to_a_restarted_peer(double: PaymentDouble) -> None:
     first = await serve(double)
     address = f"127.0.0.1:{first.port}"
     channel = Channel(address)
@@ -231,15 +233,15 @@ async def test_channel_finds_a_peer_that_came_back(double: PaymentDouble) -> Non
     await second.stop(0)
 
 
-async def test_a_server_that_stops_ends_idle_streams_at_once(double: PaymentDouble, server: RpcServer) -> None:
+async def test_a_stopping_server_closes_idle_streams_immediately(double: PaymentDouble, server: RpcServer) -> None:
     channel = Channel(f"127.0.0.1:{server.port}")
     await stub_of(channel).GetPayment(Get(), timeout=5)
-    # Well below the grace for calls in progress.
+    # The timeout is far shorter than the grace period, so `stop` must not wait for the idle stream.
     await asyncio.wait_for(server.stop(grace_s=60), 10)
     await channel.close()
 
 
-async def test_a_server_that_stops_lets_calls_in_progress_end(double: PaymentDouble, server: RpcServer) -> None:
+async def test_a_stopping_server_lets_calls_in_flight_finish(double: PaymentDouble, server: RpcServer) -> None:
     double.block()
     channel = Channel(f"127.0.0.1:{server.port}")
     call = asyncio.ensure_future(stub_of(channel).GetPayment(Get(order_id=""), timeout=30))
@@ -251,10 +253,8 @@ async def test_a_server_that_stops_lets_calls_in_progress_end(double: PaymentDou
     await channel.close()
 
 
-async def test_connection_that_leads_nowhere_any_more_is_left_for_a_new_one(
-    double: PaymentDouble, server: RpcServer
-) -> None:
-    """A container may get another address while it runs. Then nothing closes its old connections."""
+async def test_an_unresponsive_connection_is_replaced(double: PaymentDouble, server: RpcServer) -> None:
+    """A running container's address can change, which leaves its old connections open but dead."""
     relay = Relay(server.port)
     async with await relay.start() as front:
         channel = Channel(f"127.0.0.1:{front.sockets[0].getsockname()[1]}")
@@ -262,7 +262,7 @@ async def test_connection_that_leads_nowhere_any_more_is_left_for_a_new_one(
         relay.move()
         with pytest.raises(errors.Unavailable, match="silent"):
             await stub_of(channel).GetPayment(Get(order_id="lost"), timeout=20)
-        answer = await stub_of(channel).GetPayment(Get(order_id="after"), timeout=20)
-        assert answer.order_id == "after"
+        response = await stub_of(channel).GetPayment(Get(order_id="after"), timeout=20)
+        assert response.order_id == "after"
         await channel.close()
         await relay.close()

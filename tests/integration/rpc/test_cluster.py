@@ -1,4 +1,4 @@
-"""A channel to a cluster finds the leader within the timeout, also if nodes are dead."""
+"""A cluster channel finds the leader within the timeout, even if some nodes are down."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -55,10 +55,10 @@ async def test_leader_outside_the_known_addresses_is_reached_by_its_redirect(clu
     await channel.close()
 
 
-async def test_leader_whose_own_address_leads_nowhere_is_found_at_the_one_that_is_known(
+async def test_leader_with_an_unreachable_advertised_address_is_found_at_its_known_address(
     cluster: Cluster, channel: ClusterChannel
 ) -> None:
-    """Containers redirect the host to their names, which it cannot resolve. It reaches them at published ports."""
+    """Containers redirect to names that the host cannot resolve. The host must use their published ports."""
     cluster.elect(2)
     for follower in cluster.doubles[:2]:
         follower.error = errors.NotLeader("not me", leader_address="localhost:9")
@@ -66,15 +66,15 @@ async def test_leader_whose_own_address_leads_nowhere_is_found_at_the_one_that_i
     assert cluster.doubles[2].calls == 1
 
 
-async def test_dead_node_is_passed_by(cluster: Cluster, channel: ClusterChannel) -> None:
+async def test_dead_node_is_skipped(cluster: Cluster, channel: ClusterChannel) -> None:
     cluster.elect(1)
     await cluster.servers[0].stop(0)
     await stub_of(channel).GetPayment(Get(), timeout=5)
     assert cluster.doubles[1].calls == 1
 
 
-async def test_node_that_takes_certificates_for_expired_is_passed_by(cluster: Cluster, channel: ClusterChannel) -> None:
-    """The clock of the old leader has jumped, and the others have elected a new one. Its connections stay open."""
+async def test_node_that_rejects_valid_certificates_is_skipped(cluster: Cluster, channel: ClusterChannel) -> None:
+    """The old leader's clock has jumped and the others have elected a new leader, but its connections stay open."""
     cluster.elect(1)
     cluster.doubles[0].error = errors.Unauthenticated("the certificate expired")
     for _ in range(2):
@@ -90,7 +90,7 @@ async def test_call_waits_for_an_election(cluster: Cluster, channel: ClusterChan
     assert (await call).order_id == "a"
 
 
-async def test_without_a_leader_the_call_is_unavailable_when_its_time_is_over(
+async def test_without_a_leader_the_call_raises_unavailable_at_its_deadline(
     cluster: Cluster, channel: ClusterChannel
 ) -> None:
     cluster.elect(None)
@@ -98,7 +98,7 @@ async def test_without_a_leader_the_call_is_unavailable_when_its_time_is_over(
         await stub_of(channel).GetPayment(Get(), timeout=0.3)
 
 
-async def test_a_call_whose_time_ends_at_a_later_node_tells_all_its_time_and_why_it_went_on(
+async def test_a_timeout_during_a_retry_reports_the_full_timeout_and_the_previous_error(
     cluster: Cluster, channel: ClusterChannel
 ) -> None:
     cluster.elect(1)
@@ -107,9 +107,7 @@ async def test_a_call_whose_time_ends_at_a_later_node_tells_all_its_time_and_why
         await stub_of(channel).GetPayment(Get(), timeout=0.3)
 
 
-async def test_an_answer_of_the_leader_is_final_even_if_it_is_an_error(
-    cluster: Cluster, channel: ClusterChannel
-) -> None:
+async def test_an_error_from_the_leader_is_not_retried(cluster: Cluster, channel: ClusterChannel) -> None:
     for double in cluster.doubles:
         double.error = errors.FailedPrecondition("no")
     with pytest.raises(errors.FailedPrecondition):

@@ -1,4 +1,4 @@
-"""Servers accept only callers with a certificate and a permission, also while certificates are renewed."""
+"""Servers accept only authenticated, authorised callers, even during certificate renewal."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -59,7 +59,7 @@ async def call(server: RpcServer, credentials: Credentials, host: str = "127.0.0
         await channel.close()
 
 
-async def test_who_is_named_in_the_table_is_answered(server: RpcServer, identities: Identities) -> None:
+async def test_a_caller_in_the_permission_table_is_served(server: RpcServer, identities: Identities) -> None:
     assert await call(server, identities.of(OPERATOR)) == "a"
 
 
@@ -92,7 +92,7 @@ async def test_a_stream_is_refused_before_it_begins(server: RpcServer, identitie
     assert refused.value.code() is grpc.StatusCode.PERMISSION_DENIED
 
 
-async def test_one_stream_carries_what_a_caller_may_call_and_refuses_the_rest(
+async def test_each_call_on_a_multiplexed_stream_is_authorised_separately(
     server: RpcServer, identities: Identities
 ) -> None:
     channel = Channel(f"127.0.0.1:{server.port}", identities.of("orchestrator/orchestrator"))
@@ -107,7 +107,7 @@ async def test_one_stream_carries_what_a_caller_may_call_and_refuses_the_rest(
         await channel.close()
 
 
-async def test_a_method_without_a_row_is_refused_also_if_it_is_served(
+async def test_a_served_method_missing_from_the_permission_table_is_refused(
     server: RpcServer, identities: Identities, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(
@@ -117,15 +117,15 @@ async def test_a_method_without_a_row_is_refused_also_if_it_is_served(
         await call(server, identities.of(OPERATOR))
 
 
-async def test_nothing_answers_a_stranger(
+async def test_a_client_without_a_trusted_certificate_cannot_connect(
     server: RpcServer, identities: Identities, double: PaymentDouble, tmp_path: Path
 ) -> None:
-    stranger = Identities(tmp_path / "theirs").of(OPERATOR)
+    untrusted = Identities(tmp_path / "theirs").of(OPERATOR)
     ours = identities.files_of(OPERATOR)
-    # It trusts our authority, but its own certificate is from another one.
+    # The foreign client trusts our CA, but its own certificate is signed by another CA.
     (tmp_path / "theirs/operator/ca.pem").write_bytes((ours / "ca.pem").read_bytes())
     with pytest.raises(errors.Unavailable):
-        await call(server, stranger)
+        await call(server, untrusted)
     with pytest.raises(errors.Unavailable):
         await call(server, CLEAR_TEXT)
     without = grpc.ssl_channel_credentials((ours / "ca.pem").read_bytes())
@@ -136,7 +136,7 @@ async def test_nothing_answers_a_stranger(
     assert double.calls == 0
 
 
-async def test_a_server_of_a_strange_authority_is_not_talked_to(identities: Identities, tmp_path: Path) -> None:
+async def test_a_server_with_an_untrusted_certificate_is_rejected(identities: Identities, tmp_path: Path) -> None:
     credentials = Identities(tmp_path / "theirs").of("payment/payment-service")
     server = RpcServer("127.0.0.1:0", node_id="payment-service", credentials=credentials)
     await server.start()
@@ -146,7 +146,7 @@ async def test_a_server_of_a_strange_authority_is_not_talked_to(identities: Iden
 
 
 @needs_loopback_aliases
-async def test_a_server_at_a_host_that_its_certificate_does_not_name_is_not_talked_to(
+async def test_a_server_whose_certificate_lacks_its_host_is_rejected(
     identities: Identities,
 ) -> None:
     credentials = identities.of("payment/payment-service")
@@ -162,7 +162,7 @@ def test_a_process_with_the_certificate_of_another_node_does_not_start(identitie
         RpcServer("127.0.0.1:0", node_id="order_queue_1", credentials=identities.of("order_queue/order_queue_2"))
 
 
-def test_the_switch_is_off_or_without_a_directory(identities: Identities) -> None:
+def test_tls_is_disabled_if_switched_off_or_without_a_directory(identities: Identities) -> None:
     directory = str(identities.files_of(OPERATOR))
     assert credentials_from(TlsConfig(tls_dir=directory)).identity is not None
     assert credentials_from(TlsConfig(tls_dir=directory, mutual_tls="off")) is CLEAR_TEXT
@@ -182,20 +182,20 @@ def test_files_that_cannot_be_used_are_named_and_not_quoted(
     assert "secret" not in str(error.value)
 
 
-def test_a_key_is_in_no_text_of_what_holds_it(identities: Identities) -> None:
+def test_the_private_key_appears_in_no_repr(identities: Identities) -> None:
     files = TlsFiles(identities.files_of(OPERATOR))
     assert "PRIVATE" not in repr(files.current()) + repr(files) + repr(vars(files))
 
 
 class InAYear(datetime):
-    """A clock that shows a time at which no present certificate is valid."""
+    """A clock set one year ahead, when all current certificates have expired."""
 
     @classmethod
     def now(cls, tz: tzinfo | None = None) -> "InAYear":
         return super().now(tz) + timedelta(days=365)
 
 
-async def test_calls_on_a_connection_end_with_the_certificate(
+async def test_calls_on_an_open_connection_fail_once_the_certificate_expires(
     server: RpcServer, identities: Identities, double: PaymentDouble, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ours = identities.of(OPERATOR)
@@ -207,7 +207,7 @@ async def test_calls_on_a_connection_end_with_the_certificate(
     assert refused.value.code() is grpc.StatusCode.UNAUTHENTICATED
     assert "expired at" in (refused.value.details() or "")
     assert "python -m utils.identity issue" in (refused.value.details() or "")
-    # The channel raises this before it calls.
+    # The channel detects its own expired certificate before it sends the call.
     monkeypatch.setattr("utils.identity.files.datetime", InAYear)
     with pytest.raises(errors.Unavailable, match=r"expired at .* renew it with"):
         await call(server, ours)
@@ -231,15 +231,15 @@ async def test_an_expired_certificate_opens_no_connection(
 
 
 class Calls:
-    """Makes one call after the other on one channel."""
+    """Makes sequential calls on one channel in the background."""
 
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
         self.count = 0
         self._task = asyncio.create_task(self._run())
 
-    async def go_on(self, count: int = 20) -> None:
-        """Waits for so many more calls. Raises the error of a failed one."""
+    async def wait_for_more(self, count: int = 20) -> None:
+        """Waits for `count` more calls to succeed. If one fails, raises its error."""
         until = self.count + count
         await eventually_async(lambda: self.count >= until or self._task.done(), f"{count} more calls succeed", 60)
         if self._task.done():
@@ -260,14 +260,14 @@ async def test_certificates_and_authority_are_replaced_while_calls_flow_and_none
 ) -> None:
     channel = Channel(f"127.0.0.1:{server.port}", identities.of(OPERATOR))
     old = TlsFiles(identities.files_of(OPERATOR)).current()
-    # This call is in progress during the whole test.
+    # This call stays in flight throughout the rotation.
     double.block("long")
     long = asyncio.ensure_future(stub_of(channel).GetPayment(Get(order_id="long"), timeout=110))
     await asyncio.wait_for(double.entered.wait(), 10)
     calls = Calls(channel)
-    await calls.go_on()
+    await calls.wait_for_more()
     for _ in identities.replace_authority():
-        await calls.go_on()
+        await calls.wait_for_more()
     double.release()
     assert (await long).order_id == "long"
     await calls.end()

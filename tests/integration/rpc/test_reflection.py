@@ -1,4 +1,4 @@
-"""Tools such as grpcurl can ask a server which services it has, if the table of permissions allows it."""
+"""Tools such as grpcurl can list a server's services by reflection, if the permission table allows it."""
 
 from collections.abc import AsyncIterator
 from pathlib import Path

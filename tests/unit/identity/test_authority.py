@@ -1,4 +1,4 @@
-"""Certificates and authorities are renewed without a moment at which a process does not trust another."""
+"""Processes keep trusting each other throughout certificate renewal and CA rotation."""
 
 import stat
 from datetime import UTC, datetime, timedelta
@@ -92,14 +92,14 @@ def test_broken_files_are_replaced(authorities: Authorities, granted: Path, name
     assert distribute(authorities, MEMBERS, granted) == [QUEUE.identity]
 
 
-def test_other_hosts_need_another_certificate(authorities: Authorities, granted: Path) -> None:
+def test_a_change_of_hosts_renews_the_certificate(authorities: Authorities, granted: Path) -> None:
     distribute(authorities, [QUEUE], granted)
     moved = CertificateOwner.parse("order_queue/order_queue_1=order_queue_1,queue.example.org")
     assert distribute(authorities, [moved], granted) == [QUEUE.identity]
 
 
 def test_all_certificates_are_trusted_at_all_times_for_two_years(tmp_path: Path, granted: Path, clock: Clock) -> None:
-    """This includes a process that still uses the files of the distribution before."""
+    """This must also hold for a process that still uses the files from the previous distribution."""
     lifetime = timedelta(days=30)
     authorities = Authorities(tmp_path / "authority", lifetime=lifetime, overlap=timedelta(days=12), now=clock)
     signers = set()

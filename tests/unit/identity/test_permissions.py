@@ -1,4 +1,4 @@
-"""The table of permissions has exactly the methods that this system serves."""
+"""The permission table lists exactly the methods that this system serves."""
 
 import pkgutil
 from importlib import import_module
@@ -12,7 +12,7 @@ import utils.pb
 from utils.identity.permissions import OPERATOR, SAME, SERVICES, TABLE, may_call
 from utils.identity.spiffe import Identity
 
-# Other programs serve the protocols outside of this package, such as that of etcd.
+# The proto packages that we serve. Others, such as etcd's, are served by external programs.
 OURS = ("bookstore.", "grpc.health.", "grpc.reflection.")
 
 

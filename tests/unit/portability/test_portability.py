@@ -1,4 +1,4 @@
-"""What the product does on macOS, with imitated system calls. tests/e2e/test_macos.py runs a whole bookstore so."""
+"""The macOS code paths, with mocked system calls. tests/e2e/test_macos.py runs a whole bookstore on these paths."""
 
 import errno
 import fcntl
@@ -106,7 +106,7 @@ def test_the_limit_of_open_files_is_raised_as_far_as_macos_allows(
     assert limits == [(each, hard) for each in raised_to]
 
 
-def test_a_child_is_left_alone_after_its_watch_has_ended() -> None:
+def test_a_child_survives_after_its_watchdog_is_stopped() -> None:
     with subprocess.Popen(["sleep", "60"]) as child:
         with portability.killed_if_orphaned(child.pid):
             pass

@@ -11,7 +11,10 @@ from utils.rpc.errors import DeadlineExceeded, InvalidArgument, NotLeader, Resou
 
 
 class Peer:
-    """Doubles numbers. Calls with an item of `slow` wait for `released`; an item of `errors` fails its call."""
+    """A fake peer that doubles numbers.
+
+    An item in `slow` blocks its call until `released`; one in `errors` fails it.
+    """
 
     def __init__(self) -> None:
         self.batches: list[list[int]] = []
@@ -37,7 +40,7 @@ async def submit(batcher: Batcher[int, int], items: Sequence[int]) -> list[int |
     return await asyncio.gather(*(batcher.submit(item) for item in items), return_exceptions=True)
 
 
-async def test_items_of_one_turn_of_the_loop_share_a_call() -> None:
+async def test_items_from_one_event_loop_iteration_share_a_call() -> None:
     peer = Peer()
     assert await submit(Batcher(peer.send), range(10)) == [2 * item for item in range(10)]
     assert peer.batches == [list(range(10))]
@@ -57,7 +60,7 @@ async def test_calls_are_bounded_in_size_and_number() -> None:
     assert max(len(batch) for batch in peer.batches) == ITEMS_MAX
 
 
-async def test_items_gather_while_a_call_is_under_way() -> None:
+async def test_items_accumulate_while_a_call_is_in_flight() -> None:
     peer = Peer()
     peer.slow = {0}
     batcher = Batcher(peer.send)
@@ -87,7 +90,7 @@ async def test_a_batch_that_is_too_large_is_sent_item_by_item() -> None:
     "error",
     [Unavailable("away"), ResourceExhausted("full"), DeadlineExceeded("who knows"), NotLeader("a replica")],
 )
-async def test_a_peer_in_trouble_is_not_asked_item_by_item(error: Exception) -> None:
+async def test_a_peer_error_is_not_retried_item_by_item(error: Exception) -> None:
     peer = Peer()
     peer.errors = {2: error}
     results = await submit(Batcher(peer.send), range(4))
@@ -108,7 +111,7 @@ async def test_a_cancelled_item_is_not_sent() -> None:
     assert peer.batches == [[1], [3]]
 
 
-async def test_calls_end_with_their_group() -> None:
+async def test_calls_are_cancelled_with_their_task_group() -> None:
     peer = Peer()
     peer.slow = {1}
 

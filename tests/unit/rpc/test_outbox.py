@@ -1,4 +1,4 @@
-"""The outbox returns messages in batches, and returns at once when it is closed."""
+"""The outbox returns messages in batches, and stops blocking once it is closed."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""Addresses to listen on, as BIND_HOST gives them."""
+"""A server can bind to each form of address that BIND_HOST allows."""
 
 import pytest
 
