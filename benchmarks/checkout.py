@@ -2,10 +2,9 @@
 
 python -m benchmarks.checkout [--seconds N] [--cluster-nodes N ...]
 
-1, 8 and 32 clients order at a plain shop (benchmarks/plain_shop.py), and then at bookstores with clusters of 1, 3 and 5
-nodes. Each order waits for its final answer. It prints orders/s and latencies, then the calls, log entries, syncs and
-CPU time of an order, and then how the bookstore compares with the plain shop. The last line is one JSON object. Nothing
-else should run on the machine.
+Runs 1, 8 and 32 clients against a plain shop (benchmarks/plain_shop.py), then against bookstores with clusters of 1, 3
+and 5 nodes. Each client waits for its order's final status. Prints throughput and latency; the RPCs, log entries,
+fsyncs and CPU time per order; and the comparison. The last line is a JSON object. Run it on an otherwise idle machine.
 """
 
 import argparse
@@ -20,7 +19,7 @@ import httpx
 import psutil
 
 from benchmarks.costs import costs_of, cpu_total_ms, settle, usage
-from benchmarks.drive import ENDED, REQUEST_TIMEOUT_S, LoadPhase, drive, running_bookstore
+from benchmarks.drive import FINAL_STATUSES, REQUEST_TIMEOUT_S, LoadPhase, drive, running_bookstore
 from benchmarks.plain_shop import running_plain_shop
 from benchmarks.steps import step_times_ms
 from bookstore.launcher.system import ORCHESTRATOR
@@ -29,16 +28,16 @@ from bookstore.testing.shop_client import CLUSTERS
 CLUSTER_SIZES = (1, 3, 5)
 CLIENTS = (1, 8, 32)
 WARM_UP_S = 2.0
-# The cluster size that is compared with the plain shop.
+# The cluster size to compare with the plain shop.
 COMPARED = "3"
 
 
 def order(
     port: int, seconds: float, cpu_ms: Callable[[], float]
 ) -> tuple[list[LoadPhase], dict[str, dict[str, float]]]:
-    """Lets each number of clients order. Returns the phases and their summaries, by the number of clients.
+    """Runs one load phase per client count. Returns the phases, and their summaries keyed by client count.
 
-    `cpu_ms` returns the CPU time that the shop has used until now.
+    `cpu_ms` returns the shop's cumulative CPU time.
     """
     phases, summaries = [], {}
     print(
@@ -60,17 +59,17 @@ def order(
 
 
 def lost(address: str, order_ids: list[str], timeout_s: float = 30.0) -> int:
-    """Returns how many of these orders have no end after so long."""
+    """Returns how many of these orders have still not completed after `timeout_s`."""
     deadline = time.monotonic() + timeout_s
     with httpx.Client(base_url=f"http://{address}", timeout=REQUEST_TIMEOUT_S, trust_env=False) as client:
         while order_ids and time.monotonic() < deadline:
-            answers = {order_id: client.get(f"/v2/orders/{order_id}").json() for order_id in order_ids}
-            order_ids = [order_id for order_id, answer in answers.items() if answer.get("status") not in ENDED]
+            responses = {order_id: client.get(f"/v2/orders/{order_id}").json() for order_id in order_ids}
+            order_ids = [order_id for order_id, body in responses.items() if body.get("status") not in FINAL_STATUSES]
     return len(order_ids)
 
 
 def measure(cluster_nodes: int, seconds: float) -> dict[str, Any]:
-    """Measures a bookstore with so many nodes in each cluster."""
+    """Measures a bookstore with `cluster_nodes` nodes in each cluster."""
     with running_bookstore(CLUSTER_NODES=str(cluster_nodes)) as system:
         port = system.state.process(ORCHESTRATOR).port
         drive(port, 8, WARM_UP_S)
@@ -104,7 +103,7 @@ def print_sizes(results: dict[str, dict[str, Any]]) -> None:
 
     print(f"{'nodes in each cluster':<34}" + "".join(f"{size:>10}" for size in results))
     row(f"orders/s, {most} clients", lambda result: result["clients"][most]["orders_per_s"])
-    row("ms until the answer, 1 client, p50", lambda result: result["clients"]["1"]["p50_ms"])
+    row("latency in ms, 1 client, p50", lambda result: result["clients"]["1"]["p50_ms"])
     for step in next(iter(results.values()))["steps_ms"]:
         row(f"  {step}", lambda result, step=step: result["steps_ms"].get(step, 0.0))  # type: ignore[misc]
     row("calls", lambda result: result["rpcs_per_order"])
@@ -119,7 +118,7 @@ def print_sizes(results: dict[str, dict[str, Any]]) -> None:
 
 
 def ratios(ours: dict[str, Any], plain: dict[str, Any]) -> dict[str, float]:
-    """Returns how many times as many orders/s the plain shop does, and how many times as long and costly ours are."""
+    """Returns the plain shop's advantage in throughput, latency and CPU time, each as a factor."""
     ours, plain, most = ours["clients"], plain["clients"], str(CLIENTS[-1])
     return {
         "orders_per_s": round(plain[most]["orders_per_s"] / ours[most]["orders_per_s"], 1),
@@ -130,10 +129,10 @@ def ratios(ours: dict[str, Any], plain: dict[str, Any]) -> dict[str, float]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.checkout", description=__doc__.splitlines()[0])
-    parser.add_argument("--seconds", type=float, default=15.0, help="how long each number of clients orders")
+    parser.add_argument("--seconds", type=float, default=15.0, help="the duration of each load phase")
     parser.add_argument(
         "--cluster-nodes", type=int, nargs="+", default=CLUSTER_SIZES, metavar="N",
-        help="the sizes of the clusters: a system of each is measured",
+        help="the cluster sizes to measure",
     )  # fmt: skip
     arguments = parser.parse_args()
     print(f"{psutil.cpu_count()} cores; the plain shop", flush=True)
@@ -145,8 +144,8 @@ def main() -> None:
     print_sizes(results)
     compared = ratios(results.get(COMPARED, next(iter(results.values()))), plain)
     print(
-        f"The plain shop does {compared['orders_per_s']} times as many orders/s with {CLIENTS[-1]} clients. With us,"
-        f" one client waits {compared['p50_ms']} times as long, and an order takes {compared['cpu_ms']} times the CPU."
+        f"The plain shop has {compared['orders_per_s']} times the throughput with {CLIENTS[-1]} clients. The bookstore"
+        f" has {compared['p50_ms']} times the latency with one client, and {compared['cpu_ms']} times the CPU cost."
     )
     print(json.dumps({"cluster_nodes": results, "plain": plain, "ratios": compared}))
 

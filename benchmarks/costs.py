@@ -1,4 +1,4 @@
-"""Counts what the processes of a bookstore use for orders: CPU time, calls, messages, log entries and syncs."""
+"""Measures a bookstore's resource use per order: CPU time, RPCs, messages, log entries and fsyncs."""
 
 import asyncio
 import contextlib
@@ -14,9 +14,9 @@ from bookstore.testing.shop_client import CLUSTERS, runtime
 from utils.pb import introspection_pb2, introspection_pb2_grpc
 from utils.rpc.channel import Channel
 
-# With less CPU time in a second, a process only has pings and timers.
-_QUIET_CPU_MS: Final = 60
-_QUIET_TIMEOUT_S: Final = 120
+# A process that uses less CPU time per second than this is idle, apart from pings and timers.
+_IDLE_CPU_MS: Final = 60
+_IDLE_TIMEOUT_S: Final = 120
 _NUMBER: Final = re.compile(r"[-_]?(node)?\d+$")
 _CPU: Final = "cpu_ms."
 _ENTRIES: Final = "entries."
@@ -27,9 +27,9 @@ _VERIFICATION: Final = re.compile(
 
 
 def usage(system: RunningSystem) -> Counter[str]:
-    """Returns the sums of utils.observe.counters in all processes since their start.
+    """Returns the cumulative utils.observe.counters, summed over the gRPC services.
 
-    It adds the CPU time of each service and the log entries of each cluster. The nodes of a cluster count together.
+    The result also has the CPU time of each service, summed over its nodes, and the log entries of each cluster.
     """
     used = Counter({_CPU + service: spent_ms for service, spent_ms in _cpu_ms(system).items()})
     names = [process.name for process in system.state.processes if process.name not in (PAGE, ORCHESTRATOR, POSTGRES)]
@@ -50,12 +50,12 @@ def _cpu_ms(system: RunningSystem) -> Counter[str]:
 
 
 async def _counters(system: RunningSystem, names: list[str]) -> dict[str, Counter[str]]:
-    async def ask(name: str) -> Counter[str]:
+    async def fetch(name: str) -> Counter[str]:
         async with contextlib.aclosing(Channel(system.address(name))) as channel:
             stub = introspection_pb2_grpc.IntrospectionServiceStub(channel)  # type: ignore[arg-type]
             return Counter((await stub.GetCounters(introspection_pb2.GetCountersRequest(), timeout=10)).counters)
 
-    return dict(zip(names, await asyncio.gather(*map(ask, names)), strict=True))
+    return dict(zip(names, await asyncio.gather(*map(fetch, names)), strict=True))
 
 
 def cpu_total_ms(system: RunningSystem) -> int:
@@ -63,7 +63,7 @@ def cpu_total_ms(system: RunningSystem) -> int:
 
 
 def costs_of(used: Counter[str], orders: int) -> dict[str, Any]:
-    """Returns the costs of one order."""
+    """Returns the average costs per order."""
 
     def per_order(amount: float) -> float:
         return round(amount / max(1, orders), 2)
@@ -89,12 +89,12 @@ def _parts(used: Counter[str], prefix: str) -> Counter[str]:
 
 
 def settle(system: RunningSystem) -> None:
-    """Waits until the service `suggestions` has computed the vectors of all books. Raises TimeoutError."""
-    deadline = time.monotonic() + _QUIET_TIMEOUT_S
+    """Waits until the suggestions service has computed the embeddings of all books. Raises TimeoutError."""
+    deadline = time.monotonic() + _IDLE_TIMEOUT_S
     before, after = 0, _cpu_ms(system)["suggestions"]
-    # The sum falls when a process ends that has computed some of the vectors. The next one begins then.
-    while abs(after - before) >= _QUIET_CPU_MS:
+    # Use abs(): the total drops when an embedding worker exits, just before the next worker starts.
+    while abs(after - before) >= _IDLE_CPU_MS:
         if time.monotonic() > deadline:
-            raise TimeoutError(f"suggestions are still at work after {_QUIET_TIMEOUT_S} s")
+            raise TimeoutError(f"the suggestions service is still busy after {_IDLE_TIMEOUT_S} s")
         time.sleep(1)
         before, after = after, _cpu_ms(system)["suggestions"]

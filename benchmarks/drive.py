@@ -1,4 +1,4 @@
-"""Clients that order one book after the other, and their measurements."""
+"""A closed-loop load generator: each client orders one book at a time and records the latency."""
 
 import http.client
 import itertools
@@ -22,12 +22,12 @@ from bookstore.testing.shop_client import order_body, set_stock
 TITLES = ("Harry Potter", "The Great Gatsby", "To Kill a Mockingbird", "1984", "Pride and Prejudice")
 COPIES = 1_000_000
 REQUEST_TIMEOUT_S = 60
-ENDED = ("Order Approved", "Order Rejected")
+FINAL_STATUSES = ("Order Approved", "Order Rejected")
 
 
 @contextmanager
 def running_bookstore(**settings: str) -> Iterator[RunningSystem]:
-    """Runs a bookstore that does not sell out. `settings` are environment variables for all its processes."""
+    """Runs a bookstore with ample stock. `settings` are environment variables for all its processes."""
     with (
         tempfile.TemporaryDirectory(prefix="bookstore-bench-") as directory,
         RunningSystem(Path(directory), settings) as system,
@@ -38,12 +38,12 @@ def running_bookstore(**settings: str) -> Iterator[RunningSystem]:
 
 @dataclass
 class LoadPhase:
-    """The measurements of a number of clients."""
+    """The measurements of one run with a fixed number of clients."""
 
     began_at: datetime = field(default_factory=lambda: datetime.now(UTC))
     seconds: float = 0.0
     latencies_ms: list[float] = field(default_factory=list)
-    # An entry for each request without a final answer: the id of the order if it was accepted, or "".
+    # One entry per request that got no final order status: the order's id if it was accepted, else "".
     errors: list[str] = field(default_factory=list)
 
     def summary(self) -> dict[str, float]:
@@ -59,7 +59,7 @@ class LoadPhase:
 
 
 def drive(port: int, clients: int, seconds: float, host: str = HOST) -> LoadPhase:
-    """Lets `clients` order for `seconds`. Each waits for its answer before it orders again."""
+    """Runs `clients` concurrent clients for `seconds`. Each waits for a response before it orders again."""
     phase = LoadPhase()
     started_at = time.monotonic()
     numbers = itertools.count()
@@ -71,14 +71,14 @@ def drive(port: int, clients: int, seconds: float, host: str = HOST) -> LoadPhas
             headers = {"Content-Type": "application/json", "Idempotency-Key": uuid.uuid4().hex}
             try:
                 connection.request("POST", "/checkout", body, headers)
-                answer: dict[str, Any] = json.loads(connection.getresponse().read())
+                response: dict[str, Any] = json.loads(connection.getresponse().read())
             except (OSError, http.client.HTTPException, ValueError):
                 connection.close()
-                answer = {}
-            if answer.get("status") in ENDED:
+                response = {}
+            if response.get("status") in FINAL_STATUSES:
                 phase.latencies_ms.append((time.monotonic() - ordered_at) * 1_000)
             else:
-                phase.errors.append(answer.get("error", {}).get("orderId") or "")
+                phase.errors.append(response.get("error", {}).get("orderId") or "")
         connection.close()
 
     with ThreadPoolExecutor(max(1, clients)) as threads:

@@ -1,11 +1,11 @@
-"""Shows which process limits the orders/s of a bookstore, and what more orchestrators change.
+"""Finds the process that limits a bookstore's throughput, and measures the effect of more orchestrators.
 
 python -m benchmarks.growth [--seconds N] [--clients N ...] [--cells N ...]
 
-A cell is an orchestrator with its own three verification services. The clients are spread over the cells. For each
-number of cells and clients it prints orders/s, and how much of a core each process takes, the busiest first. In
-brackets are the orders/s at which the process would take a whole core, which is the most that a Python process can use.
-The last line is one JSON object. Nothing else should run on the machine.
+A cell is an orchestrator with its own three verification services. Clients are spread evenly over the cells. For each
+number of cells and clients, this prints orders/s and the CPU use of the busiest processes, in cores. In parentheses is
+the throughput at which the process would saturate one core, the most that a Python process can use. The last line is a
+JSON object. Run it on an otherwise idle machine.
 """
 
 import argparse
@@ -29,10 +29,10 @@ from bookstore.testing.running import RunningSystem
 
 CLIENTS = (8, 32, 128)
 CELLS = (1, 2)
-# All clients have the same address here, and need more than the default limit.
+# All clients share one IP address here, so they would exceed the default per-address limit.
 LIMITS = {"HTTP_THREADS_PER_ADDRESS": "512", "HTTP_THREADS": "512"}
 SHOWN = 6
-# The load from which a core, or the whole machine, counts as full.
+# The utilisation at which a core, or the whole machine, counts as saturated.
 SATURATED = 0.9
 
 
@@ -65,7 +65,7 @@ def _is_ready(port: int) -> bool:
 
 
 def measure(ports: Sequence[int], pids: Mapping[str, int], clients: int, seconds: float) -> dict[str, Any]:
-    """Returns orders/s, and the part of a core that each process takes."""
+    """Returns the throughput and each process's CPU use, in cores."""
     shares = [clients // len(ports) + (index < clients % len(ports)) for index in range(len(ports))]
     before = {name: cpu_ms(pid) for name, pid in pids.items()}
     began, idle_before_s = time.monotonic(), psutil.cpu_times().idle
@@ -78,7 +78,7 @@ def measure(ports: Sequence[int], pids: Mapping[str, int], clients: int, seconds
     busy = {name: (cpu_ms(pid) - before[name]) / 1_000 / elapsed_s for name, pid in pids.items()}
     busy = dict(sorted(busy.items(), key=lambda item: -item[1]))
     busiest = next(iter(busy))
-    saturated = "nobody: more clients, or what they wait for"
+    saturated = "none: too few clients, or waiting for I/O"
     if busy[busiest] >= SATURATED:
         saturated = busiest
     elif taken >= SATURATED * cores:
@@ -104,14 +104,14 @@ def _row(cells: int, clients: int, result: Mapping[str, Any]) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.growth", description=__doc__.splitlines()[0])
-    parser.add_argument("--seconds", type=float, default=15.0, help="how long each number of clients orders")
+    parser.add_argument("--seconds", type=float, default=15.0, help="the duration of each load phase")
     parser.add_argument("--clients", type=int, nargs="+", default=CLIENTS, metavar="N")
     parser.add_argument("--cells", type=int, nargs="+", default=CELLS, metavar="N")
     arguments = parser.parse_args()
     results: dict[str, dict[str, Any]] = {}
     print(f"{psutil.cpu_count()} cores, which the clients share")
     columns = f"{'cells':>5} {'clients':>8} {'orders/s':>9} {'errors':>7} {'cores':>6}  {'saturated':<16}"
-    print(f"{columns} cores by process (full at so many orders/s)")
+    print(f"{columns} cores by process (orders/s at saturation)")
     for count in arguments.cells:
         with running_bookstore(**LIMITS) as system, running_cells(system, count) as (ports, pids):
             for port in ports:

@@ -1,6 +1,6 @@
-"""Orders all the time at a running bookstore: python -m benchmarks.load HOST:PORT [--clients N]
+"""Sends continuous load to a running bookstore: python -m benchmarks.load HOST:PORT [--clients N]
 
-It prints a line of measurements every 10 s. Rejected orders count as answered.
+Prints one line of measurements every 10 s. A rejected order counts as completed, not as an error.
 """
 
 import argparse
@@ -11,7 +11,7 @@ from benchmarks.drive import drive
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.load", description=__doc__)
-    parser.add_argument("address", metavar="HOST:PORT", help="of the orchestrator")
+    parser.add_argument("address", metavar="HOST:PORT", help="the orchestrator's address")
     parser.add_argument("--clients", type=int, default=8)
     arguments = parser.parse_args()
     host, _, port = arguments.address.rpartition(":")

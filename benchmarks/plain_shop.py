@@ -1,7 +1,7 @@
-"""A plain shop for comparison: one Flask process and one PostgreSQL on one machine.
+"""The baseline for benchmarks: a plain shop with one Flask process and one PostgreSQL on one machine.
 
-It has the same `POST /checkout`. One transaction takes the copies from the stock, charges the card and keeps the order.
-Nothing is replicated, so the shop stops when the machine dies.
+It serves the same `POST /checkout`. One transaction decrements the stock, charges the card and stores the order.
+Nothing is replicated, so the shop fails with its machine.
 """
 
 import os
@@ -59,7 +59,7 @@ class _Rejected(Exception):
 
 
 def create_app() -> Flask:
-    """Fills the PostgreSQL at DATABASE_URL with books, once it answers."""
+    """Waits for the PostgreSQL at DATABASE_URL, loads the catalogue into it, and returns the app."""
     app = Flask(__name__)
     pool = ConnectionPool(os.environ["DATABASE_URL"], min_size=_CONNECTIONS, max_size=_CONNECTIONS, open=True)
     with pool.connection(_START_TIMEOUT_S) as connection:
@@ -74,7 +74,7 @@ def create_app() -> Flask:
         try:
             _check(order)
             with pool.connection() as connection:
-                code = _carry_out(connection, order_id, order)
+                code = _execute(connection, order_id, order)
         except _Rejected as error:
             return {"orderId": order_id, "status": "Order Rejected", "reasons": [{"message": str(error)}]}
         return {"orderId": order_id, "status": "Order Approved", "confirmationCode": code, "suggestedBooks": []}
@@ -98,13 +98,13 @@ def _check(order: Mapping[str, Any]) -> None:
         raise _Rejected("The order looks like fraud.")
 
 
-def _carry_out(connection: psycopg.Connection[Any], order_id: str, order: Mapping[str, Any]) -> str:
+def _execute(connection: psycopg.Connection[Any], order_id: str, order: Mapping[str, Any]) -> str:
     """Returns the confirmation code. Raises _Rejected."""
     known = connection.execute("SELECT confirmation_code FROM orders WHERE order_id = %s", (order_id,)).fetchone()
     if known:
         return str(known[0])
     amount_cents = SHIPPING_CENTS[order["shippingMethod"]]
-    # All orders lock books in the same sequence, so that there are no deadlocks.
+    # Lock books in title order to avoid deadlocks.
     for item in sorted(order["items"], key=lambda item: str(item["name"])):
         taken = connection.execute(
             "UPDATE books SET stock = stock - %(copies)s WHERE title = %(title)s AND stock >= %(copies)s"
@@ -127,7 +127,7 @@ def _carry_out(connection: psycopg.Connection[Any], order_id: str, order: Mappin
 @dataclass(frozen=True)
 class PlainShop:
     port: int
-    # The shop and PostgreSQL.
+    # The processes of the shop and of PostgreSQL.
     pids: tuple[int, ...]
 
     def cpu_ms(self) -> float:

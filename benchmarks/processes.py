@@ -1,4 +1,4 @@
-"""Starts processes for a benchmark, and measures what they use."""
+"""Starts processes for a benchmark, and measures their CPU time."""
 
 import subprocess
 import time
@@ -16,7 +16,7 @@ _TIMEOUT_S = 120
 
 @contextmanager
 def running(command: Sequence[str], environment: Mapping[str, str], log: Path) -> Iterator[subprocess.Popen[bytes]]:
-    """Ends the process on exit."""
+    """Runs a process for the duration of the `with` block."""
     with log.open("ab") as output:
         process = subprocess.Popen(command, env=environment, stdout=output, stderr=output)
     try:
@@ -28,7 +28,7 @@ def running(command: Sequence[str], environment: Mapping[str, str], log: Path) -
 
 @contextmanager
 def running_postgres(directory: Path) -> Iterator[tuple[str, subprocess.Popen[bytes]]]:
-    """Yields its URL and process. It has the same settings as that of the bookstore, and may not answer yet."""
+    """Runs PostgreSQL with the bookstore's settings. Yields its URL and process, without waiting until it is ready."""
     [port] = free_ports((POSTGRES,)).values()
     server = postgres.prepare(directory, port)
     with running(server.command, server.environment, directory / "postgres.log") as process:
@@ -36,7 +36,7 @@ def running_postgres(directory: Path) -> Iterator[tuple[str, subprocess.Popen[by
 
 
 def wait_until(is_ready: Callable[[], object], processes: Sequence[subprocess.Popen[bytes]]) -> None:
-    """Raises RuntimeError if one of the processes ends, or if it takes too long."""
+    """Polls `is_ready` until it is true. Raises RuntimeError on timeout or if one of the processes exits."""
     deadline = time.monotonic() + _TIMEOUT_S
     while not is_ready():
         if time.monotonic() > deadline or any(process.poll() is not None for process in processes):
@@ -48,7 +48,7 @@ def cpu_ms(pid: int) -> float:
     """Returns the CPU time of a process and its children since their start."""
     spent_s = 0.0
     for member in (psutil.Process(pid), *psutil.Process(pid).children(recursive=True)):
-        # PostgreSQL ends some of its children at any time.
+        # PostgreSQL's child processes can exit at any time.
         with suppress(psutil.NoSuchProcess):
             times = member.cpu_times()
             spent_s += times.user + times.system

@@ -1,4 +1,4 @@
-"""Tells from the logs of a bookstore how long its orders took to reach each step."""
+"""Computes from a bookstore's logs how long orders took to reach each step."""
 
 import json
 import statistics
@@ -10,7 +10,7 @@ from typing import Final
 from bookstore.launcher.system import ORCHESTRATOR
 
 _BEGINNING: Final = "request received"
-# The events in the log. If several services write one, the step ends with the last of them.
+# Maps log events to step names. If several services log an event, the latest timestamp counts.
 _STEPS: Final = {
     "verification ended": "verified",
     "order registered": "accepted by the queue",
@@ -23,7 +23,7 @@ _STEPS: Final = {
 
 
 def step_times_ms(logs: Path, since: datetime, until: datetime) -> dict[str, float]:
-    """Returns the median of the orders of that time, in milliseconds after the orchestrator had the request."""
+    """Returns each step's median time since the request arrived, for orders received between `since` and `until`."""
     began_at: dict[str, datetime] = {}
     ended_at: defaultdict[str, dict[str, datetime]] = defaultdict(dict)
     for log in logs.iterdir():

@@ -1,11 +1,11 @@
-"""Measures what it costs to watch orders: with 1 % of them traced, with all, and with fewer lines in the log.
+"""Measures the overhead of telemetry: tracing 1 % of orders, tracing all orders, and logging only warnings.
 
 python -m benchmarks.telemetry [--seconds N] [--rounds N]
 
-Several bookstores run at the same time, and clients order at one after the other, again and again. So a machine whose
-speed changes treats all alike. Traces, metrics and logs go to a receiver in this process, which only keeps them. Prints
-the medians of the rounds, and how much more it is than with OpenTelemetry off in the same round. The last line is one
-JSON object. Nothing else should run on the machine. If something does, the CPU time says more than the orders/s.
+One bookstore per configuration runs throughout, and each round loads them in turn, so that changes in the machine's
+speed affect all alike. Traces, metrics and logs go to a receiver in this process, which only stores them. Prints the
+medians over the rounds, and the change relative to the same round without OpenTelemetry. The last line is a JSON
+object. Run it on an otherwise idle machine; on a busy one, CPU time is more reliable than orders/s.
 """
 
 import argparse
@@ -24,12 +24,12 @@ CLIENTS: Final = 32
 WARM_UP_S: Final = 2.0
 SHOWN: Final = ("orders_per_s", "p50_ms", "p99_ms", "cpu_ms")
 COMPARED: Final = ("orders_per_s", "cpu_ms")
-# The part of the orders that is traced.
+# The fraction of orders that each configuration traces.
 SHARES: Final = {"1 % traced": "0.01", "all traced": "1"}
 
 
 def measure(system: RunningSystem, seconds: float) -> dict[str, float]:
-    """`cpu_ms` is for each order."""
+    """Returns the summary of one load phase, with the CPU time per order as `cpu_ms`."""
     used_ms = cpu_total_ms(system)
     phase = drive(system.state.process(ORCHESTRATOR).port, CLIENTS, seconds)
     spent_ms = cpu_total_ms(system) - used_ms
@@ -38,7 +38,7 @@ def measure(system: RunningSystem, seconds: float) -> dict[str, float]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.telemetry", description=__doc__.splitlines()[0])
-    parser.add_argument("--seconds", type=float, default=5.0, help="how long the clients order each time")
+    parser.add_argument("--seconds", type=float, default=5.0, help="the duration of each load phase")
     parser.add_argument("--rounds", type=int, default=9)
     arguments = parser.parse_args()
     with ExitStack() as stack:
