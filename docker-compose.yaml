@@ -1,8 +1,8 @@
 # The whole bookstore in containers: run `docker compose up --build` and open http://localhost:8080.
-# If no image registry answers, run docker/base-image.sh first.
+# If no image registry is reachable, run docker/base-image.sh first.
 # GRPC_PORT_PREFIX=250 moves the published gRPC ports from 500xx to 250xx.
 
-# For every container. These are upper limits; docs/measurements.md says what the containers really use.
+# Hardening and resource limits for every container. docs/measurements.md has the actual resource use.
 x-contained: &contained
   init: true
   restart: unless-stopped
@@ -13,7 +13,7 @@ x-contained: &contained
   security_opt: ["no-new-privileges:true"]
   pids_limit: 128
   cpus: 1.0
-  # A disk that stalls must not stop a service in the middle of a log line; what overflows the buffer is lost.
+  # Non-blocking logging, so that a stalled disk cannot block a service. Lines that overflow the buffer are dropped.
   logging:
     driver: json-file
     options: {max-size: 10m, max-file: "3", mode: non-blocking, max-buffer-size: 4m}
@@ -32,7 +32,7 @@ x-service: &service
     certificates:
       condition: service_completed_successfully
 
-# The engine does not end a check that takes too long, so each check has a `timeout` of its own.
+# Docker does not kill a health check that times out, so each check runs under the `timeout` command.
 x-healthcheck: &healthcheck
   interval: 30s
   timeout: 10s
@@ -48,12 +48,12 @@ x-addresses: &addresses
   FRAUD_DETECTION: fraud_detection:50051
   SUGGESTIONS: suggestions:50053
   DATA_DIR: /data
-  # "off" begins a shop without the sample books (docs/containers.md).
+  # "off" starts a new shop without the sample books (docs/containers.md).
   SAMPLE_BOOKS: ${SAMPLE_BOOKS:-on}
   # Services authenticate each other. "off" is for teaching (utils/identity/README.md).
   MUTUAL_TLS: ${MUTUAL_TLS:-on}
   TLS_DIR: /run/identity
-  # Traces, metrics and logs, if one of the first two is set (docs/observability.md).
+  # Telemetry is exported if either of the next two variables is set (docs/observability.md).
   OTEL_EXPORTER_OTLP_ENDPOINT: ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
   OTEL_METRICS_EXPORTER: ${OTEL_METRICS_EXPORTER:-}
   OTEL_EXPORTER_PROMETHEUS_HOST: 0.0.0.0
@@ -61,7 +61,7 @@ x-addresses: &addresses
   OTEL_TRACES_SAMPLER: ${OTEL_TRACES_SAMPLER:-parentbased_always_on}
   OTEL_TRACES_SAMPLER_ARG: ${OTEL_TRACES_SAMPLER_ARG:-1}
 
-# The certificate authority. Each process has its certificate in a volume of its own, its TLS_DIR.
+# The certificate authority. It writes each process's certificate to a separate volume, that process's TLS_DIR.
 x-authority: &authority
   <<: *service
   network_mode: none
@@ -104,7 +104,7 @@ x-authority: &authority
     - operator_identity:/granted/operator
     - lab_identity:/granted/lab
 
-# Set it for a node with an empty volume that joins an existing cluster (docs/containers.md).
+# Set RAFT_JOIN when a node with an empty volume joins an existing cluster (docs/containers.md).
 x-joining: &joining
   RAFT_JOIN: ${RAFT_JOIN:-}
 
@@ -155,12 +155,12 @@ x-db-node-environment: &db-node-environment
   DB_NODE_COUNT: 3
 
 services:
-  # Creates the secrets at the first start, copies to each service those that it needs, and ends.
+  # A one-off job that creates the secrets on first start and copies to each service the ones it needs.
   secrets:
     <<: *service
     command: docker/make-secrets.sh
     user: root
-    # Lets it read GOOGLE_API_KEY_FILE, which belongs to a user of the host.
+    # Needed to read GOOGLE_API_KEY_FILE, which belongs to a user of the host.
     cap_add: [DAC_OVERRIDE]
     restart: "no"
     network_mode: none
@@ -176,12 +176,12 @@ services:
       - postgres_secrets:/granted/postgres
       - ${GOOGLE_API_KEY_FILE:-/dev/null}:/run/google_api_key:ro
 
-  # Issues the first certificates, and ends.
+  # A one-off job that issues the initial certificates.
   certificates:
     <<: *authority
     command: docker/make-certificates.sh
     user: root
-    # Lets it give the new volumes to the services' user, and then run as that user.
+    # Needed to chown the new volumes to the services' user, and then to switch to that user.
     cap_add: [CHOWN, SETGID, SETUID]
     restart: "no"
 
@@ -348,7 +348,7 @@ services:
   orchestrator:
     <<: *service
     command: python -m orchestrator
-    # Each request has a thread.
+    # The orchestrator uses one thread per request.
     pids_limit: 1280
     mem_limit: 512m
     environment:
@@ -358,7 +358,7 @@ services:
       ORDER_ID_KEY_FILE: /run/secrets/order_id_key
       CORS_ORIGINS: ${CORS_ORIGINS:-http://localhost:8080,http://127.0.0.1:8080}
     volumes: [orchestrator_secrets:/run/secrets:ro, orchestrator_identity:/run/identity:ro]
-    # It calls payment only for its health (/readyz) and for its part of an order's story.
+    # The orchestrator calls the payment service only for /readyz and for an order's event history.
     networks: [page, verification, core, payments]
     ports: ["8081:5000"]
     healthcheck:
@@ -371,7 +371,7 @@ services:
         - "8"
         - python
         - -c
-        # Docker may set a proxy in the environment, which cannot reach this container.
+        # Bypass any HTTP proxy that Docker sets in the environment: a proxy cannot reach this container.
         - >-
           from urllib.request import ProxyHandler, build_opener;
           build_opener(ProxyHandler({})).open("http://localhost:5000/readyz", timeout=4)
@@ -393,7 +393,7 @@ services:
       interval: 5s
       test: ["CMD", "timeout", "--signal=KILL", "8", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/80"]
 
-  # For tests. It keeps the volumes of docker/small-volumes.yaml, and its image has docker/bad-network.sh.
+  # Fault injection for tests. It keeps the volumes of docker/small-volumes.yaml mounted, and provides bad-network.sh.
   chaos:
     profiles: [chaos]
     image: bookstore-chaos
@@ -402,10 +402,10 @@ services:
       dockerfile: docker/chaos.Dockerfile
     init: true
     network_mode: none
-    # The volumes are in its memory. Up to four of 128 MiB are full at the same time.
+    # The tmpfs volumes count against this limit. Tests fill up to four of them, 128 MiB each, at a time.
     mem_limit: 768m
 
-  # Customers who order all the time. The log shows how long they wait.
+  # A load generator that orders continuously and logs throughput and latency.
   load:
     <<: *service
     profiles: [load]
@@ -415,7 +415,7 @@ services:
       orchestrator:
         condition: service_healthy
 
-  # A page that shows all this at work. The log has its link: `docker compose logs lab`.
+  # The lab page, a live view of the system. `docker compose logs lab` shows its URL.
   lab:
     <<: *service
     profiles: [lab]
@@ -428,13 +428,13 @@ services:
       orchestrator:
         condition: service_healthy
 
-  # Grafana with its stores: `--env-file docker/observability.env` starts it and sends everything there.
+  # Grafana and its data stores. `--env-file docker/observability.env` starts it and sends all telemetry to it.
   grafana:
     profiles: [observability]
     image: grafana/otel-lgtm:0.31.0
     restart: unless-stopped
     mem_limit: 2g
-    # Every service is in one of these.
+    # Every service that sends telemetry is on at least one of these networks.
     networks: [verification, core, payments]
     ports: ["127.0.0.1:3000:3000", "127.0.0.1:4317:4317", "127.0.0.1:4318:4318"]
     volumes:
@@ -442,7 +442,7 @@ services:
       - ./docker/grafana/dashboards.yaml:/otel-lgtm/grafana/conf/provisioning/dashboards/bookstore.yaml:ro
       - ./docker/grafana/alerts.yaml:/otel-lgtm/grafana/conf/provisioning/alerting/bookstore.yaml:ro
 
-# Internal networks have no way outside. The other ones have published ports.
+# Internal networks have no external access. The others need it for their published ports.
 networks:
   page:
   verification:

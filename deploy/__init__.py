@@ -1,1 +1,1 @@
-"""Runs the bookstore on several machines: Docker Swarm and Kubernetes. Both follow docker-compose.yaml."""
+"""Deploys the bookstore to several machines with Docker Swarm or Kubernetes. Both mirror docker-compose.yaml."""

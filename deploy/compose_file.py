@@ -10,9 +10,9 @@ ROOT: Final = Path(__file__).resolve().parent.parent
 
 
 def read_compose(*, on_etcd: bool = False) -> dict[str, Any]:
-    """Returns the file without services that have profiles. Variables such as `${NAME:-default}` are not replaced.
+    """Returns the parsed compose file, without services that have a profile and without expanding `${NAME}`.
 
-    With `on_etcd`, it is merged with docker/etcd.yaml, as compose merges them.
+    With `on_etcd`, docker/etcd.yaml is merged in, as Compose would merge it.
     """
     compose: dict[str, Any] = yaml.safe_load((ROOT / "docker-compose.yaml").read_text())
     services = {name: service for name, service in compose["services"].items() if "profiles" not in service}
@@ -30,7 +30,7 @@ def read_compose(*, on_etcd: bool = False) -> dict[str, Any]:
 
 
 def etcd_members() -> list[str]:
-    """Returns the names of etcd's members, which are those of their services, too."""
+    """Returns the names of the etcd members, which are also their Compose service names."""
     return sorted(read_compose(on_etcd=True)["services"].keys() - read_compose()["services"].keys())
 
 
@@ -44,7 +44,7 @@ class Process:
 
 
 def processes() -> tuple[Process, ...]:
-    """Returns them in the order of the file."""
+    """Returns the Compose services that have a NODE_ID, in file order."""
     return tuple(
         Process(name, service["command"].removeprefix("python -m "), service["environment"]["NODE_ID"])
         for name, service in read_compose()["services"].items()

@@ -1,4 +1,4 @@
-"""Adds the Debian packages in our local images to a list of packages: `python -m deploy.sbom build/sbom.json`."""
+"""Adds the Debian packages of our local images to an SBOM: `python -m deploy.sbom build/sbom.json`."""
 
 import json
 import shutil
@@ -21,7 +21,7 @@ def main() -> None:
     for image in sorted({service["image"] for service in read_compose(on_etcd=True)["services"].values()}):
         inspect = ["docker", "image", "inspect", image]
         if not shutil.which("docker") or subprocess.run(inspect, capture_output=True, check=False).returncode:
-            print(f"Debian's packages of {image} are not: there is no such image here")
+            print(f"The Debian packages of {image} are not listed: the image is not available locally")
             continue
         command = ["docker", "run", "--rm", "--network", "none", "--entrypoint", "dpkg-query", image]
         packages = subprocess.run([*command, "-W", f"-f={_FORMAT}"], capture_output=True, text=True, check=True)
@@ -34,7 +34,7 @@ def main() -> None:
             images.append({"name": "bookstore:image", "value": image})
     listed["components"] += debian.values()
     path.write_text(json.dumps(listed, indent=2) + "\n")
-    print(f"{len(debian)} packages of Debian are in it, too")
+    print(f"{len(debian)} Debian packages were added")
 
 
 if __name__ == "__main__":

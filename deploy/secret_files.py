@@ -1,6 +1,6 @@
-"""Secrets and certificates in a directory on the operator's machine, from where they go to Swarm or Kubernetes.
+"""Keeps the secrets and certificates for Swarm or Kubernetes in a directory on the operator's machine.
 
-Whoever has this directory controls the whole system. Keep it encrypted, on a machine without services.
+Access to this directory gives control of the whole system. Keep it encrypted, on a machine that runs no services.
 """
 
 import os
@@ -16,13 +16,13 @@ from utils.identity.distribution import CertificateOwner, distribute
 from utils.identity.files import CERTIFICATE, KEY, TRUSTED
 from utils.identity.permissions import OPERATOR
 
-# Long enough for an operator who renews them once a month.
+# Long enough for an operator to renew certificates only once a month.
 _CERTIFICATE_LIFETIME: Final = timedelta(days=90)
 _AUTHORITY_OVERLAP: Final = timedelta(days=1)
 
 
 class SecretFiles:
-    """Only the owner may read the directory."""
+    """A directory of secrets and certificates that only its owner can read."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -30,7 +30,7 @@ class SecretFiles:
         self._tls = directory / "tls"
 
     def make(self, members: Iterable[CertificateOwner]) -> None:
-        """Creates missing secrets, and issues certificates that are missing or due, for `members` and the operator."""
+        """Creates missing secrets, and issues or renews the certificates of `members` and the operator."""
         self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         secrets = self._directory / "secrets"
         secrets.mkdir(exist_ok=True)
@@ -41,7 +41,7 @@ class SecretFiles:
             "GRANTED_DIR": str(self._granted),
         }
         subprocess.run(["sh", "docker/make-secrets.sh"], cwd=ROOT, env=environment, check=True)
-        # Swarm refuses empty secrets. The services ignore a line break.
+        # Swarm rejects empty secrets, so write a newline, which the services ignore.
         for empty in (path for path in self._granted.glob("*/*") if not path.stat().st_size):
             empty.chmod(0o600)
             empty.write_text("\n")

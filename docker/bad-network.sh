@@ -1,8 +1,9 @@
 #!/bin/sh
-# Makes the network of a container slow and unreliable: bad-network.sh begin | lost | end
+# Makes a container's network slow and lossy: bad-network.sh begin | lost | end
 #
-# Run it in the container's network namespace. Outgoing packets wait for up to 200 ms and are then dropped (tc-tbf). One
-# in ten incoming packets is dropped (nftables), and "lost" prints how many. Many kernels have no tc-netem.
+# Run it in the container's network namespace. Outgoing packets queue for up to 200 ms and are then dropped (tc-tbf).
+# One in ten incoming packets is dropped (nftables); "lost" prints the count. tc-netem is not used because many kernels
+# lack it.
 set -eu
 interfaces=$(ip -brief link | sed -n 's/^\(eth[0-9]*\).*/\1/p')
 case $1 in

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Pulls the image debian:trixie-slim. If no registry answers, builds a substitute from Debian's packages, which needs root
-# and the package mmdebstrap.
+# Pulls debian:trixie-slim. If no registry is reachable, builds a substitute from Debian packages, which requires root
+# and mmdebstrap.
 #
-# The substitute must provide nothing that the official image lacks, or it would hide what a Dockerfile forgets. So it has
-# only Debian's required packages, no variables, and none of the files that the slim image excludes.
+# The substitute must contain nothing that the official image lacks, or it would hide a Dockerfile's missing
+# dependencies. So it has only Debian's required packages, no environment variables, and none of the files that the slim
+# image excludes.
 set -euo pipefail
 image=debian:trixie-slim
 
@@ -18,8 +19,8 @@ fi
 options=(--dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/'{doc,info,locale,man}'/*')
 certificates=/etc/ssl/certs/ca-certificates.crt
 if [ -f "$certificates" ]; then
-    # A machine without a registry often has a proxy with its own certificate. An image trusts the certificates in this
-    # folder only if its Dockerfile installs ca-certificates.
+    # A machine without registry access is often behind a proxy with its own CA. An image trusts the certificates in
+    # this folder only if its Dockerfile installs ca-certificates.
     folder=/usr/local/share/ca-certificates
     options+=(--customize-hook="mkdir -p \"\$1$folder\"" --customize-hook="upload $certificates $folder/host.crt")
 fi

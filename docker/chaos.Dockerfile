@@ -1,4 +1,4 @@
-# For tests: makes the network of another container bad, or its disk full.
+# Fault injection for tests: degrades another container's network or fills its disk.
 FROM debian:trixie-slim
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends iproute2 nftables \

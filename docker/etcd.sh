@@ -1,8 +1,8 @@
 #!/bin/sh
-# Runs the member $NODE_ID of $MEMBERS. With arguments, it runs them instead: `etcd.sh etcdctl member list`.
+# Runs etcd as member $NODE_ID of $MEMBERS, or runs the given command: `etcd.sh etcdctl member list`.
 #
-# Connections need a certificate (TLS_DIR). etcd reads its own for each connection, but the trusted authorities only when
-# it starts.
+# Connections require a certificate (TLS_DIR). etcd reloads its own certificate for each connection, but loads the
+# trusted CAs only at startup.
 set -eu
 scheme=http
 if [ "$MUTUAL_TLS" = on ]; then
@@ -26,8 +26,8 @@ fi
 export ETCD_NAME="$NODE_ID" ETCD_INITIAL_CLUSTER="$cluster"
 export ETCD_LISTEN_CLIENT_URLS="$scheme://0.0.0.0:2379" ETCD_ADVERTISE_CLIENT_URLS="$scheme://$NODE_ID:2379"
 export ETCD_LISTEN_PEER_URLS="$scheme://0.0.0.0:2380" ETCD_INITIAL_ADVERTISE_PEER_URLS="$scheme://$NODE_ID:2380"
-# An operator adds a member to a running cluster before it starts: until then, the others call it "unstarted". A member
-# that has served and has no data has lost its disk. etcd refuses to start it until it is removed and added again.
+# Join the existing cluster if an operator has added this member, which is then listed as "unstarted". A member that has
+# run before and lost its data is different: etcd refuses to start it until it is removed and added again.
 if [ ! -d "$ETCD_DATA_DIR/member/wal" ] &&
     timeout 3 etcdctl member list 2>/dev/null | grep -q ", unstarted, , $scheme://$NODE_ID:2380,"; then
     export ETCD_INITIAL_CLUSTER_STATE=existing

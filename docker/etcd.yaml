@@ -1,6 +1,6 @@
-# Adds three members of etcd, which keep the logs of the queue, the database and the executors (docs/engines.md):
+# Adds a three-member etcd cluster that stores the logs of the queue, the database and the executors (docs/engines.md):
 # docker compose -f docker-compose.yaml -f docker/etcd.yaml up --build
-# They share a network only with the nodes that use them, and accept only clients with a certificate.
+# The members share a network only with the nodes that use them, and accept only clients with a certificate.
 
 x-etcd: &etcd
   image: bookstore-etcd

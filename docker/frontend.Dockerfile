@@ -1,4 +1,4 @@
-# The page, served by nginx as an ordinary user.
+# The storefront, served by nginx as an unprivileged user.
 FROM debian:trixie-slim
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends nginx-light \
@@ -8,6 +8,6 @@ COPY frontend/nginx.conf /etc/nginx/nginx.conf
 COPY frontend/page /srv/page
 USER bookstore
 EXPOSE 80
-# With this signal nginx answers the requests in progress. With SIGTERM it would drop them.
+# On SIGQUIT, nginx finishes the requests in flight. On SIGTERM it would drop them.
 STOPSIGNAL SIGQUIT
 CMD ["nginx", "-e", "/dev/stderr", "-g", "daemon off;"]

@@ -1,23 +1,23 @@
 #!/bin/sh
-# Creates the secrets at the first start, and copies to each service those that it needs. Each service has a volume of its
-# own for them. deploy/secret_files.py also runs this on the host, so it must work with the BSD tools of macOS.
+# Creates the secrets on first start, and copies the ones each service needs to that service's volume.
+# deploy/secret_files.py also runs this on the host, so it must work with the BSD tools of macOS.
 set -eu
 umask 077
-# deploy/secret_files.py sets other directories.
+# deploy/secret_files.py overrides these paths.
 secrets=${SECRETS_DIR:-/secrets}
 granted=${GRANTED_DIR:-/granted}
 google_api_key=${GOOGLE_API_KEY_FILE:-/run/google_api_key}
 for name in order_id_key fraud_key postgres_password; do
     if [ ! -s "$secrets/$name" ]; then
         od -An -v -N32 -tx1 /dev/urandom | tr -d ' \n' >"$secrets/$name.partial"
-        # After a power cut, data that was made with a secret needs the same secret.
+        # Make the secret durable before use: data derived from it must still match it after a power cut.
         sync "$secrets/$name.partial"
         mv "$secrets/$name.partial" "$secrets/$name"
         sync "$secrets"
     fi
 done
 echo "postgresql://bookstore:$(cat "$secrets/postgres_password")@postgres:5432/postgres" >"$secrets/database_url"
-# The user's own key comes from a file or a variable. Both may be empty.
+# The Google API key is optional, and comes from a file or an environment variable.
 cat "$google_api_key" >"$secrets/google_api_key"
 [ -s "$secrets/google_api_key" ] || printf %s "${GOOGLE_API_KEY:-}" >"$secrets/google_api_key"
 chmod 0600 "$secrets"/*

@@ -1,5 +1,5 @@
-# PostgreSQL 17 with pgvector, from Debian's packages. The user gets a fixed number before they are installed, because files
-# on volumes belong to this number, and the manifests for Kubernetes name it.
+# PostgreSQL 17 with pgvector, from Debian's packages. The postgres user is created first, with a fixed UID, because
+# files on volumes and the Kubernetes manifests depend on that UID.
 FROM debian:trixie-slim
 RUN groupadd --system --gid 102 postgres \
     && useradd --system --uid 100 --gid 102 --home-dir /var/lib/postgresql --shell /bin/bash postgres \

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Creates PostgreSQL's files at the first start, and runs the server.
+# Initialises PostgreSQL's data directory on first start, and runs the server.
 set -eu
 files=/data/17
 if [ ! -f "$files/PG_VERSION" ]; then
@@ -9,6 +9,6 @@ if [ ! -f "$files/PG_VERSION" ]; then
     echo "host all all all scram-sha-256" >>"$files.partial/pg_hba.conf"
     mv "$files.partial" "$files"
 fi
-# The lock file has a pid of the previous container. If another process has this pid, the server would not start.
+# Remove the previous container's lock file. If its pid has been reused, the server would refuse to start.
 rm -f "$files/postmaster.pid"
 exec postgres -D "$files" -c listen_addresses='*' -c unix_socket_directories= -c shared_buffers=32MB

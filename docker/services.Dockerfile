@@ -1,15 +1,15 @@
-# The target `services` is the image of every gRPC service, the orchestrator and the load. docker-compose.yaml says which
-# module each container runs. The target `suggestions` adds sentence-transformers on Debian's torch for the CPU.
+# The `services` target is the image of the gRPC services, the orchestrator and the load generator; docker-compose.yaml
+# selects the module to run. The `suggestions` target adds sentence-transformers on Debian's CPU build of torch.
 FROM debian:trixie-slim AS uv
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends ca-certificates python3 python3-venv \
     && rm -rf /var/lib/apt/lists/*
-# Otherwise uv and the client of the model hub would trust only their own certificates, and not that of a proxy.
+# Use the system's CA bundle, so that uv and the Hugging Face client also trust a proxy's certificate.
 ENV SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
 WORKDIR /app
 COPY pyproject.toml uv.lock docker/uv.txt ./
 RUN python3 -m venv /opt/uv && /opt/uv/bin/pip install --no-cache-dir --require-hashes --requirement uv.txt
-# Health checks start Python all day, and would compile the packages each time.
+# Precompile bytecode. Otherwise every health check would recompile the packages that it imports.
 ENV UV_PROJECT_ENVIRONMENT=/opt/venv UV_PYTHON_DOWNLOADS=never UV_NO_CACHE=1 UV_COMPILE_BYTECODE=1
 
 FROM uv AS packages
@@ -37,7 +37,7 @@ FROM uv AS packages-torch
 RUN /opt/uv/bin/uv venv --quiet --system-site-packages --python /usr/bin/python3 /opt/venv \
     && /opt/uv/bin/uv sync --quiet --locked --no-default-groups --group torch --no-install-package py-rattler
 
-# If the model hub does not answer, the image has no model. Then searches compare words, and orders work as usual.
+# If the model hub is unreachable, the image has no model. Search then matches words only; orders are unaffected.
 FROM packages AS model
 ARG HF_ENDPOINT
 ARG HF_HUB_DISABLE_XET
@@ -48,9 +48,9 @@ COPY suggestions/__init__.py suggestions/encoder.py suggestions/model.py suggest
 RUN mkdir /opt/hub \
     && (/opt/venv/bin/python -m suggestions.model || echo "The image gets no model: build it again with --no-cache.")
 
-# Torch takes minutes to install, so it comes before everything that changes with the code or the lock file.
+# Torch takes minutes to install, so its layer precedes those that change with the code or the lock file.
 FROM runtime AS runtime-torch
-# With the BLAS that Debian's torch installs, a vector takes ten times as long.
+# Install OpenBLAS: with the default BLAS of Debian's torch, computing an embedding takes ten times as long.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends python3-torch libopenblas0-pthread \
     && rm -rf /var/lib/apt/lists/*

@@ -1,6 +1,6 @@
-# Small disks in memory, so that a test can fill them:
+# Small tmpfs volumes, so that a test can fill a disk:
 # docker compose --file docker-compose.yaml --file docker/small-volumes.yaml --profile chaos up
-# A volume in memory is lost when no container uses it, so `chaos` mounts all of them while other containers restart.
+# A tmpfs volume is lost when no container mounts it, so `chaos` keeps them all mounted while other containers restart.
 
 services:
   chaos:

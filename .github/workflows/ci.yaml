@@ -33,7 +33,7 @@ jobs:
       - if: runner.os == 'macOS'
         run: for host in 2 3 4; do sudo ifconfig lo0 alias "127.0.0.$host"; done
       - run: .ci/run
-      # A vulnerability that becomes known is no fault of the change at hand.
+      # A newly published vulnerability should not fail an unrelated change.
       - if: runner.os == 'Linux'
         run: make audit
         continue-on-error: true

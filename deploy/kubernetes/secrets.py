@@ -15,7 +15,7 @@ from deploy.secret_files import SecretFiles
 from utils.identity.distribution import CertificateOwner
 
 _NODE: Final = re.compile(r"\D+(\d+)")
-# Certificates have the host names of so many orchestrators, and of their verification services.
+# The certificates of the orchestrator and the verification services include host names for this many replicas.
 REPLICAS_MAX: Final = 8
 _HOLDERS: Final = ("orchestrator", "fraud_detection", "suggestions", "order_queue", "postgres")
 

@@ -1,7 +1,7 @@
 """Starts or updates the bookstore in a Docker Swarm: `python -m deploy.swarm DIRECTORY`.
 
-Run it on a manager of the swarm. DIRECTORY keeps the secrets and the certificate authority. It updates one node of each
-cluster at a time, and waits until these run before it goes on.
+Run it on a swarm manager. DIRECTORY stores the secrets and the certificate authority. The update is rolling: it
+replaces one node of each cluster at a time, and waits until those are running before it continues.
 """
 
 import argparse
@@ -29,10 +29,10 @@ def main() -> None:
     parser.add_argument("--name", default="bookstore", help="the name of the stack")
     parser.add_argument("--registry", default="", help="the registry of the images, with a slash at the end")
     parser.add_argument("--tag", default="latest", help="the tag of the images")
-    parser.add_argument("--etcd", action="store_true", help="also start an etcd, and keep all logs in it")
+    parser.add_argument("--etcd", action="store_true", help="also start an etcd, and store the replicated logs in it")
     parser.add_argument("--page-port", type=int, default=8080)
-    parser.add_argument("--orchestrator-port", type=int, default=8081, help="the page expects 8081")
-    parser.add_argument("--wave-timeout", type=float, default=600, metavar="SECONDS", help="to wait for each group")
+    parser.add_argument("--orchestrator-port", type=int, default=8081, help="the storefront expects 8081")
+    parser.add_argument("--wave-timeout", type=float, default=600, metavar="SECONDS", help="the wait limit per group")
     arguments = parser.parse_args()
     files = SecretFiles(arguments.directory.resolve())
     identities = [f"{process.module}/{process.node_id}" for process in processes()]
@@ -61,12 +61,12 @@ def _wait(name: str, wave: Collection[str], timeout_s: float) -> None:
     while unfinished := [service for service in wave if not _is_up_to_date(f"{name}_{service}")]:
         if time.monotonic() > deadline:
             tasks = _docker("service", "ps", "--no-trunc", *(f"{name}_{service}" for service in unfinished))
-            sys.exit(f"after {timeout_s:.0f} s these do not run:\n{tasks}")
+            sys.exit(f"after {timeout_s:.0f} s these services are not running:\n{tasks}")
         time.sleep(_POLL_S)
 
 
 def _is_up_to_date(service: str) -> bool:
-    """Returns whether all tasks have the service's present settings and run. Only healthy tasks count as running."""
+    """Returns whether all tasks are running with the service's current spec. Only healthy tasks count as running."""
     (found,) = json.loads(_docker("inspect", "--type", "service", service))
     wanted = found["Spec"]["Mode"]["Replicated"]["Replicas"]
     ids = _docker("service", "ps", "--quiet", "--no-trunc", "--filter", "desired-state=running", service).split()
@@ -78,7 +78,7 @@ def _is_up_to_date(service: str) -> bool:
 
 
 def _settings(template: Spec) -> Spec:
-    """Leaves out empty settings, which the engine shows for a service but not for its tasks."""
+    """Returns the settings to compare. Omits empty ones, which Docker reports for a service but not for its tasks."""
     return {name: value for part in ("ContainerSpec", "Resources") for name, value in template[part].items() if value}
 
 

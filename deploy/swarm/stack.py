@@ -1,6 +1,6 @@
 """Translates docker-compose.yaml into a stack file for Swarm.
 
-A key of the compose file that is not known here is an error, so that no setting gets lost.
+An unknown key in a Compose service is an error, so that no setting is silently dropped.
 """
 
 import hashlib
@@ -17,7 +17,7 @@ _COPIED: Final = (
     "command", "environment", "networks", "healthcheck", "init", "read_only", "cap_drop", "stop_grace_period",
     "logging", "user",
 )  # fmt: skip
-# A stack expresses these in another way, or does not need them. For security_opt see README.md.
+# Compose keys that a stack expresses differently or does not need. For security_opt, see README.md.
 _TRANSLATED: Final = (
     "image", "tmpfs", "volumes", "ports", "cpus", "mem_limit", "pids_limit", "restart", "build", "depends_on",
     "security_opt",
@@ -32,13 +32,13 @@ _SERVICES_USER: Final = "10001"
 
 
 def stack(files: SecretFiles, image: str = "{}:latest", *, on_etcd: bool = False) -> Spec:
-    """Returns the stack file. `files.make` must have created the secrets. In `image`, {} stands for an image's name."""
+    """Returns the stack file. Call `files.make` first. `image` is a template in which {} is the image's name."""
     compose = read_compose(on_etcd=on_etcd)
     secrets: Spec = {}
     services = {
         name: _service(name, service, image, files, secrets)
         for name, service in compose["services"].items()
-        # Services without a network only create secrets.
+        # Skip services without a network: they only create secrets and certificates.
         if service.get("network_mode") != "none"
     }
     volumes = {volume["source"] for service in services.values() for volume in service["volumes"] if "source" in volume}
@@ -56,9 +56,9 @@ def stack(files: SecretFiles, image: str = "{}:latest", *, on_etcd: bool = False
 
 
 def waves(names: Sequence[str]) -> list[list[str]]:
-    """Groups services that may be changed at the same time, in order. Each group has at most one node of a cluster.
+    """Splits the services into groups to update one after another, each with at most one node per cluster.
 
-    `docker stack deploy` would change all nodes of a cluster at once.
+    A single `docker stack deploy` would restart all nodes of a cluster concurrently.
     """
     numbers: dict[str, str] = {name: found[1] for name in names if (found := _NODE.fullmatch(name))}
     edge = [name for name in names if name in {"orchestrator", "frontend"}]
@@ -83,7 +83,7 @@ def _service(name: str, service: Spec, image: str, files: SecretFiles, secrets: 
             ),
             *(_tmpfs(text) for text in service["tmpfs"]),
         ],
-        # On the task's machine, which keeps the addresses of clients.
+        # Host mode bypasses Swarm's routing mesh, which would hide the clients' IP addresses.
         "ports": [
             {"published": int(port), "target": int(target), "protocol": "tcp", "mode": "host"}
             for port, target in published
@@ -95,10 +95,9 @@ def _service(name: str, service: Spec, image: str, files: SecretFiles, secrets: 
 
 
 def _secrets(source: str, target: str, files: SecretFiles, secrets: Spec) -> list[Spec]:
-    """Returns what a service mounts instead of a volume with secrets, and adds it to `secrets`, those of the stack.
+    """Returns the Swarm secrets that replace a Compose volume, and adds their definitions to the stack's `secrets`.
 
-    Swarm's secrets cannot change. So their names have a hash of the content, and new content replaces the service's
-    tasks.
+    Swarm secrets are immutable, so each name includes a content hash. New content therefore restarts the service.
     """
     options: Spec
     if target == _GRANTED_AT:
@@ -120,7 +119,7 @@ def _deploy(name: str, service: Spec) -> Spec:
     # Two processes must not share an identity, a volume or a port, so the old one stops first.
     update = {"parallelism": 1, "order": "stop-first", "failure_action": "pause", "monitor": "15s"}
     deploy: Spec = {
-        # Names lead to the task's own address. A virtual one would forget connections that are idle for 15 minutes.
+        # Resolve names directly to task addresses. A virtual IP would drop connections that are idle for 15 minutes.
         "endpoint_mode": "dnsrr",
         "resources": {
             "limits": {"cpus": str(service["cpus"]), "memory": service["mem_limit"], "pids": service["pids_limit"]}
@@ -130,24 +129,24 @@ def _deploy(name: str, service: Spec) -> Spec:
         "rollback_config": update,
     }
     if any(volume.partition(":")[2].startswith("/data") for volume in service.get("volumes", ())):
-        # On another machine the volume would be empty, and the node would have forgotten its votes.
+        # Pin the node to its machine. Elsewhere its volume would be empty, and it would lose its Raft log and vote.
         numbered = _NODE.fullmatch(name)
         deploy["placement"] = {"constraints": [f"node.labels.bookstore.{numbered[1] if numbered else '1'} == true"]}
     return deploy
 
 
 def _healthcheck(healthcheck: Spec) -> Spec:
-    """Checks only whether the process answers.
+    """Turns a readiness check into a liveness check.
 
-    Swarm gives no name to an unhealthy task. So nodes that are unhealthy without a leader could never elect one.
+    Swarm gives an unhealthy task no DNS entry, so nodes that need a leader to be healthy could never elect one.
     """
-    *command, asked = healthcheck["test"]
-    if found := re.fullmatch(r"localhost:(\d+)", asked):
+    *command, target = healthcheck["test"]
+    if found := re.fullmatch(r"localhost:(\d+)", target):
         connects = f"exec 3<>/dev/tcp/127.0.0.1/{found[1]}"
-        command, asked = ["CMD", "timeout", "--signal=KILL", "8", "bash", "-c"], connects
-    asked = asked.replace("/readyz", "/healthz")
-    # A task gets its name after the first successful check, so checks are frequent. More retries make up for that.
-    return {**healthcheck, "test": [*command, asked], "interval": "2s", "retries": 30}
+        command, target = ["CMD", "timeout", "--signal=KILL", "8", "bash", "-c"], connects
+    target = target.replace("/readyz", "/healthz")
+    # A task gets its DNS entry only after a check passes, so check often, and allow more retries to compensate.
+    return {**healthcheck, "test": [*command, target], "interval": "2s", "retries": 30}
 
 
 def _tmpfs(text: str) -> Spec:

@@ -1,5 +1,5 @@
-# What a person has to act on. Each rule asks Prometheus (A) and compares the answer (B).
-# Grafana would take $labels for an environment variable, so it is $$labels here.
+# Alerts that need an operator. Each rule queries Prometheus (A) and compares the result with a threshold (B).
+# $labels is escaped as $$labels, or Grafana would expand it as an environment variable.
 apiVersion: 1
 
 groups:
@@ -8,13 +8,13 @@ groups:
     folder: Bookstore
     interval: 30s
     rules:
-      # A dead node's last value counts for 2 minutes. A cluster without any node must not drop out of the answer.
+      # A dead node's last value is used for 2 minutes. The `or` keeps a cluster with no live node in the result.
       - uid: no-leader
         title: A cluster has no leader
         condition: B
         for: 30s
         annotations:
-          summary: Orders wait. See which nodes of {{ $$labels.job }} run (`make status`), and what their logs say.
+          summary: Orders are blocked. Check which nodes of {{ $$labels.job }} are running (`make status`), and read their logs.
         data:
           - refId: A
             relativeTimeRange: {from: 600, to: 0}
@@ -37,7 +37,7 @@ groups:
         condition: B
         for: 2m
         annotations:
-          summary: The executors have no leader, or a participant of two-phase commit is away.
+          summary: The executors have no leader, or a participant of two-phase commit is unavailable.
         data:
           - refId: A
             relativeTimeRange: {from: 600, to: 0}
@@ -59,7 +59,7 @@ groups:
         condition: B
         for: 5m
         annotations:
-          summary: PostgreSQL is away or slow. At QUEUE_UNRECORDED_MAX the shop refuses new orders.
+          summary: PostgreSQL is unavailable or slow. At QUEUE_UNRECORDED_MAX the shop refuses new orders.
         data:
           - refId: A
             relativeTimeRange: {from: 600, to: 0}
@@ -81,7 +81,7 @@ groups:
         condition: B
         for: 5m
         annotations:
-          summary: Make room for {{ $$labels.instance }}. A node with a full disk takes no part.
+          summary: Free disk space on {{ $$labels.instance }}. A node with a full disk cannot take part in its cluster.
         data:
           - refId: A
             relativeTimeRange: {from: 600, to: 0}
@@ -103,7 +103,7 @@ groups:
         condition: B
         for: 5m
         annotations:
-          summary: The certificate of {{ $$labels.instance }} was not renewed. See whether `authority` runs.
+          summary: The certificate of {{ $$labels.instance }} was not renewed. Check that the `authority` service is running.
         data:
           - refId: A
             relativeTimeRange: {from: 600, to: 0}
@@ -147,7 +147,7 @@ groups:
         condition: B
         for: 2m
         annotations:
-          summary: Ask the orchestrator's /readyz which part is not ready.
+          summary: Check the orchestrator's /readyz to see which component is not ready.
         data:
           - refId: A
             relativeTimeRange: {from: 600, to: 0}

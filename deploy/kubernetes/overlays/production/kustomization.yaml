@@ -1,4 +1,4 @@
-# For three machines or more. Copy this directory, and set your registry, version and the address of the page.
+# For three or more machines. Copy this directory, and set your registry, image tag and storefront URL.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: bookstore
@@ -14,15 +14,15 @@ configMapGenerator:
     behavior: merge
     literals:
       - CORS_ORIGINS=http://shop.example.org:8080
-# Two orchestrators, each with its verification services. One takes orders while the other is away.
+# Two orchestrators, each with its own verification services, so that one can take orders while the other is down.
 replicas:
   - {name: orchestrator, count: 2}
   - {name: transaction-verification, count: 2}
   - {name: fraud-detection, count: 2}
   - {name: suggestions, count: 2}
 patches:
-  # Two nodes of a cluster never share a machine. If there are too few machines, a node waits. Without these patches, the
-  # base spreads nodes only as well as it can.
+  # Require the nodes of a cluster to run on different machines; with too few machines, a pod stays Pending. The base
+  # manifests only prefer this.
   - target: {kind: StatefulSet, name: order-queue}
     patch: |-
       - op: add
