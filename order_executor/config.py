@@ -12,19 +12,18 @@ from utils.etcd.config import EtcdConfig
 @dataclass(frozen=True, kw_only=True)
 class ExecutorConfig(EtcdConfig):
     cluster_id: str = variable("CLUSTER_ID", default="order_executor")
-    # host:port of every node.
+    # The host:port addresses of every node of each service.
     order_queue: tuple[str, ...] = variable("ORDER_QUEUE")
     db_nodes: tuple[str, ...] = variable("DB_NODES")
     payment_service: str = variable("PAYMENT_SERVICE")
-    # Further participants of two-phase commit.
+    # Additional two-phase commit participants, as addresses by name.
     participants: dict[str, str] | None = variable("PARTICIPANTS", default=None)
-    # Orders that are held without a decision.
+    # The maximum number of undecided orders that the leader processes concurrently.
     in_flight_max: int = variable("EXECUTOR_IN_FLIGHT_MAX", default=64, minimum=1, maximum=512)
-    # How the executors elect their leader: by a consensus of their own, on either engine, or by Bully. Then RAFT_PEERS
-    # names them all the same, HEARTBEAT_INTERVAL_MS is the time between two pings, and ELECTION_TIMEOUT_MS the silence
-    # after which a leader is given up.
+    # How the executors elect their leader: by consensus (Raft or etcd), or by Bully. With Bully, RAFT_PEERS still lists
+    # the nodes, HEARTBEAT_INTERVAL_MS is the ping interval, and ELECTION_TIMEOUT_MS is the timeout for a silent leader.
     election: str = variable("EXECUTOR_ELECTION", default=RAFT, choices=(RAFT, ETCD, "bully"), alias="ELECTION")
-    # never, or every:<n> orders: then another node leads.
+    # `never`, or `every:<n>` to transfer the leadership after every n orders.
     leadership_rotation: str = variable("LEADERSHIP_ROTATION", default="never")
 
     def __post_init__(self) -> None:
@@ -35,7 +34,7 @@ class ExecutorConfig(EtcdConfig):
             if not addresses:
                 raise ConfigError(f"{name} names no address")
         if self.participants and not self.participants.keys().isdisjoint((DATABASE, PAYMENT)):
-            raise ConfigError("PARTICIPANTS names participants beside database and payment, which are always there")
+            raise ConfigError("PARTICIPANTS must not list database or payment, which always take part")
         if rotate_after(self.leadership_rotation) is not None and self.election == "bully":
             raise ConfigError(
                 "LEADERSHIP_ROTATION needs EXECUTOR_ELECTION=raft or etcd: with bully the highest node leads"

@@ -1,4 +1,4 @@
-"""Election by the executors' own consensus. Its term is the epoch, and its log holds the decisions."""
+"""Leader election by the executors' own consensus cluster. The term is the epoch, and the log holds the decisions."""
 
 from collections.abc import Coroutine, Sequence
 from typing import Any
@@ -13,7 +13,7 @@ from utils.two_phase_commit.decision_log import Command, DecisionLog, encode
 
 
 class ConsensusElection:
-    """An Election (ports.py). `decisions` is the state machine of `node`."""
+    """Implements ports.Election. `decisions` is the state machine of `node`."""
 
     def __init__(self, node: TermConsensus, decisions: DecisionLog) -> None:
         self._node = node
@@ -28,14 +28,14 @@ class ConsensusElection:
         return self._node.changed()
 
     async def record(self, commands: Sequence[Command], *, epoch: int) -> Sequence[OrderDecision | None]:
-        """Proposes the commands in the term `epoch` or not at all. So they precede every later term."""
+        """Proposes the commands only in term `epoch`, so they can never follow an entry of a later term."""
         try:
             with raft_errors():
                 results: Sequence[OrderDecision | None] = await self._node.propose(
                     encode(commands), term=epoch, timeout_s=OPERATION_TIMEOUT_S
                 )
         except ResourceExhausted as error:
-            # The commands may be too large for one entry. After InvalidArgument, the Batcher sends each alone.
+            # The batch may be too large for one entry. InvalidArgument makes the Batcher retry each command alone.
             raise InvalidArgument(error.message) from error
         return results
 

@@ -1,4 +1,4 @@
-"""Does the leader's work while this node leads the executors, and nothing otherwise."""
+"""Runs a LeaderEpoch whenever this node is the leader of the executors."""
 
 import asyncio
 from collections.abc import Callable
@@ -14,7 +14,7 @@ log = get_logger()
 
 class Executor:
     def __init__(self, election: Election, new_epoch: Callable[[int], LeaderEpoch]) -> None:
-        # What this node does as the leader; None while it does not lead.
+        # None while this node is not the leader.
         self.leading: LeaderEpoch | None = None
         self._election = election
         self._new_epoch = new_epoch
@@ -26,31 +26,30 @@ class Executor:
         return 0 if self.leading is None else self.leading.orders_in_flight
 
     async def run(self) -> None:
-        """Runs until it is cancelled. Any exception has to end the process."""
+        """Runs until it is cancelled. The caller must exit the process on any exception."""
         while True:
             status = self._election.status
             if status.ready and not self._is_retiring:
                 if status.epoch <= self._epoch_ended:
-                    # A disk that was full for a moment can bring an epoch back. This node has forgotten the numbers of
-                    # its attempts, and a number that is given twice would break the fence. A restart leads to a higher
-                    # epoch.
-                    raise RuntimeError(f"epoch {status.epoch} had ended here, and came back")
+                    # A briefly full disk can make a node lead the same epoch again. It no longer has its attempt
+                    # numbers, and reusing one would break fencing. A restart leads to a higher epoch.
+                    raise RuntimeError(f"epoch {status.epoch} had already ended on this node, and cannot be led again")
                 await self._lead(status.epoch)
                 self._epoch_ended = status.epoch
             else:
                 await self._election.changed()
 
     async def retire(self) -> None:
-        """Call it before the process stops. It ends the orders in hand if that is quick, and hands over."""
+        """Prepares for shutdown: briefly drains the orders in flight, then transfers the leadership."""
         self._is_retiring = True
         if self.leading is not None:
             await self.leading.retire()
 
     def resolve(self, attempt: Attempt) -> Resolution:
-        """Answers a participant in doubt. Call it only while this node's status is ready."""
-        was_given_up = self.leading is not None and self.leading.has_given_up(attempt)
+        """Responds to a participant in doubt. Call it only while this node's status is ready."""
+        was_abandoned = self.leading is not None and self.leading.has_abandoned(attempt)
         epoch, decisions = self._election.status.epoch, self._election.decisions
-        return resolve(attempt, epoch=epoch, log=decisions, was_given_up=was_given_up)
+        return resolve(attempt, epoch=epoch, log=decisions, was_abandoned=was_abandoned)
 
     async def _lead(self, epoch: int) -> None:
         self.leading = self._new_epoch(epoch)
@@ -61,7 +60,7 @@ class Executor:
         finally:
             deposed.cancel()
             work.cancel()
-            # The next epoch must not start here before everything of this one has ended.
+            # All tasks of this epoch must have stopped before the next epoch starts on this node.
             await asyncio.wait((work, deposed))
             self.leading = None
         if not work.cancelled():
@@ -69,7 +68,7 @@ class Executor:
         log.info("no longer leading", epoch=epoch, leader=self._election.status.leader_id)
 
     async def _until_deposed(self, leading: LeaderEpoch) -> None:
-        """A leader that hands over is not ready, but it leads on if no node takes over."""
+        """Waits until the epoch is lost. A leader is not ready during a handover, but continues if that fails."""
         while True:
             status = self._election.status
             is_handing_over = leading.is_handing_over and status.leader_id == status.node_id

@@ -1,7 +1,7 @@
-"""What the executors' leader does in one epoch.
+"""The work of the executors' leader during one epoch.
 
-It delivers the decisions of earlier leaders, takes orders from the queue, and carries them out. Many orders are under
-way at once, each with a coordinator. What they send to the same place travels in shared calls.
+The leader delivers the decisions of earlier leaders, dequeues orders, and runs two-phase commit for them. Orders run
+concurrently, each with its own coordinator. Messages to the same destination are batched.
 """
 
 import asyncio
@@ -46,10 +46,10 @@ from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, 
 
 log = get_logger()
 
-# Decided orders may wait for a participant that is away, and new orders go on. With so many times the orders that may
-# be undecided, something is so broken that taking more orders only makes it worse.
+# Decided orders that wait for an unavailable participant do not block new orders. But once the leader holds this
+# multiple of `in_flight_max`, taking more would only make the outage worse.
 HELD_FACTOR = 16
-# The log forgets finished orders in steps of so many positions of the queue's log. An order takes up to three.
+# Decisions are garbage-collected in batches of this many queue positions. One order uses up to three positions.
 PUBLISH_POSITIONS = 256
 
 
@@ -57,13 +57,13 @@ PUBLISH_POSITIONS = 256
 class _Order:
     coordinator: Coordinator
     position: int
-    # None for an order that an earlier leader has decided: it is not prepared again.
+    # None for an order that an earlier leader has decided, since such an order is not prepared again.
     order: QueuedOrder | None
     clock: OrderClock
 
     def transaction(self, attempt: Attempt) -> Transaction:
         assert self.order is not None
-        order, clock = self.order, self.clock.ask(attempt)
+        order, clock = self.order, self.clock.prepare(attempt)
         payment = (order.amount_cents, order.instrument)
         return Transaction(attempt, self.position, order.items, *payment, clock, order.customer_hash)
 
@@ -79,7 +79,7 @@ class LeaderEpoch:
         in_flight_max: int,
         rotate_after: int | None = None,
     ) -> None:
-        """After `rotate_after` orders another node is to lead; None: never."""
+        """The leadership is transferred after `rotate_after` orders, or never if it is None."""
         self.epoch = epoch
         self.is_handing_over = False
         self._election = election
@@ -101,18 +101,18 @@ class LeaderEpoch:
     def orders_in_flight(self) -> int:
         return len(self._orders)
 
-    def has_given_up(self, attempt: Attempt) -> bool:
-        """Whether this leader ended the attempt before it proposed anything for it."""
+    def has_abandoned(self, attempt: Attempt) -> bool:
+        """Returns whether this leader abandoned the attempt before proposing a decision for it."""
         order = self._orders.get(attempt.order_id)
-        return attempt.epoch == self.epoch and order is not None and order.coordinator.has_given_up(attempt)
+        return attempt.epoch == self.epoch and order is not None and order.coordinator.has_abandoned(attempt)
 
-    def story(self, order_id: str) -> tuple[Attempt, EventHistory] | None:
-        """Returns the present attempt of an order in hand, and what this leader has done for the order."""
+    def history(self, order_id: str) -> tuple[Attempt, EventHistory] | None:
+        """Returns the current attempt and the event history of an order in flight, or None for any other order."""
         order = self._orders.get(order_id)
-        return None if order is None else (order.coordinator.attempt, order.clock.story)
+        return None if order is None else (order.coordinator.attempt, order.clock.history)
 
     async def run(self) -> None:
-        """Runs until it is cancelled. Any exception is a defect."""
+        """Runs until it is cancelled. Any exception is a bug."""
         async with asyncio.TaskGroup() as tasks:
             self._tasks = tasks
             self._prepares = {name: self._prepare_batcher(one) for name, one in self._participants.items()}
@@ -131,11 +131,11 @@ class LeaderEpoch:
             if not self._is_retiring:
                 self._polling = tasks.create_task(self._poll())
             tasks.create_task(Refunds(self._queue, self._participants, tasks).run())
-            # A leader that polls no more still answers, until its epoch ends.
+            # Even after polling has stopped, the leader keeps serving its orders until the epoch ends.
             await asyncio.Event().wait()
 
     async def retire(self) -> None:
-        """Takes no more orders, waits a while for those in hand, and leaves the rest to the next leader."""
+        """Stops dequeuing, briefly drains the orders in flight, and leaves the rest to the next leader."""
         self._is_retiring = True
         if self._polling is not None:
             self._polling.cancel()
@@ -159,17 +159,17 @@ class LeaderEpoch:
         return await self._queue.dequeue(self.epoch, list(self._orders), room, POLL_WAIT_S)
 
     async def _publish_finished(self, ended_below: int) -> None:
-        """Lets the log forget the finished orders, if there are enough of them."""
+        """Garbage-collects the decisions of fully acknowledged orders, once there are enough of them."""
         publishable = self._decisions.all_finished_below(ended_below) - self._decisions.finished_below
         if publishable >= PUBLISH_POSITIONS:
             with contextlib.suppress(ServiceError):
-                # The next poll publishes them otherwise.
+                # If this fails, the next poll retries it.
                 await self._records.submit(PublishFinished(ended_below))
 
     async def _rotate(self) -> None:
-        """Ends the orders in hand, so that no other leader starts them again, and hands over.
+        """Drains the orders in flight, so that the next leader need not restart them, and transfers the leadership.
 
-        Returns when this node leads on, because an order was slow or because no node has taken over.
+        Returns only if this node is still the leader, because an order was slow or no node took over.
         """
         if await self._drained():
             await self._hand_over()
@@ -177,11 +177,11 @@ class LeaderEpoch:
                 await self._election.changed()
             self.is_handing_over = False
         else:
-            log.info("leadership is kept: orders are slow", epoch=self.epoch, orders=len(self._orders))
+            log.info("rotation postponed: orders are slow", epoch=self.epoch, orders=len(self._orders))
         self._rotation.tried(self._orders)
 
     async def _drained(self) -> bool:
-        """Returns whether all orders in hand have ended within DRAIN_TIMEOUT_S."""
+        """Returns whether all orders in flight were fully acknowledged within DRAIN_TIMEOUT_S."""
         try:
             async with asyncio.timeout(DRAIN_TIMEOUT_S):
                 await self._is_empty.wait()
@@ -203,9 +203,9 @@ class LeaderEpoch:
         )
 
     def _take(self, order_id: str, position: int, order: QueuedOrder | None, clock: PackedClock) -> None:
-        """`order` is None if the log has its decision."""
+        """Starts a coordinator for the order. `order` is None if the log already has its decision."""
         if order_id in self._orders:
-            log.warning("an order in hand was handed out again", order_id=order_id, epoch=self.epoch)
+            log.warning("an order in flight was dequeued again", order_id=order_id, epoch=self.epoch)
             return
         coordinator = Coordinator(
             order_id,
@@ -226,12 +226,12 @@ class LeaderEpoch:
     def _perform(self, order: _Order, actions: Sequence[Action]) -> None:
         coordinator = order.coordinator
         if self._orders.get(coordinator.order_id) is not order:
-            # The order is finished, and an answer comes late.
+            # This is a late response for an order that is already fully acknowledged.
             return
         for action in actions:
             if isinstance(action, Alarm):
                 count("executor.alarms")
-                what = "alarm: the order cannot be ended"
+                what = "alarm: the order cannot be completed"
                 log.error(what, order_id=action.order_id, epoch=self.epoch, why=action.what)
             else:
                 self._tasks.create_task(self._carry_out(order, action))
@@ -247,14 +247,14 @@ class LeaderEpoch:
             self._has_room.clear()
 
     async def _carry_out(self, order: _Order, action: Request | TryAgain) -> None:
-        """Carries out the action, and then what the coordinator makes of the answer."""
+        """Executes the action, and then schedules the actions that the coordinator returns for its response."""
         if isinstance(action, TryAgain):
-            log.info("attempt given up", **action.attempt.log_fields, why=action.why)
+            log.info("attempt abandoned", **action.attempt.log_fields, why=action.why)
         if action.tries:
             await asyncio.sleep(backoff_s(action.tries, PAUSE_S_MAX))
         try:
             with tracing.span(type(action).__name__, is_parent=False):
-                following = await self._answer(order, action)
+                following = await self._send(order, action)
         except ServiceError as error:
             assert not isinstance(action, TryAgain)
             tries = action.tries + 1
@@ -264,8 +264,8 @@ class LeaderEpoch:
             following = order.coordinator.failed(action)
         self._perform(order, following)
 
-    async def _answer(self, order: _Order, action: Request | TryAgain) -> list[Action]:
-        """Sends the action where it belongs, and gives the coordinator the answer."""
+    async def _send(self, order: _Order, action: Request | TryAgain) -> list[Action]:
+        """Sends the action's request, and passes the response to the coordinator."""
         coordinator, clock = order.coordinator, order.clock
         match action:
             case SendPrepare(participant, attempt):
@@ -278,17 +278,19 @@ class LeaderEpoch:
                     return coordinator.confirmed(self._decisions.finished_below)
                 log.info("decided", **recorded.attempt.log_fields, commit=recorded.commit)
                 return coordinator.recorded(recorded)
-            case SendDecision(participant, told):
+            case SendDecision(participant, message):
                 if participant not in self._deliveries:
                     raise Unavailable(f"PARTICIPANTS does not name {participant}, which took part in this order")
                 if (known := self._decisions.decision(coordinator.order_id)) is not None:
                     clock.recorded(known)
-                told = msgspec.structs.replace(told, position=order.position, clock=clock.now)
-                acknowledgement = await self._deliveries[participant].submit(told)
+                message = msgspec.structs.replace(message, position=order.position, clock=clock.now)
+                acknowledgement = await self._deliveries[participant].submit(message)
                 clock.acknowledged(participant, acknowledgement.story)
                 return coordinator.acknowledged(action, acknowledgement)
             case Complete(order_id, approved, confirmation_code, reasons):
-                result = OrderResult(order_id, self.epoch, approved, confirmation_code, reasons, clock.story, clock.now)
+                result = OrderResult(
+                    order_id, self.epoch, approved, confirmation_code, reasons, clock.history, clock.now
+                )
                 await self._results.submit(result)
                 return coordinator.completed()
             case RecordAsFinished(order_id):
@@ -296,11 +298,11 @@ class LeaderEpoch:
                 count("executor.orders_finished")
                 return coordinator.finished()
             case ConfirmFinished():
-                # It changes nothing, and only the node that still leads can record it.
+                # This no-op succeeds only on the current leader, so a deposed leader raises no false alarm.
                 await self._records.submit(PublishFinished(0))
                 following = coordinator.confirmed(self._decisions.finished_below)
                 if coordinator.is_finished:
-                    why = "the queue has lost its data, or another one has its place: it hands out what is finished"
+                    why = "the queue returned a fully acknowledged order: it has lost its data or was replaced"
                     following.append(Alarm(coordinator.order_id, why))
                 return following
             case TryAgain(attempt):

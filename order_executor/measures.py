@@ -1,4 +1,4 @@
-"""What the executors measure."""
+"""The executors' metrics."""
 
 import time
 
@@ -7,6 +7,6 @@ from utils.observe import metrics, tracing
 
 
 def measure_wait(order: QueuedOrder) -> None:
-    """An executor takes the order, which has waited since the orchestrator accepted it."""
+    """Records how long the order waited between its acceptance by the orchestrator and its dequeue."""
     tracing.past("wait in the queue", order.accepted_at_ms)
     metrics.record("bookstore.order.wait.duration", max(0.0, time.time() - order.accepted_at_ms / 1_000))

@@ -27,8 +27,8 @@ from utils.rpc.server import RpcServer
 from utils.two_phase_commit.decision_log import DecisionLog
 from utils.two_phase_commit.io.participant_service import ParticipantClient
 
-# One kind of election does not know the decisions of another. It would decide unfinished orders again.
-_WAY_OUT = "let the executors finish every order first, stop them all and the queue"
+# Each kind of election has its own decision log, so switching with orders in flight would decide them again.
+_HOW_TO_SWITCH = "let the executors finish every order first, stop them all and the queue"
 
 
 def _elect(config: ExecutorConfig, database: ClusterChannel) -> tuple[Election, ConsensusNode | BullyElection]:
@@ -43,15 +43,15 @@ def _elect(config: ExecutorConfig, database: ClusterChannel) -> tuple[Election, 
 class ExecutorNode:
     def __init__(self, config: ExecutorConfig) -> None:
         queue = ClusterChannel(config.order_queue)
-        # A rejection tells their reasons in this order. A participant of one process is a cluster of one: then a call
-        # looks for it again until its time is over.
+        # A rejection lists its reasons in this order. A single-process participant is treated as a one-node cluster, so
+        # that a call keeps reconnecting until its deadline.
         participants = {
             DATABASE: ClusterChannel(config.db_nodes),
             PAYMENT: ClusterChannel([config.payment_service]),
             **{name: ClusterChannel([address]) for name, address in (config.participants or {}).items()},
         }
         self._channels = (queue, *participants.values())
-        claim(Path(config.data_dir), "election", "EXECUTOR_ELECTION", config.election, _WAY_OUT)
+        claim(Path(config.data_dir), "election", "EXECUTOR_ELECTION", config.election, _HOW_TO_SWITCH)
         self.election, self._member = _elect(config, participants[DATABASE])
         clients = {
             name: ParticipantClient(channel, timeout_s=OPERATION_TIMEOUT_S) for name, channel in participants.items()
@@ -78,7 +78,7 @@ class ExecutorNode:
         await self._server.start()
         await self._member.start()
         stop = asyncio.create_task(stopping.wait())
-        work = [stop, asyncio.create_task(self.executor.run()), asyncio.create_task(self._tell_health())]
+        work = [stop, asyncio.create_task(self.executor.run()), asyncio.create_task(self._report_health())]
         try:
             done, _ = await asyncio.wait(work, return_when=asyncio.FIRST_COMPLETED)
             if done == {stop}:
@@ -94,8 +94,8 @@ class ExecutorNode:
         for task in done:
             task.result()
 
-    async def _tell_health(self) -> None:
-        """The node is healthy while it knows a leader."""
+    async def _report_health(self) -> None:
+        """Reports the node as healthy while it knows who the leader is."""
         while True:
             leader_id = self.election.status.leader_id
             await self._server.set_serving(leader_id is not None)

@@ -1,8 +1,8 @@
-"""The vector clock of one order at one leader, and the story that the log keeps with the order's decision.
+"""One order's vector clock at one leader, and the event history that is stored with the order's decision.
 
-The executors are one host in a story. Their leaders count its events one after another, but a leader does not know
-which attempts the ones before it began. So each leader counts from a number of its epoch: no number is given twice, and
-later epochs count higher.
+All executors count as one host in an event history, but a leader does not know which attempts its predecessors began.
+Each leader therefore starts its counter at a multiple of its epoch, so counts are never reused and later epochs count
+higher.
 """
 
 import msgspec
@@ -21,62 +21,64 @@ from utils.clocks.vector_clock import VectorClock
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.messages import Attempt
 
-# More than the events that a leader can have of one order.
+# Larger than the number of events that one leader can create for one order.
 COUNTS_PER_EPOCH = 1 << 20
-# The queue refuses a result with a longer story (utils.pb.convert). The order would then never end.
-TOLD_MAX = 64
+# The queue refuses a result with more events than this (utils.pb.convert), and the order would never complete.
+RESULT_EVENTS_MAX = 64
 
 
 class OrderClock:
-    def __init__(self, epoch: int, heard: PackedClock) -> None:
-        """`heard` is the clock that came with the order."""
-        self._known = unpack_clock(heard).merge(VectorClock({ORDER_EXECUTOR: epoch * COUNTS_PER_EPOCH}))
-        self._asking: Attempt | None = None
+    def __init__(self, epoch: int, received: PackedClock) -> None:
+        """`received` is the clock that was dequeued with the order."""
+        self._clock = unpack_clock(received).merge(VectorClock({ORDER_EXECUTOR: epoch * COUNTS_PER_EPOCH}))
+        self._preparing: Attempt | None = None
         self._decision: OrderDecision | None = None
-        self._story: EventHistory = ()
-        # The latest story from each participant.
-        self._elsewhere: dict[str, EventHistory] = {}
+        self._history: EventHistory = ()
+        # The latest event history received from each participant.
+        self._by_participant: dict[str, EventHistory] = {}
 
     @property
     def now(self) -> PackedClock:
-        return pack_clock(self._known)
+        return pack_clock(self._clock)
 
     @property
-    def story(self) -> EventHistory:
-        """The latest events of the executors, and the latest that each participant has told."""
-        parts = (self._story, *self._elsewhere.values())
-        return tuple(event for part in parts for event in part[-(TOLD_MAX // len(parts)) :])
+    def history(self) -> EventHistory:
+        """The latest events of the executors and of each participant."""
+        parts = (self._history, *self._by_participant.values())
+        return tuple(event for part in parts for event in part[-(RESULT_EVENTS_MAX // len(parts)) :])
 
     def voted(self, clock: PackedClock) -> None:
-        self._known = self._known.merge(unpack_clock(clock))
+        self._clock = self._clock.merge(unpack_clock(clock))
 
-    def acknowledged(self, participant: str, story: EventHistory) -> None:
-        """Acknowledgements may come in any order, so only the latest story stays."""
-        clock = last_clock(story)
-        if last_clock(self._elsewhere.get(participant, ())) <= clock:
-            self._elsewhere[participant] = story
-        self._known = self._known.merge(clock)
+    def acknowledged(self, participant: str, history: EventHistory) -> None:
+        """Keeps the participant's newest history, since acknowledgements may arrive out of order."""
+        clock = last_clock(history)
+        if last_clock(self._by_participant.get(participant, ())) <= clock:
+            self._by_participant[participant] = history
+        self._clock = self._clock.merge(clock)
 
-    def ask(self, attempt: Attempt) -> PackedClock:
-        """Returns the clock for a Prepare. An attempt is one event, however often its Prepare is sent."""
-        if attempt != self._asking:
-            self._asking = attempt
-            self._tell("prepare", attempt)
+    def prepare(self, attempt: Attempt) -> PackedClock:
+        """Returns the clock for a Prepare. An attempt is one event, however often its Prepare is retried."""
+        if attempt != self._preparing:
+            self._preparing = attempt
+            self._append("prepare", attempt)
         return self.now
 
     def decide(self, decision: OrderDecision) -> OrderDecision:
-        """Returns the decision with its story. A repeated proposal stays the same."""
+        """Returns the decision with its event history attached. A retried proposal gets the identical decision."""
         if self._decision is None:
-            self._tell("commit decided" if decision.commit else "reject decided", decision.attempt)
-            self._decision = msgspec.structs.replace(decision, story=self._story)
+            self._append("commit decided" if decision.commit else "reject decided", decision.attempt)
+            self._decision = msgspec.structs.replace(decision, story=self._history)
         return self._decision
 
     def recorded(self, decision: OrderDecision) -> None:
-        """Takes over the story of the decision in the log, which may come from an earlier leader."""
-        self._story = decision.story
-        self._known = self._known.merge(last_clock(decision.story))
+        """Adopts the event history of the recorded decision, which may come from an earlier leader."""
+        self._history = decision.story
+        self._clock = self._clock.merge(last_clock(decision.story))
 
-    def _tell(self, name: str, attempt: Attempt) -> None:
-        story = append_event(self._story, ORDER_EXECUTOR, name, self._known, epoch=attempt.epoch, number=attempt.number)
-        self._story = story[-EVENTS_MAX:]
-        self._known = last_clock(story)
+    def _append(self, name: str, attempt: Attempt) -> None:
+        history = append_event(
+            self._history, ORDER_EXECUTOR, name, self._clock, epoch=attempt.epoch, number=attempt.number
+        )
+        self._history = history[-EVENTS_MAX:]
+        self._clock = last_clock(history)

@@ -1,4 +1,4 @@
-"""What an executor needs from the queue and from an election. Tests put doubles in their place."""
+"""The interfaces through which an executor uses the queue and the leader election. Tests substitute doubles."""
 
 from collections.abc import Coroutine, Sequence
 from dataclasses import dataclass
@@ -17,49 +17,49 @@ from utils.two_phase_commit.messages import Compensation
 
 class ClaimedOrder(msgspec.Struct, frozen=True):
     order: QueuedOrder
-    # Its index in the queue's log.
+    # The order's index in the queue's log.
     position: int
     clock: PackedClock = b""
 
 
 class Claimed(msgspec.Struct, frozen=True):
-    """The answer to a poll. All orders below the position `ended_below` have ended."""
+    """The response to a dequeue. All orders below the queue position `ended_below` are completed."""
 
     orders: Sequence[ClaimedOrder] = ()
     ended_below: int = 0
 
 
 class UnfinishedRefund(msgspec.Struct, frozen=True):
-    """An operator takes an approved order back. `restock` says whether its copies return to the shelf."""
+    """A requested refund that is not yet complete. `restock` says whether the copies return to the inventory."""
 
     compensation: Compensation
     restock: bool
 
 
 class OrderQueue(Protocol):
-    """Every method raises ServiceError."""
+    """Every method may raise ServiceError."""
 
     async def dequeue(self, epoch: int, held_order_ids: Sequence[str], max_orders: int, wait_s: float) -> Claimed:
-        """Claims the held orders and those that it returns, and no others. Waits up to `wait_s` for a first order."""
+        """Claims exactly the held orders plus the returned ones. Waits up to `wait_s` if no order is available."""
 
     async def complete(self, results: Sequence[OrderResult]) -> Sequence[None]:
-        """Only the first result of an order counts."""
+        """Stores the results. The queue keeps only the first result for each order."""
 
     async def poll_refunds(
         self, held_order_ids: Sequence[str], max_refunds: int, wait_s: float
     ) -> Sequence[UnfinishedRefund]:
-        """Returns refunds that are not held. Waits up to `wait_s` for a first one."""
+        """Returns pending refunds other than `held_order_ids`. Waits up to `wait_s` if there are none."""
 
-    async def complete_refund(self, order_id: str, refund_code: str, story: EventHistory) -> None:
-        """A repeated call changes nothing."""
+    async def complete_refund(self, order_id: str, refund_code: str, history: EventHistory) -> None:
+        """Marks the refund as complete. The call is idempotent."""
 
 
 @dataclass(frozen=True)
 class LeaderStatus:
-    """What a node knows about the leader.
+    """A node's view of the leadership.
 
-    `epoch` is the highest that it knows of. If it is `ready`, this node leads in that epoch, and `Election.decisions`
-    has every decision of earlier epochs.
+    `epoch` is the highest epoch that the node has seen. `ready` means that this node is the leader of that epoch, and
+    that `Election.decisions` contains every decision of earlier epochs.
     """
 
     node_id: str
@@ -69,7 +69,7 @@ class LeaderStatus:
     ready: bool
 
     def not_leader(self) -> NotLeader:
-        """Returns the error that names the leader."""
+        """Returns the error that redirects a caller to the leader."""
         return NotLeader(
             f"{self.node_id} does not lead the executors",
             leader_id=self.leader_id or "",
@@ -78,10 +78,10 @@ class LeaderStatus:
 
 
 class Election(Protocol):
-    """Says who leads the executors, and records the decisions of the leader.
+    """Elects the executors' leader and records its decisions.
 
-    At most one node is ever ready in an epoch. Once a node is ready in a higher epoch, no decision of a lower one is
-    recorded. So if two nodes believe that they lead, only one of them can act.
+    At most one node is ever ready in an epoch. Once a node is ready in a higher epoch, no decision of a lower epoch can
+    be recorded. So even if two nodes believe that they are the leader, only one of them can act.
     """
 
     @property
@@ -89,16 +89,16 @@ class Election(Protocol):
 
     @property
     def decisions(self) -> DecisionLog:
-        """The decisions that this node has heard of; all of them while it is ready. Read only."""
+        """This node's read-only copy of the decision log, which is complete while the node is ready."""
 
     def changed(self) -> Coroutine[Any, Any, object]:
-        """Waits until epoch, leader or readiness differ from those at the time of the call."""
+        """Waits until the epoch, the leader or the readiness differs from its value at the time of the call."""
 
     async def record(self, commands: Sequence[Command], *, epoch: int) -> Sequence[OrderDecision | None]:
-        """Returns the order's decision for each command: the first that was recorded.
+        """Applies the commands, and returns for each one the first decision recorded for its order.
 
-        Raises ServiceError. The commands may have been recorded all the same, and it is safe to record them again.
+        After a ServiceError the commands may or may not have been recorded, and it is safe to retry them.
         """
 
     async def hand_over(self) -> None:
-        """Lets another node lead. This node is not ready meanwhile. Raises ServiceError if no node takes over."""
+        """Transfers the leadership. This node is not ready meanwhile. Raises ServiceError if no node takes over."""

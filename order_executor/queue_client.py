@@ -1,4 +1,4 @@
-"""An OrderQueue (ports.py) across the wire."""
+"""The gRPC implementation of ports.OrderQueue."""
 
 from collections.abc import Sequence
 
@@ -66,8 +66,8 @@ class OrderQueueClient:
         response = await self._refunds.PollRefunds(request, timeout=wait_s + OPERATION_TIMEOUT_S)
         return [_refund_from_proto(message) for message in response.refunds]
 
-    async def complete_refund(self, order_id: str, refund_code: str, story: EventHistory) -> None:
-        request = refund_pb2.CompleteRefundRequest(order_id=order_id, refund_code=refund_code, story=story)
+    async def complete_refund(self, order_id: str, refund_code: str, history: EventHistory) -> None:
+        request = refund_pb2.CompleteRefundRequest(order_id=order_id, refund_code=refund_code, story=history)
         await self._refunds.CompleteRefund(request, timeout=OPERATION_TIMEOUT_S)
 
 

@@ -1,9 +1,9 @@
-"""Carries out the refunds that operators have requested. Each is a saga (Garcia-Molina & Salem 1987).
+"""Executes the refunds that operators have requested, each as a saga (Garcia-Molina & Salem 1987).
 
-Payment refunds first. Then the other participants undo their parts, and then the queue hears that the refund is
-complete. Nobody votes: the queue's log has the request, so each step is repeated until it is done. The queue hands the
-refund out until it is complete. So if a leader dies, the next one starts with payment again, and a step that is done
-already gets the same answer. No epoch fences a refund, because a deposed leader that goes on does no harm.
+The payment is refunded first, then the other participants compensate, and finally the queue marks the refund as
+complete. There is no vote: the request is durable in the queue's log, so each step is retried until it succeeds. If the
+leader crashes, the next leader gets the refund from the queue and repeats the steps, which are idempotent. For the same
+reason a deposed leader does no harm, so refunds need no fencing.
 """
 
 import asyncio
@@ -21,13 +21,13 @@ from utils.two_phase_commit.io.participant_service import Participant
 
 log = get_logger()
 
-# At the same time. A refund that cannot be done keeps its place, and must not hold up the others.
+# The limit of concurrent refunds. It is high because a stuck refund keeps its slot and must not block the others.
 REFUNDS_MAX = 1_000
 
 
 class Refunds:
     def __init__(self, queue: OrderQueue, participants: Mapping[str, Participant], tasks: asyncio.TaskGroup) -> None:
-        """The refunds are tasks of `tasks`, so they end with the leader's epoch."""
+        """Refunds run in `tasks`, so they are cancelled when the leader's epoch ends."""
         self._queue = queue
         self._participants = participants
         self._tasks = tasks
@@ -49,23 +49,23 @@ class Refunds:
         return await self._queue.poll_refunds(sorted(self._held), REFUNDS_MAX - len(self._held), REFUND_POLL_WAIT_S)
 
     async def _traced(self, refund: UnfinishedRefund) -> None:
-        """The refund belongs to the trace of its order."""
+        """Executes the refund as a span in its order's trace."""
         clock = unpack_clock(refund.compensation.clock)
         with tracing.of_clock(clock.entries), tracing.span("refund", is_parent=False):
             await self._carry_out(refund)
 
     async def _carry_out(self, refund: UnfinishedRefund) -> None:
-        asked, order_id = refund.compensation, refund.compensation.order_id
+        compensation, order_id = refund.compensation, refund.compensation.order_id
         refunded = await until_answered(
-            "refund", partial(self._participants[PAYMENT].compensate, asked), order_id=order_id
+            "refund", partial(self._participants[PAYMENT].compensate, compensation), order_id=order_id
         )
-        code, story = refunded.refund_code, refunded.story
+        code, history = refunded.refund_code, refunded.story
         for name, participant in self._participants.items():
             if name != PAYMENT and (name != DATABASE or refund.restock):
-                asked = msgspec.structs.replace(asked, clock=pack_clock(last_clock(story)))
-                undo = partial(participant.compensate, asked)
-                story += (await until_answered(f"undo at {name}", undo, order_id=order_id)).story
-        complete = partial(self._queue.complete_refund, order_id, code, story)
+                compensation = msgspec.structs.replace(compensation, clock=pack_clock(last_clock(history)))
+                undo = partial(participant.compensate, compensation)
+                history += (await until_answered(f"undo at {name}", undo, order_id=order_id)).story
+        complete = partial(self._queue.complete_refund, order_id, code, history)
         await until_answered("complete the refund", complete, order_id=order_id)
         log.info("refunded", order_id=order_id, refund_code=code, restocked=refund.restock)
         self._held.discard(order_id)

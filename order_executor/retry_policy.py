@@ -1,7 +1,7 @@
-"""How long a step may take, and how it is repeated.
+"""The executors' timeouts and retry policy.
 
-These times are not how a dead neighbour is noticed. A refused connection, a redirect or a missed heartbeat shows it,
-and then the call looks for another node within its 5 s.
+These timeouts are not the failure detector. A refused connection, a redirect or a missed heartbeat reveals a failed
+node sooner, and the call then fails over to another node within its deadline.
 """
 
 import asyncio
@@ -16,25 +16,22 @@ from utils.rpc.transport import backoff_s
 log = get_logger()
 
 OPERATION_TIMEOUT_S = 5.0
-# How long the queue may keep a poll that finds nothing. Refunds are few, so their poll waits longer.
+# How long the queue may block an empty long poll. Refunds are rare, so their poll waits longer.
 POLL_WAIT_S = 1.0
 REFUND_POLL_WAIT_S = 5.0
-# How long a leader that takes no more orders waits for those in hand. A healthy order takes less. Meanwhile other
-# orders wait, and so does whoever has asked the process to stop.
+# How long a leader waits for its orders in flight before a handover. A healthy order takes less. The wait delays both
+# new orders and shutdown.
 DRAIN_TIMEOUT_S = 2.0
-# How often a leader by Bully checks that the epoch is still its own.
+# How often a leader elected by Bully checks that it still holds the epoch.
 EPOCH_CHECK_S = 0.5
-# The longest pause between two tries. After a recovery some order has to end within 3 s.
+# The maximum backoff between retries. It is short because an order must complete within 3 s of a recovery.
 PAUSE_S_MAX = 1.0
 
-_Answer = TypeVar("_Answer")
+_Response = TypeVar("_Response")
 
 
-async def until_answered(step: str, call: Callable[[], Awaitable[_Answer]], *, order_id: str = "") -> _Answer:
-    """Repeats the call until it is answered.
-
-    If it is about an order, an error that does not go away by itself is an alarm.
-    """
+async def until_answered(step: str, call: Callable[[], Awaitable[_Response]], *, order_id: str = "") -> _Response:
+    """Retries `call` with backoff until it succeeds. If `order_id` is given, a non-transient error raises an alarm."""
     tries = 0
     while True:
         try:
@@ -44,12 +41,12 @@ async def until_answered(step: str, call: Callable[[], Awaitable[_Answer]], *, o
             fields = {"step": step, "order_id": order_id, "tries": tries, "error": str(error)}
             if order_id and not isinstance(error, Unavailable | DeadlineExceeded | ResourceExhausted):
                 count("executor.alarms")
-                log.error("alarm: a step cannot be done", **fields)  # noqa: TRY400 - not a defect of this code
+                log.error("alarm: a step failed with a non-transient error", **fields)  # noqa: TRY400 - no traceback needed
             elif is_worth_a_line(tries):
                 log.warning("a step failed", **fields)
         await asyncio.sleep(backoff_s(tries, PAUSE_S_MAX))
 
 
 def is_worth_a_line(tries: int) -> bool:
-    """A neighbour may be away for an hour, so only the tries 1, 2, 4, 8, ... are logged."""
+    """Limits logging to tries 1, 2, 4, 8, ..., because a service may be unavailable for hours."""
     return tries.bit_count() == 1

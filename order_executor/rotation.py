@@ -1,4 +1,4 @@
-"""Lets another node lead after so many orders, unless slow orders stand in the way."""
+"""Decides when the leadership rotates to another node: after a set number of orders, unless some are slow."""
 
 from collections.abc import Iterable
 
@@ -6,7 +6,7 @@ from utils.config import ConfigError
 
 
 def rotate_after(setting: str) -> int | None:
-    """Parses LEADERSHIP_ROTATION: `never` (None) or `every:<n>` orders, n from 1. Raises ConfigError."""
+    """Parses LEADERSHIP_ROTATION: returns None for `never` and n for `every:<n>`, n >= 1. Raises ConfigError."""
     kind, separator, count = setting.partition(":")
     if setting == "never":
         return None
@@ -18,7 +18,7 @@ def rotate_after(setting: str) -> int | None:
 class Rotation:
     """Counts the orders of one epoch.
 
-    A slow order puts the rotation off until it has ended. Another leader would only start it from the beginning.
+    A slow order postpones the rotation until it completes, because the next leader would only restart it.
     """
 
     def __init__(self, after: int | None) -> None:
@@ -27,11 +27,11 @@ class Rotation:
         self._slow: frozenset[str] = frozenset()
 
     def is_due(self, held: Iterable[str]) -> bool:
-        """`held` are the ids of the orders in hand."""
+        """`held` contains the ids of the orders in flight."""
         return self._after is not None and self._taken >= self._after and self._slow.isdisjoint(held)
 
     def room(self, free: int) -> int:
-        """Returns how many of `free` places may be taken before the next rotation, at least one."""
+        """Returns how many of the `free` slots may be filled before the next rotation."""
         if self._after is None or self._taken >= self._after:
             return free
         return min(free, self._after - self._taken)
@@ -40,6 +40,6 @@ class Rotation:
         self._taken += orders
 
     def tried(self, held: Iterable[str]) -> None:
-        """This node leads on, because `held` orders were slow or because no node took over."""
+        """Restarts the count after a failed rotation: either the `held` orders were slow, or no node took over."""
         self._taken = 0
         self._slow = frozenset(held)

@@ -12,7 +12,7 @@ from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceServicer
 from utils.rpc.errors import InvalidArgument
 from utils.two_phase_commit.convert import attempt_from_proto, attempt_to_proto, resolution_to_proto
 
-# More than a participant asks about at once.
+# The limit for one Resolve request. It is above the batch size that participants use.
 ATTEMPTS_MAX = 1_024
 
 
@@ -24,9 +24,9 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
     async def Resolve(
         self, request: two_phase_commit_pb2.ResolveRequest, context: Any
     ) -> two_phase_commit_pb2.ResolveResponse:
-        """Answers a participant in doubt. Raises InvalidArgument and NotLeader."""
+        """Responds to a participant in doubt. Raises InvalidArgument or NotLeader."""
         if len(request.attempts) > ATTEMPTS_MAX:
-            raise InvalidArgument(f"at most {ATTEMPTS_MAX} attempts may be asked about at once")
+            raise InvalidArgument(f"a request must have at most {ATTEMPTS_MAX} attempts")
         attempts = [attempt_from_proto(message) for message in request.attempts]
         self._check_leads()
         resolutions = [resolution_to_proto(self._executor.resolve(attempt)) for attempt in attempts]
@@ -35,7 +35,7 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
     async def GetExecutorStatus(
         self, request: order_executor_pb2.GetExecutorStatusRequest, context: Any
     ) -> order_executor_pb2.GetExecutorStatusResponse:
-        """Says what this node knows. A node that does not lead may lag behind."""
+        """Returns this node's local view, which may be stale on a follower."""
         status = self._election.status
         return order_executor_pb2.GetExecutorStatusResponse(
             node_id=status.node_id,
@@ -47,18 +47,18 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
         )
 
     async def GetStory(self, request: story_pb2.GetStoryRequest, context: Any) -> story_pb2.GetStoryResponse:
-        """Says how an order was decided, or what this leader does for it. Raises InvalidArgument and NotLeader."""
+        """Returns the executors' events for a decided or in-flight order. Raises InvalidArgument or NotLeader."""
         order_id = order_id_from_proto(request.order_id)
         self._check_leads()
         if (decision := self._election.decisions.decision(order_id)) is not None:
             return story_pb2.GetStoryResponse(events=history_to_proto(decision.story))
         leading = self._executor.leading
-        if leading is not None and (in_hand := leading.story(order_id)) is not None:
-            attempt, story = in_hand
-            return story_pb2.GetStoryResponse(events=history_to_proto(story), under_way=attempt_to_proto(attempt))
+        if leading is not None and (in_flight := leading.history(order_id)) is not None:
+            attempt, history = in_flight
+            return story_pb2.GetStoryResponse(events=history_to_proto(history), under_way=attempt_to_proto(attempt))
         return story_pb2.GetStoryResponse()
 
     def _check_leads(self) -> None:
-        """Raises NotLeader, also while this leader does not know all decisions yet."""
+        """Raises NotLeader unless this node is the leader and has caught up on all decisions."""
         if not self._election.status.ready:
             raise self._election.status.not_leader()

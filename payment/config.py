@@ -1,4 +1,4 @@
-"""Settings of payment."""
+"""Settings of the payment service."""
 
 from dataclasses import dataclass
 
@@ -9,8 +9,8 @@ from utils.two_phase_commit.io.process import ParticipantConfig
 @dataclass(frozen=True, kw_only=True)
 class PaymentConfig(ParticipantConfig):
     node_id: str = variable("NODE_ID", default="payment-service")
-    # None: the usual rate, and test cards need no luck.
+    # None selects the default rate, and gives the test cards their fixed outcomes.
     card_success_rate: float | None = variable("PAYMENT_CARD_SUCCESS_RATE", default=None, minimum=0, maximum=1)
     bank_success_rate: float = variable("PAYMENT_BANK_SUCCESS_RATE", default=0.90, minimum=0, maximum=1)
-    # Which payments are declined depends only on this text and the order's id.
+    # The simulated gateway derives each outcome deterministically from this seed and the order id.
     seed: str = variable("PAYMENT_SEED", default="bookstore")

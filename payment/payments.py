@@ -1,7 +1,7 @@
-"""Payment's business: it authorises, captures, voids and refunds.
+"""The payment service's resource manager, which authorises, captures, voids and refunds payments.
 
-Each order has one row, which is never deleted. Authorisations have no timer: they end by a decision, or by a newer
-attempt of the same order.
+Each order has one row, which is never deleted. An authorisation never expires: only a decision or a newer attempt of
+the same order ends it.
 """
 
 import enum
@@ -18,7 +18,7 @@ from utils.two_phase_commit.io.journal import RECORDS, Function, Journal
 from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, Transaction, VoteKind
 from utils.two_phase_commit.participant import HoldResult, Phase, Record
 
-# Each step begins where the one before it ends. Released steps never change.
+# The schema migrations, applied in order. A released migration must never change.
 SCHEMA = (
     """
     CREATE TABLE orders (order_id TEXT PRIMARY KEY, entry BLOB NOT NULL) WITHOUT ROWID;
@@ -32,9 +32,9 @@ SCHEMA = (
     CREATE INDEX orders_by_position ON orders (position);
     CREATE INDEX captures ON orders (order_id) WHERE captured;
     """,
-    # An entry may say that a payment is refunded. Older programs do not know that state.
+    # This version adds the REFUNDED state. The empty migration stops older programs from opening the file.
     "",
-    # An entry held a record and a payment. Each has a table of its own now.
+    # Splits `orders`, whose entries held both a record and a payment, into two tables.
     f"""
     ALTER TABLE finished RENAME TO finished_before;
     {RECORDS}
@@ -50,7 +50,7 @@ SCHEMA = (
 
 
 class Charge(msgspec.Struct, frozen=True):
-    """What payment has to know of an order."""
+    """The part of an order that the payment service needs."""
 
     amount_cents: int
     instrument: PaymentInstrument
@@ -61,19 +61,19 @@ class PaymentState(enum.StrEnum):
     DECLINED = "declined"
     CAPTURED = "captured"
     VOIDED = "voided"
-    # After a capture.
+    # The payment was captured and later refunded.
     REFUNDED = "refunded"
 
 
 class Payment(msgspec.Struct, frozen=True):
-    """`attempt` is the one that has led to the state."""
+    """An order's payment. `attempt` is the attempt that produced the current state."""
 
     attempt: Attempt
     state: PaymentState
     charge: Charge
-    # Only when captured, and from then on.
+    # Set from the capture onwards.
     confirmation_code: str = ""
-    # Only when refunded.
+    # Set only in the REFUNDED state.
     refund_code: str = ""
 
     @property
@@ -82,18 +82,18 @@ class Payment(msgspec.Struct, frozen=True):
 
 
 class Payments:
-    """A StoredResourceManager (utils.two_phase_commit.io.journal)."""
+    """Implements utils.two_phase_commit.io.journal.StoredResourceManager."""
 
-    def __init__(self, database: sqlite3.Connection, luck: SimulatedGateway) -> None:
+    def __init__(self, database: sqlite3.Connection, gateway: SimulatedGateway) -> None:
         self._database = database
-        self._luck = luck
+        self._gateway = gateway
 
     def work(self, transaction: Transaction) -> Charge:
         return Charge(transaction.amount_cents, transaction.instrument)
 
     def hold(self, attempt: Attempt, work: Charge) -> HoldResult:
         """Authorises the payment."""
-        if (reason := self._luck.why_declined(attempt.order_id, work.instrument)) is not None:
+        if (reason := self._gateway.why_declined(attempt.order_id, work.instrument)) is not None:
             self.put(Payment(attempt, PaymentState.DECLINED, work))
             return HoldResult(VoteKind.ABORT, (reason,))
         self.put(Payment(attempt, PaymentState.AUTHORISED, work))
@@ -101,7 +101,7 @@ class Payments:
 
     def commit(self, attempt: Attempt, work: Charge) -> str:
         """Captures the payment."""
-        code = self._luck.confirmation_code(attempt)
+        code = self._gateway.confirmation_code(attempt)
         self.put(Payment(attempt, PaymentState.CAPTURED, work, code))
         return code
 
@@ -110,7 +110,7 @@ class Payments:
         self.put(Payment(attempt, PaymentState.VOIDED, work))
 
     def compensate(self, compensation: Compensation) -> Compensated:
-        """Refunds a captured payment in full, however long ago it was."""
+        """Refunds a captured payment in full, with no time limit."""
         order_id, amount_cents = compensation.order_id, compensation.amount_cents
         payment = self.get(order_id)
         if payment is None or not payment.was_captured:
@@ -119,7 +119,7 @@ class Payments:
             amounts = f"{payment.charge.amount_cents} cents were captured, not {amount_cents}"
             raise FailedPrecondition(f"for order {order_id} {amounts}")
         if payment.state is not PaymentState.REFUNDED:
-            code = self._luck.refund_code(payment.attempt)
+            code = self._gateway.refund_code(payment.attempt)
             payment = msgspec.structs.replace(payment, state=PaymentState.REFUNDED, refund_code=code)
             self.put(payment)
         return Compensated(payment.refund_code, append_event((), PAYMENT, "refunded", unpack_clock(compensation.clock)))
@@ -130,7 +130,7 @@ class Payments:
         return None if row is None else _decode(row[0])
 
     def captures(self, after_order_id: str, captures_max: int) -> list[Payment]:
-        """Returns a page of all captures, refunded ones too, in the order of the order ids."""
+        """Returns a page of captured payments, including refunded ones, sorted by order id."""
         query = "SELECT payment FROM payments WHERE captured AND order_id > ? ORDER BY order_id LIMIT ?"
         return [_decode(data) for (data,) in self._database.execute(query, (after_order_id, captures_max))]
 
@@ -140,7 +140,7 @@ class Payments:
 
 
 def open_journal(path: Path) -> Journal:
-    return Journal(path, SCHEMA, _OF_AN_ENTRY)
+    return Journal(path, SCHEMA, _MIGRATION_FUNCTIONS)
 
 
 def _decode(data: bytes) -> Payment:
@@ -148,7 +148,7 @@ def _decode(data: bytes) -> Payment:
 
 
 class _Entry(msgspec.Struct):
-    """What a journal held of an order before its fourth format."""
+    """An order's row in journal formats 1 to 3."""
 
     record: Record[Charge]
     payment: Payment | None
@@ -156,7 +156,7 @@ class _Entry(msgspec.Struct):
 
 _entry = msgspec.msgpack.Decoder(_Entry).decode
 _encode = msgspec.msgpack.Encoder().encode
-_OF_AN_ENTRY: dict[str, Function] = {
+_MIGRATION_FUNCTIONS: dict[str, Function] = {
     "position_of": lambda data: _entry(data).record.position,
     "is_captured": lambda data: (payment := _entry(data).payment) is not None and payment.was_captured,
     "is_prepared": lambda data: _entry(data).record.phase is Phase.PREPARED,

@@ -1,4 +1,4 @@
-"""PaymentService: what payment knows of an order, and every capture."""
+"""PaymentService: read-only queries for one order's payment and for the list of captures."""
 
 from typing import Any
 
@@ -23,7 +23,7 @@ class PaymentServicer(payment_pb2_grpc.PaymentServiceServicer):
         order_id = order_id_from_proto(request.order_id)
         payment = await self._ask(lambda: self._payments.get(order_id))
         if payment is None:
-            raise NotFound(f"there is no payment of order {order_id}")
+            raise NotFound(f"there is no payment for order {order_id}")
         return pb.GetPaymentResponse(
             order_id=order_id,
             state=_STATES[payment.state],

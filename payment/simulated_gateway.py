@@ -1,4 +1,4 @@
-"""The simulated bank. It always authorises and declines the same orders for the same seed."""
+"""A simulated payment gateway. For a given seed, it always authorises and declines the same orders."""
 
 import hashlib
 from base64 import b32encode
@@ -23,9 +23,9 @@ _TEST_CARD_DECLINED = Reason(
 
 
 class SimulatedGateway(msgspec.Struct, frozen=True):
-    """The success rates are from 0 to 1.
+    """Authorises payments at the given success rates, which range from 0 to 1.
 
-    With a rate for cards, test cards need luck like all others. Without one (None) they need none.
+    If `card_success_rate` is None, the test cards have fixed outcomes. Otherwise the rate applies to them too.
     """
 
     seed: str
@@ -33,7 +33,7 @@ class SimulatedGateway(msgspec.Struct, frozen=True):
     bank_success_rate: float
 
     def why_declined(self, order_id: str, instrument: PaymentInstrument) -> Reason | None:
-        """Returns None for a payment that is authorised. Every attempt of an order gets the same answer."""
+        """Returns the reason for declining, or None to authorise. All attempts of an order get the same result."""
         card_rate = self.card_success_rate
         if card_rate is None:
             card_rate = USUAL_CARD_SUCCESS_RATE
@@ -46,11 +46,11 @@ class SimulatedGateway(msgspec.Struct, frozen=True):
         return None if drawn < rate else _DECLINED
 
     def confirmation_code(self, attempt: Attempt) -> str:
-        """20 characters. An attempt always has the same code."""
+        """Returns a 20-character code that is deterministic for the attempt."""
         return f"PAY-{self._code('confirm', attempt)}"
 
     def refund_code(self, attempt: Attempt) -> str:
-        """20 characters. An attempt always has the same code."""
+        """Returns a 20-character code that is deterministic for the attempt."""
         return f"REF-{self._code('refund', attempt)}"
 
     def _code(self, purpose: str, attempt: Attempt) -> str:

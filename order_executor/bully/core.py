@@ -1,18 +1,17 @@
 """The Bully algorithm (Garcia-Molina, Elections in a Distributed Computing System, 1982, section III).
 
-The highest node that answers becomes the leader:
+The highest-ranked reachable node becomes the leader:
 
-- A node that starts, or hears nothing from its leader, asks all higher nodes (ELECTION). If none of them takes over
-  (ANSWER), the node leads and tells all others (COORDINATOR). If one answers and then falls silent, the node asks
-  again.
-- A node that is asked answers, and asks the higher nodes in turn. If it leads already, it says so instead.
-- A node follows a higher leader that it hears of, and pings it. If it hears of a lower one, it calls an election.
-- A leader repeats COORDINATOR. When a split heals, its two leaders hear of each other, and the lower one yields.
+- A node that starts, or whose leader times out, sends ELECTION to all higher nodes. If none sends ANSWER, the node
+  becomes the leader and broadcasts COORDINATOR. If one answers but does not take over, the election restarts.
+- A node that receives ELECTION sends ANSWER and starts its own election. A leader resends COORDINATOR instead.
+- A node follows and pings a higher node that announces itself. If a lower node does so, it starts an election.
+- A leader repeats COORDINATOR periodically, so when a partition heals, the lower of its two leaders steps down.
 
-While messages are lost, two nodes may believe that they lead. So each start of leading is a *reign*. Before a node acts
-in a reign, it raises an epoch in the database (utils.two_phase_commit.fenced_log).
+While messages are lost, two nodes may both believe that they are the leader. Each period of leadership is a *reign*.
+Before a node acts in a reign, it raises a fencing epoch in the database (utils.two_phase_commit.fenced_log).
 
-This module does no input and output: it takes messages and ticks, and returns messages.
+This module does no I/O: it takes messages and ticks, and returns messages.
 """
 
 import enum
@@ -34,36 +33,36 @@ class Message:
     sender: str
     recipient: str
     kind: Kind
-    # Only with PONG.
+    # Whether the sender is the leader. Set only in a PONG.
     leads: bool = False
 
 
 @dataclass(frozen=True)
 class Timing:
-    """In ticks. A follower pings its leader every tick."""
+    """Timeouts, in ticks. A follower pings its leader on every tick."""
 
-    # A follower gives up a leader that is silent for so long.
+    # A follower starts an election after its leader has been silent for this long.
     leader_silence: int
-    # How long the higher nodes have to answer, and then to take over.
+    # How long a candidate waits for an ANSWER, and then for the COORDINATOR message (`takeover`).
     answer: int
     takeover: int
     # How often a leader repeats COORDINATOR.
     repeat: int
-    # How long a leader waits after another node has raised the epoch. Without this pause, the two leaders of a split
-    # would take the epoch from each other faster than either can use it.
+    # How long a leader backs off after another node has raised the epoch. Without it, the two leaders of a partition
+    # would take the epoch from each other faster than either could use it.
     fenced: int
 
 
 class Role(enum.Enum):
     FOLLOWER = enum.auto()
-    # It has asked the higher nodes, and none has answered yet.
+    # The node has sent ELECTION to the higher nodes and is waiting for an ANSWER.
     CANDIDATE = enum.auto()
-    # A higher node has answered and is about to take over.
+    # A higher node has sent ANSWER, and this node is waiting for its COORDINATOR message.
     WAITING = enum.auto()
     LEADER = enum.auto()
-    # It led until another node raised the epoch.
+    # The node was the leader until another node raised the epoch.
     FENCED = enum.auto()
-    # It is about to stop and takes no part in elections.
+    # The node is shutting down and takes no part in elections.
     RESIGNED = enum.auto()
 
 
@@ -80,7 +79,7 @@ class BullyCore:
         self.node_id = node_id
         self.role = Role.FOLLOWER
         self.leader_id: str | None = None
-        # Counts how often this node has started to lead.
+        # Counts how many times this node has become the leader.
         self.reign = 0
         self._others = [peer for peer in peers if peer != node_id]
         self._timing = timing
@@ -130,7 +129,7 @@ class BullyCore:
         return []
 
     def fenced(self) -> list[Message]:
-        """Another node has raised the epoch, so this node's reign is over."""
+        """Steps down, because another node has raised the epoch."""
         if self.role is Role.LEADER:
             self.role = Role.FENCED
             self.leader_id = None
@@ -138,7 +137,7 @@ class BullyCore:
         return []
 
     def resign(self) -> list[Message]:
-        """Never leads again. Tells the followers, so that they need not wait until they miss their leader."""
+        """Steps down permanently. A leader notifies its followers, so that they need not wait for a timeout."""
         led = self.role is Role.LEADER
         self.role = Role.RESIGNED
         self.leader_id = None
@@ -164,7 +163,7 @@ class BullyCore:
         return [Message(self.node_id, other, Kind.COORDINATOR) for other in to]
 
     def _outrank(self, sender: str) -> list[Message]:
-        """Shows a lower node that it is not the highest."""
+        """Challenges a lower node: a leader announces itself, and a follower starts an election."""
         if self.role is Role.LEADER:
             return self._announce([sender])
         return self._call_election() if self.role is Role.FOLLOWER else []
@@ -181,7 +180,7 @@ class BullyCore:
         if rank(sender) < rank(self.node_id):
             return self._outrank(sender)
         if self.role is Role.FOLLOWER and self.leader_id is not None and rank(sender) < rank(self.leader_id):
-            # If the present leader is gone, this node will notice that by itself.
+            # Ignore the lower leader. If the current leader is down, the ping timeout will detect that.
             return []
         self.role = Role.FOLLOWER
         self.leader_id = sender

@@ -1,8 +1,8 @@
-"""Election by Bully. The algorithm says which node may lead, and the epoch in the database says which node does.
+"""Leader election by Bully, fenced by an epoch in the database.
 
-A reign begins when the algorithm lets this node lead. The node first raises the epoch, and then reads all decisions. No
-decision of an older epoch can follow. The database records a decision only while the epoch is the writer's. So of the
-two leaders of a split only one can act.
+A reign begins when the algorithm elects this node. The node first raises the epoch and then reads all decisions. The
+database records a decision only if its writer holds the current epoch, so only one of the two leaders of a partition
+can act.
 """
 
 import asyncio
@@ -32,17 +32,17 @@ log = get_logger()
 
 
 class BullyElection:
-    """An Election (order_executor.ports)."""
+    """Implements order_executor.ports.Election."""
 
-    def __init__(self, config: ExecutorConfig, keeper: FencedLogClient) -> None:
+    def __init__(self, config: ExecutorConfig, fenced_log: FencedLogClient) -> None:
         self.decisions = DecisionLog()
         self._peers = config.peers
-        self._keeper = keeper
+        self._fenced_log = fenced_log
         self._core = BullyCore(config.node_id, config.peers, _timing(config))
         self._servicer = BullyServicer(config.node_id, config.peers, self._receive)
         self._messenger = Messenger(config.node_id, config.peers, config.election_timeout_ms / 1_000)
-        self._ticker = Ticker(config.heartbeat_interval_ms / 1_000, self._tell_time)
-        # This node's own epoch, once the node has read all earlier decisions.
+        self._ticker = Ticker(config.heartbeat_interval_ms / 1_000, self._tick)
+        # The epoch that this node holds. It is set only after the node has read all earlier decisions.
         self._epoch: Epoch | None = None
         self._epoch_seen = 0
         self._reign = 0
@@ -57,12 +57,12 @@ class BullyElection:
 
     async def start(self) -> None:
         self._ticker.start()
-        self._do(self._core.start())
+        self._after_step(self._core.start())
 
     async def stop(self) -> None:
-        """The others notice the silence of this node, if it leads and has not handed over."""
+        """Stops without a handover. If this node is the leader, its followers detect that by timeout."""
         self._ticker.stop()
-        self._do(self._core.resign())
+        self._after_step(self._core.resign())
         await self._messenger.close()
 
     @property
@@ -84,12 +84,12 @@ class BullyElection:
         if held is None or held.number != epoch:
             raise self.status.not_leader()
         try:
-            recorded = await self._keeper.record(held, commands)
+            recorded = await self._fenced_log.record(held, commands)
         except FailedPrecondition as error:
             self._fenced(held, error.message)
             raise self.status.not_leader() from error
         for command, decision in zip(commands, recorded, strict=True):
-            # A recorded decision is final, even if this reign is over by now.
+            # A recorded decision is final, even if this node has since lost the leadership.
             if not isinstance(command, RecordDecision):
                 self.decisions.record(command)
             elif decision is not None:
@@ -97,10 +97,10 @@ class BullyElection:
         return recorded
 
     async def hand_over(self) -> None:
-        """This node then takes part in no election any more."""
+        """Resigns permanently, and waits until another node is the leader."""
         if self._core.role is not Role.LEADER:
             raise self.status.not_leader()
-        self._do(self._core.resign())
+        self._after_step(self._core.resign())
         try:
             async with asyncio.timeout(DRAIN_TIMEOUT_S):
                 while self._core.leader_id is None:
@@ -108,19 +108,19 @@ class BullyElection:
         except TimeoutError:
             raise Unavailable("no node has taken over in time") from None
 
-    def _tell_time(self) -> None:
+    def _tick(self) -> None:
         for _ in range(self._ticker.passed()):
-            self._do(self._core.tick())
+            self._after_step(self._core.tick())
         self._ticker.wait(1)
 
     def _receive(self, message: Message, epoch: int) -> None:
         self._epoch_seen = max(self._epoch_seen, epoch)
         if self._epoch is not None and self._epoch.number < epoch:
-            self._fenced(self._epoch, f"{message.sender} knows of epoch {epoch}")
-        self._do(self._core.step(message))
+            self._fenced(self._epoch, f"{message.sender} has seen epoch {epoch}")
+        self._after_step(self._core.step(message))
 
-    def _do(self, messages: list[Message]) -> None:
-        """Follows each step of the core: sends its messages, begins or ends a reign, and publishes the status."""
+    def _after_step(self, messages: list[Message]) -> None:
+        """Runs after each step of the core: sends its messages, begins or ends a reign, and publishes the status."""
         for message in messages:
             self._messenger.send(message, self._epoch_seen)
         leads = self._core.role is Role.LEADER
@@ -130,7 +130,7 @@ class BullyElection:
             self._epoch = None
         if leads and self._reigning is None:
             self._reign = self._core.reign
-            self._reigning = asyncio.create_task(self._rule())
+            self._reigning = asyncio.create_task(self._lead())
         self._publish()
 
     def _publish(self) -> None:
@@ -142,48 +142,48 @@ class BullyElection:
             change, self._change = self._change, asyncio.Event()
             change.set()
 
-    async def _rule(self) -> None:
+    async def _lead(self) -> None:
         try:
-            epoch = await until_answered("begin a reign", partial(self._begin, secrets.token_hex(16)))
+            epoch = await until_answered("acquire the epoch", partial(self._begin, secrets.token_hex(16)))
             if epoch is not None:
                 log.info("this node leads and is ready", epoch=epoch.number, decisions=self.decisions.remembered_count)
                 self._epoch, self._epoch_seen = epoch, max(self._epoch_seen, epoch.number)
                 self._publish()
                 await self._watch(epoch)
-        except Exception as error:  # noqa: BLE001 a defect
+        except Exception as error:  # noqa: BLE001 - any exception here is a bug
             end_process(INVARIANT_BROKEN, "an executor cannot lead", error)
 
     async def _begin(self, incarnation: str) -> Epoch | None:
         """Raises the epoch and reads all decisions. Returns None if another node raises the epoch meanwhile."""
-        epoch = await self._keeper.epoch()
-        # An earlier try may have raised the epoch, and its answer was lost.
+        epoch = await self._fenced_log.epoch()
+        # An earlier try may already have raised the epoch, with its response lost.
         if epoch.incarnation != incarnation:
-            epoch = await self._keeper.raise_epoch(epoch.number, self._core.node_id, incarnation)
+            epoch = await self._fenced_log.raise_epoch(epoch.number, self._core.node_id, incarnation)
         if epoch.incarnation == incarnation:
-            await self._keeper.read_into(self.decisions)
-            # More decisions may have been recorded between two pages.
-            epoch = await self._keeper.epoch()
+            await self._fenced_log.read_into(self.decisions)
+            # Check the epoch again: another leader may have changed the log between two pages.
+            epoch = await self._fenced_log.epoch()
         if epoch.incarnation != incarnation:
             self._fenced(None, f"{epoch.node_id} has raised the epoch to {epoch.number}")
             return None
         return epoch
 
     async def _watch(self, epoch: Epoch) -> None:
-        """Asks the database for the epoch, because messages of a new leader may not reach this node."""
+        """Polls the database for the epoch, because a new leader's messages may not reach this node."""
         while True:
             await asyncio.sleep(EPOCH_CHECK_S)
             try:
-                current = await self._keeper.epoch()
+                current = await self._fenced_log.epoch()
             except ServiceError:
-                # The database checks the epoch of each decision, too.
+                # Skipping a check is safe, because the database also checks the epoch on every write.
                 continue
             if current != epoch:
                 self._fenced(epoch, f"{current.node_id} has raised the epoch to {current.number}")
 
     def _fenced(self, epoch: Epoch | None, why: str) -> None:
         if self._core.role is Role.LEADER and epoch == self._epoch:
-            log.warning("this reign is over", why=why)
-            self._do(self._core.fenced())
+            log.warning("leadership lost: the epoch is stale", why=why)
+            self._after_step(self._core.fenced())
 
 
 def _timing(config: ExecutorConfig) -> Timing:

@@ -1,4 +1,4 @@
-"""The executors' epoch and decisions, which the database keeps (utils.two_phase_commit.fenced_log)."""
+"""The client for the executors' epoch and decisions in the database (utils.two_phase_commit.fenced_log)."""
 
 from collections.abc import Sequence
 
@@ -13,7 +13,7 @@ from utils.two_phase_commit.fenced_log import Epoch
 
 
 class FencedLogClient:
-    """Every method raises ServiceError. A call may reach the database twice, which changes nothing."""
+    """Every method is idempotent and may raise ServiceError."""
 
     def __init__(self, database: ClusterChannel) -> None:
         self._stub = decision_log_pb2_grpc.DecisionLogServiceStub(database)  # type: ignore[arg-type]
@@ -23,26 +23,26 @@ class FencedLogClient:
         return convert.epoch_from_proto(response.epoch)
 
     async def raise_epoch(self, expected_number: int, node_id: str, incarnation: str) -> Epoch:
-        """Returns the epoch after the call. It is the caller's if it has the caller's incarnation."""
+        """Returns the epoch after the call. The caller holds it if it carries the caller's incarnation."""
         request = pb.RaiseEpochRequest(expected_number=expected_number, node_id=node_id, incarnation=incarnation)
         response = await self._stub.RaiseEpoch(request, timeout=OPERATION_TIMEOUT_S)
         return convert.epoch_from_proto(response.epoch)
 
     async def record(self, epoch: Epoch, commands: Sequence[Command]) -> Sequence[OrderDecision | None]:
-        """Raises FailedPrecondition if the epoch is over. Then nothing was recorded, and nothing will be."""
+        """Raises FailedPrecondition if `epoch` is stale, in which case this call has recorded nothing."""
         request = pb.RecordDecisionsRequest(
             epoch=convert.epoch_to_proto(epoch), commands=[convert.command_to_proto(command) for command in commands]
         )
         response = await self._stub.RecordDecisions(request, timeout=OPERATION_TIMEOUT_S)
         if len(response.results) != len(commands):
-            raise Internal("the database did not answer each command")
+            raise Internal("the database did not return one result per command")
         return [
             convert.order_decision_from_proto(result.decision) if result.HasField("decision") else None
             for result in response.results
         ]
 
     async def read_into(self, log: DecisionLog) -> None:
-        """Replaces the content of `log`. It is complete if the epoch is the caller's before and after the call."""
+        """Replaces the content of `log`. The copy is complete if the caller holds the epoch throughout the call."""
         decisions: list[OrderDecision] = []
         while True:
             request = pb.ReadDecisionsRequest(after=len(decisions))

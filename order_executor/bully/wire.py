@@ -1,4 +1,4 @@
-"""Sends and receives Bully's messages. Each is a call, whose answer is empty."""
+"""Sends and receives Bully messages, each as one RPC with an empty response."""
 
 import asyncio
 import contextlib
@@ -11,7 +11,7 @@ from utils.rpc.channel import Channel
 from utils.rpc.errors import InvalidArgument, ServiceError
 from utils.rpc.gate import check_sender
 
-# To one peer at once. A stopped process takes calls and does not answer them, so more messages to it are dropped.
+# The limit of concurrent calls per peer. A frozen peer accepts calls without responding, so drop further messages.
 CALLS_MAX = 8
 
 _KINDS_TO_PROTO = {kind: pb.BullyMessage.Kind.Value(f"KIND_{kind.name}") for kind in Kind}
@@ -19,7 +19,7 @@ _KINDS_FROM_PROTO = {number: kind for kind, number in _KINDS_TO_PROTO.items()}
 
 
 class BullyServicer(bully_pb2_grpc.BullyServiceServicer):
-    """Calls `receive` with each message and the highest epoch that its sender knows of."""
+    """Calls `receive` with each message and the highest epoch that its sender has seen."""
 
     def __init__(self, node_id: str, peers: Mapping[str, str], receive: Callable[[Message, int], None]) -> None:
         self._node_id = node_id
@@ -30,9 +30,9 @@ class BullyServicer(bully_pb2_grpc.BullyServiceServicer):
         check_sender(context.caller, request.sender)
         kind = _KINDS_FROM_PROTO.get(request.kind)
         if kind is None:
-            raise InvalidArgument(f"a message of kind {request.kind} is not known")
+            raise InvalidArgument(f"unknown message kind {request.kind}")
         if request.sender not in self._others:
-            raise InvalidArgument("the sender is none of the other executors")
+            raise InvalidArgument("the sender is not a peer of this executor")
         self._receive(Message(request.sender, self._node_id, kind, request.leads), request.epoch)
         return pb.BullyMessageTaken()
 
@@ -47,7 +47,7 @@ class Messenger:
 
     def send(self, message: Message, epoch: int) -> None:
         calls = self._calls[message.recipient]
-        # While this process ends, others still ask it.
+        # Peers can still send requests after `close`, when there are no channels left to reply on.
         if self._channels and len(calls) < CALLS_MAX:
             task = asyncio.create_task(self._tell(message, epoch))
             calls.add(task)

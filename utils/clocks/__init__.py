@@ -1,1 +1,1 @@
-"""Vector clocks, and the story of an order, which is the list of its events with their clocks."""
+"""Vector clocks, and the event history of an order."""

@@ -1,10 +1,11 @@
-"""The story of an order: its events, each with the vector clock at its moment.
+"""An order's event history: its events, each stamped with a vector clock.
 
-Each host keeps its own part of the story with its data of the order. A cluster counts as one host, whose events happen
-when it applies its log. An event ticks the entry of its host. Messages do not tick: their receiver merges the clock.
+Each host stores its own part of the history with its data for the order. A cluster counts as one host, whose events
+happen when it applies its log. An event ticks its host's entry. Messages do not tick; the receiver only merges the
+sender's clock.
 
-A part of a story is a tuple of packed events in the order in which they happened. Packed events are small on a disk,
-and the garbage collector does not have to look into them.
+A host's part is a chronological tuple of packed events. Packed events take little disk space, and Python's garbage
+collector does not have to traverse them.
 """
 
 from typing import Final
@@ -19,7 +20,7 @@ ORDER_EXECUTOR: Final = "order_executor"
 DATABASE: Final = "database"
 PAYMENT: Final = "payment"
 
-# These hosts are packed as their position here, others by name. Add new ones only at the end, because logs have them.
+# These hosts are packed as their index here, and others by name. The indexes are stored in logs, so only append.
 _NUMBERED: Final = (
     ORCHESTRATOR,
     "transaction_verification",
@@ -32,12 +33,12 @@ _NUMBERED: Final = (
 )
 _NUMBERS: Final = {host: number for number, host in enumerate(_NUMBERED)}
 
-# Each host keeps only so many of its latest events, so that an order that is retried for hours does not grow.
+# Each host keeps only its latest events, so that the history of an order that is retried for hours stays bounded.
 EVENTS_MAX: Final = 16
 
 
 class HistoryEvent(msgspec.Struct, frozen=True):
-    """`epoch` and `number` name the attempt that the event belongs to. They are 0 if it belongs to none."""
+    """`epoch` and `number` identify the event's commit attempt. Both are 0 for an event outside any attempt."""
 
     host: str
     name: str
@@ -48,7 +49,7 @@ class HistoryEvent(msgspec.Struct, frozen=True):
 
 # Packed events.
 EventHistory = tuple[bytes, ...]
-# The empty clock is b"".
+# The empty clock is packed as b"".
 PackedClock = bytes
 
 
@@ -71,7 +72,7 @@ def pack(event: HistoryEvent) -> bytes:
 
 
 def unpack(data: bytes) -> HistoryEvent:
-    """Raises msgspec.DecodeError, which is a defect if `data` was packed here."""
+    """Raises msgspec.DecodeError if `data` is not the output of `pack`."""
     packed = _event_decoder.decode(data)
     return HistoryEvent(_name(packed.host), packed.name, _named(packed.clock), packed.epoch, packed.number)
 
@@ -81,19 +82,19 @@ def pack_clock(clock: VectorClock) -> PackedClock:
 
 
 def unpack_clock(data: PackedClock) -> VectorClock:
-    """Raises msgspec.DecodeError, which is a defect if `data` was packed here."""
+    """Raises msgspec.DecodeError if `data` is not the output of `pack_clock`."""
     return _named(_clock_decoder.decode(data)) if data else VectorClock()
 
 
 def last_clock(story: EventHistory) -> VectorClock:
-    """Returns the clock at the last event. In the story of one host it counts all events before."""
+    """Returns the clock of the last event. Within one host's history, that clock covers all earlier events."""
     return unpack(story[-1]).clock if story else VectorClock()
 
 
 def append_event(
     story: EventHistory, host: str, name: str, heard: VectorClock, *, epoch: int = 0, number: int = 0
 ) -> EventHistory:
-    """Adds an event of `host`. `heard` is the clock of the messages that led to it."""
+    """Returns the history with a new event of `host`. `heard` is the merged clock of the messages that caused it."""
     clock = last_clock(story).merge(heard).tick(host)
     return (*story, pack(HistoryEvent(host, name, clock, epoch, number)))
 

@@ -1,10 +1,10 @@
 """Vector clocks (Fidge 1988, Mattern 1989) tell which event happened before which, without a wall clock.
 
-A clock counts, for each process, the events that its holder knows of. Only events tick. To send a message does not
-tick, and to receive one merges the clock of the sender.
+A clock counts, for each process, the events that its holder has observed. Only events tick the clock. Sending a message
+leaves it unchanged, and receiving one merges the sender's clock.
 
 paid = VectorClock().tick("shop").tick("shop")
-packed = VectorClock().merge(paid).tick("warehouse")    # the warehouse has heard of `paid`
+packed = VectorClock().merge(paid).tick("warehouse")    # the warehouse has received `paid`
 advertised = VectorClock().tick("press")
 assert paid.happened_before(packed) and advertised.concurrent_with(packed)
 """
@@ -13,18 +13,18 @@ from collections.abc import Mapping
 
 
 class VectorClock:
-    """Immutable. The count of a missing process is zero, so {"a": 0} equals {}.
+    """An immutable vector clock. A missing process counts as zero, so {"a": 0} equals {}.
 
-    The order is partial. If neither `x <= y` nor `y <= x`, the two are concurrent.
+    Clocks are partially ordered: if neither `x <= y` nor `y <= x`, the two are concurrent.
     """
 
     __slots__ = ("_entries",)
 
     def __init__(self, entries: Mapping[str, int] | None = None) -> None:
-        """Raises ValueError for a count below zero."""
+        """Raises ValueError for a negative count."""
         entries = entries or {}
         if any(count < 0 for count in entries.values()):
-            raise ValueError(f"a count is below zero: {dict(entries)}")
+            raise ValueError(f"a count is negative: {dict(entries)}")
         self._entries = {process: count for process, count in entries.items() if count}
 
     @property
@@ -36,11 +36,11 @@ class VectorClock:
         return self._entries.get(process, 0)
 
     def tick(self, process: str) -> "VectorClock":
-        """Returns the clock with one more event of `process`."""
+        """Returns a copy with the count of `process` incremented."""
         return VectorClock({**self._entries, process: self[process] + 1})
 
     def merge(self, other: "VectorClock") -> "VectorClock":
-        """Returns the larger count of each process."""
+        """Returns the element-wise maximum of the two clocks."""
         if other <= self:
             return self
         return VectorClock({process: max(self[process], other[process]) for process in self.entries | other.entries})
@@ -49,7 +49,7 @@ class VectorClock:
         return self <= other and self != other
 
     def concurrent_with(self, other: "VectorClock") -> bool:
-        """Returns whether each clock counts an event that the other does not."""
+        """Returns whether the clocks differ and neither happened before the other."""
         return not self <= other and not other <= self
 
     def __le__(self, other: "VectorClock") -> bool:

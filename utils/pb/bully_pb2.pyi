@@ -33,26 +33,26 @@ class BullyMessage(_message.Message):
         KIND_PING: BullyMessage._Kind.ValueType  # 1
         """Asks the leader whether it is alive."""
         KIND_PONG: BullyMessage._Kind.ValueType  # 2
-        """Answers a ping. A node that does not lead answers too."""
+        """The response to a ping. Nodes that are not the leader respond too."""
         KIND_ELECTION: BullyMessage._Kind.ValueType  # 3
-        """Asks all higher nodes whether one of them wants to lead."""
+        """Starts an election. It is sent to all higher-ranked nodes."""
         KIND_ANSWER: BullyMessage._Kind.ValueType  # 4
-        """Answers KIND_ELECTION: the sender wants to lead."""
+        """The response to KIND_ELECTION: the sender is alive and takes over the election."""
         KIND_COORDINATOR: BullyMessage._Kind.ValueType  # 5
-        """Tells all nodes that the sender leads."""
+        """Announces to all nodes that the sender is the leader."""
 
     class Kind(_Kind, metaclass=_KindEnumTypeWrapper): ...
     KIND_UNSPECIFIED: BullyMessage.Kind.ValueType  # 0
     KIND_PING: BullyMessage.Kind.ValueType  # 1
     """Asks the leader whether it is alive."""
     KIND_PONG: BullyMessage.Kind.ValueType  # 2
-    """Answers a ping. A node that does not lead answers too."""
+    """The response to a ping. Nodes that are not the leader respond too."""
     KIND_ELECTION: BullyMessage.Kind.ValueType  # 3
-    """Asks all higher nodes whether one of them wants to lead."""
+    """Starts an election. It is sent to all higher-ranked nodes."""
     KIND_ANSWER: BullyMessage.Kind.ValueType  # 4
-    """Answers KIND_ELECTION: the sender wants to lead."""
+    """The response to KIND_ELECTION: the sender is alive and takes over the election."""
     KIND_COORDINATOR: BullyMessage.Kind.ValueType  # 5
-    """Tells all nodes that the sender leads."""
+    """Announces to all nodes that the sender is the leader."""
 
     SENDER_FIELD_NUMBER: _builtins.int
     KIND_FIELD_NUMBER: _builtins.int
@@ -61,9 +61,9 @@ class BullyMessage(_message.Message):
     sender: _builtins.str
     kind: Global___BullyMessage.Kind.ValueType
     leads: _builtins.bool
-    """Only with KIND_PONG: whether the sender leads."""
+    """Whether the sender is the leader. Set only with KIND_PONG."""
     epoch: _builtins.int
-    """The highest epoch that the sender knows."""
+    """The highest epoch that the sender has seen."""
     def __init__(
         self,
         *,

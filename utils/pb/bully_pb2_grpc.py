@@ -45,7 +45,7 @@ class BullyServiceServicer:
     """Missing associated documentation comment in .proto file."""
 
     def Tell(self, request, context):
-        """Delivers one message. Answers come as messages of their own.
+        """Delivers a one-way message. Any reply arrives as a separate Tell call.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -15,7 +15,7 @@ GRPC_VERSION: str
 class BullyServiceStub:
     def __init__(self, channel: _aio.Channel) -> None: ...
     Tell: _aio.UnaryUnaryMultiCallable[_bully_pb2.BullyMessage, _bully_pb2.BullyMessageTaken]
-    """Delivers one message. Answers come as messages of their own."""
+    """Delivers a one-way message. Any reply arrives as a separate Tell call."""
 
 class BullyServiceServicer(metaclass=_abc_1.ABCMeta):
     @_abc_1.abstractmethod
@@ -24,6 +24,6 @@ class BullyServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _bully_pb2.BullyMessage,
         context: _aio.ServicerContext[_bully_pb2.BullyMessage, _abc.Awaitable[_bully_pb2.BullyMessageTaken]],
     ) -> _abc.Awaitable[_bully_pb2.BullyMessageTaken]:
-        """Delivers one message. Answers come as messages of their own."""
+        """Delivers a one-way message. Any reply arrives as a separate Tell call."""
 
 def add_BullyServiceServicer_to_server(servicer: BullyServiceServicer, server: _aio.Server) -> None: ...

@@ -22,9 +22,9 @@ DESCRIPTOR: _descriptor.FileDescriptor
 
 @_typing.final
 class Epoch(_message.Message):
-    """The database keeps the epoch and the decisions for executors that elect their leader by Bully. After a network split
-    Bully may have two leaders, and the epoch decides which of them may record decisions. Served by db_node. A replica
-    answers NotLeader.
+    """The database stores the epoch and the decisions for executors that elect their leader by Bully. During a network
+    partition Bully may elect two leaders, and the epoch fences off one of them. The primary of db_node serves these
+    calls; a replica returns NotLeader.
     """
 
     DESCRIPTOR: _descriptor.Descriptor
@@ -33,10 +33,10 @@ class Epoch(_message.Message):
     NODE_ID_FIELD_NUMBER: _builtins.int
     INCARNATION_FIELD_NUMBER: _builtins.int
     number: _builtins.int
-    """Grows each time that a node becomes leader. 0 before the first leader."""
+    """Increases each time a node becomes leader. It is 0 before the first leader."""
     node_id: _builtins.str
     incarnation: _builtins.str
-    """Different each time that a node becomes leader."""
+    """A random id that is new each time a node becomes leader."""
     def __init__(
         self,
         *,
@@ -95,7 +95,7 @@ class RaiseEpochRequest(_message.Message):
     NODE_ID_FIELD_NUMBER: _builtins.int
     INCARNATION_FIELD_NUMBER: _builtins.int
     expected_number: _builtins.int
-    """The epoch is raised only if this is its number."""
+    """Compare-and-set: the epoch is raised only if it currently has this number."""
     node_id: _builtins.str
     incarnation: _builtins.str
     def __init__(
@@ -120,7 +120,7 @@ class RaiseEpochResponse(_message.Message):
     EPOCH_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def epoch(self) -> Global___Epoch:
-        """The epoch after the call. It belongs to the caller if it has the caller's incarnation."""
+        """The epoch after the call. The caller holds it if it carries the caller's incarnation."""
 
     def __init__(
         self,
@@ -137,7 +137,7 @@ Global___RaiseEpochResponse: _TypeAlias = RaiseEpochResponse  # noqa: Y015
 
 @_typing.final
 class OrderDecision(_message.Message):
-    """An order has one decision."""
+    """The only decision for an order."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -155,12 +155,12 @@ class OrderDecision(_message.Message):
     def reasons(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.Reason]: ...
     @_builtins.property
     def story(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
-        """The events of the executors up to this decision, packed as in utils.clocks.history."""
+        """The executors' event history up to this decision, packed as in utils.clocks.history."""
 
     @_builtins.property
     def participants(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """The participants that were asked to prepare and must hear the decision. An earlier version left it empty, which
-        means "database" and "payment".
+        """The participants that were asked to prepare and must receive the decision. Older versions left this field empty,
+        which means "database" and "payment".
         """
 
     def __init__(
@@ -191,7 +191,7 @@ class DecisionCommand(_message.Message):
     finished_order_id: _builtins.str
     """All participants have acknowledged the decision of this order, and the queue has its result."""
     ended_below: _builtins.int
-    """Every order below this position of the queue's log has ended."""
+    """Every order below this position of the queue's log is completed."""
     @_builtins.property
     def decision(self) -> Global___OrderDecision: ...
     def __init__(
@@ -219,7 +219,7 @@ class RecordDecisionsRequest(_message.Message):
     COMMANDS_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def epoch(self) -> Global___Epoch:
-        """The epoch of the writer. If it is over, the call fails with FAILED_PRECONDITION and records nothing."""
+        """The writer's epoch. If it is stale, the call fails with FAILED_PRECONDITION and records nothing."""
 
     @_builtins.property
     def commands(self) -> _containers.RepeatedCompositeFieldContainer[Global___DecisionCommand]: ...
@@ -248,7 +248,7 @@ class RecordDecisionsResponse(_message.Message):
         DECISION_FIELD_NUMBER: _builtins.int
         @_builtins.property
         def decision(self) -> Global___OrderDecision:
-            """The first decision that was recorded for the order. Absent for ended_below, and for an order that is forgotten."""
+            """The first decision recorded for the order. Absent for ended_below and for a garbage-collected order."""
 
         def __init__(
             self,
@@ -264,7 +264,7 @@ class RecordDecisionsResponse(_message.Message):
     RESULTS_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def results(self) -> _containers.RepeatedCompositeFieldContainer[Global___RecordDecisionsResponse.Result]:
-        """One for each command, in the same order."""
+        """One result per command, in request order."""
 
     def __init__(
         self,
@@ -285,8 +285,8 @@ class ReadDecisionsRequest(_message.Message):
 
     AFTER_FIELD_NUMBER: _builtins.int
     after: _builtins.int
-    """The number of decisions that the caller has read before. They come in the order in which they were recorded. None
-    is forgotten while only the caller may record.
+    """How many decisions the caller has already read. Decisions are returned in recording order. The offset is stable
+    while the caller holds the epoch, because no other node can trigger garbage collection.
     """
     def __init__(
         self,
@@ -312,14 +312,14 @@ class ReadDecisionsResponse(_message.Message):
     FORGOTTEN_COUNT_FIELD_NUMBER: _builtins.int
     more: _builtins.bool
     finished_below: _builtins.int
-    """Only in the last page: every order below this position of the queue's log is finished."""
+    """Every order below this position of the queue's log is fully acknowledged. Set only in the last page."""
     forgotten_count: _builtins.int
-    """Only in the last page: the number of decisions that are finished and forgotten."""
+    """The number of garbage-collected decisions. Set only in the last page."""
     @_builtins.property
     def decisions(self) -> _containers.RepeatedCompositeFieldContainer[Global___OrderDecision]: ...
     @_builtins.property
     def unfinished_order_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """Only in the last page: all orders that are not finished, the oldest first."""
+        """The orders that are not yet fully acknowledged, oldest first. Set only in the last page."""
 
     def __init__(
         self,

@@ -46,7 +46,7 @@ class GetExecutorStatusResponse(_message.Message):
     epoch: _builtins.int
     leader_id: _builtins.str
     orders_in_flight: _builtins.int
-    """The orders that this leader has in hand."""
+    """The number of orders that this leader is processing."""
     orders_finished: _builtins.int
     def __init__(
         self,

@@ -57,7 +57,7 @@ class GetPaymentResponse(_message.Message):
         STATE_CAPTURED: GetPaymentResponse._State.ValueType  # 3
         STATE_VOIDED: GetPaymentResponse._State.ValueType  # 4
         STATE_REFUNDED: GetPaymentResponse._State.ValueType  # 5
-        """After a capture."""
+        """The payment was captured and later refunded."""
 
     class State(_State, metaclass=_StateEnumTypeWrapper): ...
     STATE_UNSPECIFIED: GetPaymentResponse.State.ValueType  # 0
@@ -66,7 +66,7 @@ class GetPaymentResponse(_message.Message):
     STATE_CAPTURED: GetPaymentResponse.State.ValueType  # 3
     STATE_VOIDED: GetPaymentResponse.State.ValueType  # 4
     STATE_REFUNDED: GetPaymentResponse.State.ValueType  # 5
-    """After a capture."""
+    """The payment was captured and later refunded."""
 
     ORDER_ID_FIELD_NUMBER: _builtins.int
     STATE_FIELD_NUMBER: _builtins.int
@@ -79,7 +79,7 @@ class GetPaymentResponse(_message.Message):
     amount_cents: _builtins.int
     confirmation_code: _builtins.str
     refund_code: _builtins.str
-    """Set when refunded."""
+    """Set only for a refunded payment."""
     @_builtins.property
     def attempt(self) -> _two_phase_commit_pb2.Attempt: ...
     def __init__(
@@ -107,7 +107,7 @@ class ListCapturesRequest(_message.Message):
     AFTER_ORDER_ID_FIELD_NUMBER: _builtins.int
     MAX_CAPTURES_FIELD_NUMBER: _builtins.int
     after_order_id: _builtins.str
-    """Captures after this order id, in the order of the ids; empty for the first page."""
+    """The pagination cursor: captures are sorted by order id and start after this one. Empty for the first page."""
     max_captures: _builtins.int
     def __init__(
         self,
@@ -135,7 +135,7 @@ class Capture(_message.Message):
     amount_cents: _builtins.int
     confirmation_code: _builtins.str
     refund_code: _builtins.str
-    """Set when it was refunded, which is always in full."""
+    """Set only if the capture was refunded. Refunds are always for the full amount."""
     def __init__(
         self,
         *,

@@ -50,7 +50,7 @@ class PaymentServiceServicer:
     """Missing associated documentation comment in .proto file."""
 
     def GetPayment(self, request, context):
-        """NOT_FOUND for an order that payment has never seen.
+        """Returns NOT_FOUND if the payment service has no payment for the order.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

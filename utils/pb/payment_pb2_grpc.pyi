@@ -15,7 +15,7 @@ GRPC_VERSION: str
 class PaymentServiceStub:
     def __init__(self, channel: _aio.Channel) -> None: ...
     GetPayment: _aio.UnaryUnaryMultiCallable[_payment_pb2.GetPaymentRequest, _payment_pb2.GetPaymentResponse]
-    """NOT_FOUND for an order that payment has never seen."""
+    """Returns NOT_FOUND if the payment service has no payment for the order."""
     ListCaptures: _aio.UnaryUnaryMultiCallable[_payment_pb2.ListCapturesRequest, _payment_pb2.ListCapturesResponse]
 
 class PaymentServiceServicer(metaclass=_abc_1.ABCMeta):
@@ -25,7 +25,7 @@ class PaymentServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _payment_pb2.GetPaymentRequest,
         context: _aio.ServicerContext[_payment_pb2.GetPaymentRequest, _abc.Awaitable[_payment_pb2.GetPaymentResponse]],
     ) -> _abc.Awaitable[_payment_pb2.GetPaymentResponse]:
-        """NOT_FOUND for an order that payment has never seen."""
+        """Returns NOT_FOUND if the payment service has no payment for the order."""
 
     @_abc_1.abstractmethod
     def ListCaptures(

@@ -24,7 +24,7 @@ DESCRIPTOR: _descriptor.FileDescriptor
 @_typing.final
 class Attempt(_message.Message):
     """Two-phase commit with presumed abort (Mohan, Lindsay & Obermarck 1986; Gray & Lamport 2006). Participants refuse
-    messages of attempts that are over.
+    messages from superseded attempts.
 
     A later attempt has a higher epoch, or the same epoch and a higher number.
     """
@@ -38,7 +38,7 @@ class Attempt(_message.Message):
     epoch: _builtins.int
     """The epoch of the coordinator."""
     number: _builtins.int
-    """1, 2, ... within the epoch."""
+    """Counts the order's attempts within the epoch, starting at 1."""
     def __init__(
         self,
         *,
@@ -61,8 +61,8 @@ class PrepareRequest(_message.Message):
     TRANSACTIONS_FIELD_NUMBER: _builtins.int
     FINISHED_BELOW_FIELD_NUMBER: _builtins.int
     finished_below: _builtins.int
-    """Every order below this index of the queue's log is finished, and the participant refuses it from now on. 0 if
-    unknown.
+    """Every order below this index of the queue's log is fully acknowledged, and the participant refuses to prepare it
+    from now on. 0 if unknown.
     """
     @_builtins.property
     def transactions(self) -> _containers.RepeatedCompositeFieldContainer[Global___Transaction]: ...
@@ -82,7 +82,7 @@ Global___PrepareRequest: _TypeAlias = PrepareRequest  # noqa: Y015
 
 @_typing.final
 class Transaction(_message.Message):
-    """The data for all participants. Each reads the part that it needs."""
+    """The payload of a Prepare. All participants get the same one, and each reads the fields that it needs."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -134,7 +134,7 @@ class PrepareResponse(_message.Message):
     VOTES_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def votes(self) -> _containers.RepeatedCompositeFieldContainer[Global___Vote]:
-        """One for each transaction, in the same order."""
+        """One vote per transaction, in request order."""
 
     def __init__(
         self,
@@ -165,9 +165,9 @@ class Vote(_message.Message):
         KIND_ABORT: Vote._Kind.ValueType  # 2
         """The participant rejects the order for a business reason. The vote is durable and final for this attempt."""
         KIND_REFUSED: Vote._Kind.ValueType  # 3
-        """Not a vote. The participant knows a later attempt, or this attempt was aborted before it arrived."""
+        """Not a vote. The participant has seen a later attempt, or this attempt was aborted before its Prepare arrived."""
         KIND_BUSY: Vote._Kind.ValueType  # 4
-        """Not a vote. Undecided transactions hold what this one needs, so try again."""
+        """Not a vote. Undecided transactions hold the resources that this one needs, so the coordinator should retry."""
         KIND_ALREADY_COMMITTED: Vote._Kind.ValueType  # 5
         """Not a vote. Another attempt has committed the order."""
 
@@ -178,9 +178,9 @@ class Vote(_message.Message):
     KIND_ABORT: Vote.Kind.ValueType  # 2
     """The participant rejects the order for a business reason. The vote is durable and final for this attempt."""
     KIND_REFUSED: Vote.Kind.ValueType  # 3
-    """Not a vote. The participant knows a later attempt, or this attempt was aborted before it arrived."""
+    """Not a vote. The participant has seen a later attempt, or this attempt was aborted before its Prepare arrived."""
     KIND_BUSY: Vote.Kind.ValueType  # 4
-    """Not a vote. Undecided transactions hold what this one needs, so try again."""
+    """Not a vote. Undecided transactions hold the resources that this one needs, so the coordinator should retry."""
     KIND_ALREADY_COMMITTED: Vote.Kind.ValueType  # 5
     """Not a vote. Another attempt has committed the order."""
 
@@ -194,12 +194,12 @@ class Vote(_message.Message):
     def attempt(self) -> Global___Attempt: ...
     @_builtins.property
     def reasons(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.Reason]:
-        """At least one with KIND_ABORT."""
+        """A KIND_ABORT vote has at least one reason."""
 
     @_builtins.property
     def other_attempt(self) -> Global___Attempt:
-        """With KIND_REFUSED the latest known attempt, or absent if the order is below `finished_below`. With
-        KIND_ALREADY_COMMITTED the committed attempt.
+        """For KIND_REFUSED, the latest attempt seen, or absent if the order is below `finished_below`. For
+        KIND_ALREADY_COMMITTED, the committed attempt.
         """
 
     @_builtins.property
@@ -284,7 +284,7 @@ class DecideResponse(_message.Message):
     ACKNOWLEDGEMENTS_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def acknowledgements(self) -> _containers.RepeatedCompositeFieldContainer[Global___Acknowledgement]:
-        """One for each decision, in the same order."""
+        """One acknowledgement per decision, in request order."""
 
     def __init__(
         self,
@@ -309,18 +309,18 @@ class Acknowledgement(_message.Message):
     STORY_FIELD_NUMBER: _builtins.int
     FINISHED_FIELD_NUMBER: _builtins.int
     done: _builtins.bool
-    """False if the decision contradicts the participant: it commits an attempt that is neither prepared nor committed
-    there, or aborts the committed one. The coordinator then raises an alarm.
+    """False if the decision contradicts the participant's state: it commits an attempt that is neither prepared nor
+    committed there, or it aborts the committed attempt. The coordinator then raises an alarm.
     """
     confirmation_code: _builtins.str
-    """Payment's code after a commit."""
+    """The payment's confirmation code. Set only after a commit."""
     finished: _builtins.bool
-    """The order is below `finished_below`, and the participant has forgotten it."""
+    """The order is fully acknowledged (below `finished_below`), and the participant has garbage-collected its record."""
     @_builtins.property
     def attempt(self) -> Global___Attempt: ...
     @_builtins.property
     def story(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
-        """The events of the participant, packed as in utils.clocks.history."""
+        """The participant's event history, packed as in utils.clocks.history."""
 
     def __init__(
         self,
@@ -341,7 +341,7 @@ Global___Acknowledgement: _TypeAlias = Acknowledgement  # noqa: Y015
 
 @_typing.final
 class CompensateRequest(_message.Message):
-    """An operator takes back an approved order. Each participant undoes its part once."""
+    """Sent when an operator refunds an approved order. Each participant undoes its part exactly once."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -358,7 +358,7 @@ class CompensateRequest(_message.Message):
     def items(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.PricedItem]: ...
     @_builtins.property
     def clock(self) -> _vector_clock_pb2.VectorClock:
-        """The clock of the events before."""
+        """The vector clock of the events that precede this compensation."""
 
     def __init__(
         self,
@@ -384,10 +384,10 @@ class CompensateResponse(_message.Message):
     REFUND_CODE_FIELD_NUMBER: _builtins.int
     STORY_FIELD_NUMBER: _builtins.int
     refund_code: _builtins.str
-    """Only from payment."""
+    """Set only by the payment service."""
     @_builtins.property
     def story(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
-        """The events of the participant, packed as in utils.clocks.history. A repeated request gets the same."""
+        """The participant's events, packed as in utils.clocks.history. A retried request gets the same events."""
 
     def __init__(
         self,
@@ -430,7 +430,7 @@ class ResolveResponse(_message.Message):
     RESOLUTIONS_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def resolutions(self) -> _containers.RepeatedCompositeFieldContainer[Global___Resolution]:
-        """One for each attempt, in the same order."""
+        """One resolution per attempt, in request order."""
 
     def __init__(
         self,
@@ -459,14 +459,14 @@ class Resolution(_message.Message):
         KIND_COMMITTED: Resolution._Kind.ValueType  # 1
         KIND_ABORTED: Resolution._Kind.ValueType  # 2
         KIND_UNDECIDED: Resolution._Kind.ValueType  # 3
-        """Ask again later."""
+        """The participant should ask again later."""
 
     class Kind(_Kind, metaclass=_KindEnumTypeWrapper): ...
     KIND_UNSPECIFIED: Resolution.Kind.ValueType  # 0
     KIND_COMMITTED: Resolution.Kind.ValueType  # 1
     KIND_ABORTED: Resolution.Kind.ValueType  # 2
     KIND_UNDECIDED: Resolution.Kind.ValueType  # 3
-    """Ask again later."""
+    """The participant should ask again later."""
 
     ATTEMPT_FIELD_NUMBER: _builtins.int
     KIND_FIELD_NUMBER: _builtins.int

@@ -69,7 +69,7 @@ class ParticipantServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def Compensate(self, request, context):
-        """Idempotent by order id, for ever. FAILED_PRECONDITION if the order was not committed.
+        """Idempotent by order id, with no time limit. Returns FAILED_PRECONDITION if the order was not committed.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -188,7 +188,7 @@ class ParticipantService:
 
 
 class CoordinatorServiceStub:
-    """Served by the leader of the executors. A follower answers NotLeader.
+    """Served by the leader of the executors. A follower returns NotLeader.
     """
 
     def __init__(self, channel):
@@ -205,7 +205,7 @@ class CoordinatorServiceStub:
 
 
 class CoordinatorServiceServicer:
-    """Served by the leader of the executors. A follower answers NotLeader.
+    """Served by the leader of the executors. A follower returns NotLeader.
     """
 
     def Resolve(self, request, context):
@@ -232,7 +232,7 @@ def add_CoordinatorServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class CoordinatorService:
-    """Served by the leader of the executors. A follower answers NotLeader.
+    """Served by the leader of the executors. A follower returns NotLeader.
     """
 
     @staticmethod

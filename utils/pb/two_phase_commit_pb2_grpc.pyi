@@ -19,7 +19,7 @@ class ParticipantServiceStub:
     Prepare: _aio.UnaryUnaryMultiCallable[_two_phase_commit_pb2.PrepareRequest, _two_phase_commit_pb2.PrepareResponse]
     Decide: _aio.UnaryUnaryMultiCallable[_two_phase_commit_pb2.DecideRequest, _two_phase_commit_pb2.DecideResponse]
     Compensate: _aio.UnaryUnaryMultiCallable[_two_phase_commit_pb2.CompensateRequest, _two_phase_commit_pb2.CompensateResponse]
-    """Idempotent by order id, for ever. FAILED_PRECONDITION if the order was not committed."""
+    """Idempotent by order id, with no time limit. Returns FAILED_PRECONDITION if the order was not committed."""
 
 class ParticipantServiceServicer(metaclass=_abc_1.ABCMeta):
     """Served by payment and by the primary of db_node."""
@@ -44,19 +44,19 @@ class ParticipantServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _two_phase_commit_pb2.CompensateRequest,
         context: _aio.ServicerContext[_two_phase_commit_pb2.CompensateRequest, _abc.Awaitable[_two_phase_commit_pb2.CompensateResponse]],
     ) -> _abc.Awaitable[_two_phase_commit_pb2.CompensateResponse]:
-        """Idempotent by order id, for ever. FAILED_PRECONDITION if the order was not committed."""
+        """Idempotent by order id, with no time limit. Returns FAILED_PRECONDITION if the order was not committed."""
 
 def add_ParticipantServiceServicer_to_server(servicer: ParticipantServiceServicer, server: _aio.Server) -> None: ...
 
 class CoordinatorServiceStub:
-    """Served by the leader of the executors. A follower answers NotLeader."""
+    """Served by the leader of the executors. A follower returns NotLeader."""
 
     def __init__(self, channel: _aio.Channel) -> None: ...
     Resolve: _aio.UnaryUnaryMultiCallable[_two_phase_commit_pb2.ResolveRequest, _two_phase_commit_pb2.ResolveResponse]
     """Tells a participant in doubt how its attempts were decided."""
 
 class CoordinatorServiceServicer(metaclass=_abc_1.ABCMeta):
-    """Served by the leader of the executors. A follower answers NotLeader."""
+    """Served by the leader of the executors. A follower returns NotLeader."""
 
     @_abc_1.abstractmethod
     def Resolve(

@@ -1,4 +1,4 @@
-"""What a coordinator asks its runtime to do. `tries` counts how often the action has failed before."""
+"""The actions that a coordinator returns to its runtime. `tries` counts an action's previous failures."""
 
 from dataclasses import dataclass
 
@@ -10,13 +10,13 @@ from utils.two_phase_commit.messages import Attempt, Decision
 
 
 class OrderDecision(msgspec.Struct, frozen=True):
-    """The one decision about an order, as the decision log keeps it. A rejection has at least one reason.
+    """An order's only decision, as stored in the decision log. A rejection has at least one reason.
 
-    A commit is about exactly `attempt`. A rejection is about all attempts up to it. `position` is the order's index in
-    the queue's log. `story` ends with this decision.
+    A commit applies to exactly `attempt`; a rejection applies to all attempts up to it. `position` is the order's index
+    in the queue's log. `story` is the executors' event history, which ends with this decision.
 
-    `participants` were asked to prepare the attempt, and only they are told the decision: one that joined later knows
-    nothing of the order. Old decisions lack this field. Their participants were the two that are its default.
+    The decision goes only to `participants`, which were asked to prepare: a participant added later has no record of
+    the order. The default is for decisions that were stored before this field existed.
     """
 
     attempt: Attempt
@@ -40,7 +40,7 @@ class SendPrepare:
 
 @dataclass(frozen=True)
 class Propose:
-    """Propose the decision to the decision log, and give `recorded` the answer."""
+    """Propose the decision to the decision log, and pass the log's response to `Coordinator.recorded`."""
 
     decision: OrderDecision
     tries: int = 0
@@ -55,7 +55,7 @@ class SendDecision:
 
 @dataclass(frozen=True)
 class TryAgain:
-    """Call `try_again` after a pause. `tries` counts the attempts that were given up."""
+    """Call `Coordinator.try_again` after a backoff. `tries` counts the abandoned attempts."""
 
     attempt: Attempt
     tries: int
@@ -64,7 +64,7 @@ class TryAgain:
 
 @dataclass(frozen=True)
 class Complete:
-    """Tell the queue how the order ended: approved with a confirmation code, or rejected with reasons."""
+    """Send the order's result to the queue: approved with a confirmation code, or rejected with reasons."""
 
     order_id: str
     approved: bool
@@ -81,7 +81,7 @@ class RecordAsFinished:
 
 @dataclass(frozen=True)
 class ConfirmFinished:
-    """A participant says that the order is finished. Ask the decision log whether that is so."""
+    """Check with the decision log a participant's claim that the order is fully acknowledged."""
 
     order_id: str
     tries: int = 0
@@ -89,12 +89,12 @@ class ConfirmFinished:
 
 @dataclass(frozen=True)
 class Alarm:
-    """No expected fault explains this, so a person has to look. The coordinator decides nothing because of it."""
+    """Report a state that no expected fault explains, so that an operator investigates. It affects no decision."""
 
     order_id: str
     what: str
 
 
-# An action that may fail. The runtime then calls `failed`.
+# The actions that can fail, in which case the runtime calls `Coordinator.failed`.
 Request = SendPrepare | Propose | SendDecision | Complete | RecordAsFinished | ConfirmFinished
 Action = Request | TryAgain | Alarm

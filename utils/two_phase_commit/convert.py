@@ -50,14 +50,14 @@ def attempt_from_proto(message: pb.Attempt) -> Attempt:
     if not ORDER_ID.fullmatch(message.order_id):
         raise InvalidArgument("attempt.order_id is not 32 lower-case hexadecimal digits")
     if not (1 <= message.epoch <= NUMBER_MAX and 1 <= message.number <= NUMBER_MAX):
-        raise InvalidArgument(f"attempt.epoch and attempt.number are from 1 to {NUMBER_MAX}")
+        raise InvalidArgument(f"attempt.epoch and attempt.number must be from 1 to {NUMBER_MAX}")
     return Attempt(message.order_id, message.epoch, message.number)
 
 
 def position_from_proto(position: int) -> int:
-    """An index of the queue's log, or 0 if the sender did not name it."""
+    """Validates an index of the queue's log. 0 means that the sender did not supply one."""
     if position > NUMBER_MAX:
-        raise InvalidArgument(f"a position is at most {NUMBER_MAX}")
+        raise InvalidArgument(f"a position must be at most {NUMBER_MAX}")
     return position
 
 
@@ -87,18 +87,18 @@ def transaction_from_proto(message: pb.Transaction) -> Transaction:
 
 def _items_from_proto(messages: Sequence[order_pb2.PricedItem]) -> tuple[PricedItem, ...]:
     if not 1 <= len(messages) <= ITEMS_MAX:
-        raise InvalidArgument(f"an order has from 1 to {ITEMS_MAX} items")
+        raise InvalidArgument(f"an order must have 1 to {ITEMS_MAX} items")
     for item in messages:
         if not 1 <= len(item.title) <= TITLE_LENGTH_MAX or not 1 <= item.quantity <= QUANTITY_MAX:
             raise InvalidArgument(
-                f"an item has a title of 1 to {TITLE_LENGTH_MAX} characters and a quantity of 1 to {QUANTITY_MAX}"
+                f"an item must have a title of 1 to {TITLE_LENGTH_MAX} characters and a quantity of 1 to {QUANTITY_MAX}"
             )
     return tuple(priced_item_from_proto(item) for item in messages)
 
 
 def _amount_cents_from_proto(amount_cents: int) -> int:
     if amount_cents > AMOUNT_CENTS_MAX:
-        raise InvalidArgument(f"amount_cents is at most {AMOUNT_CENTS_MAX}")
+        raise InvalidArgument(f"amount_cents must be at most {AMOUNT_CENTS_MAX}")
     return amount_cents
 
 
@@ -115,7 +115,7 @@ def vote_to_proto(vote: Vote) -> pb.Vote:
 def vote_from_proto(message: pb.Vote) -> Vote:
     kind = _VOTES_FROM_PROTO.get(message.kind)
     if kind is None:
-        raise InvalidArgument(f"a vote of kind {message.kind} is not known")
+        raise InvalidArgument(f"unknown vote kind {message.kind}")
     return Vote(
         attempt_from_proto(message.attempt),
         kind,
@@ -194,5 +194,5 @@ def resolution_to_proto(resolution: Resolution) -> pb.Resolution:
 def resolution_from_proto(message: pb.Resolution) -> Resolution:
     kind = _RESOLUTIONS_FROM_PROTO.get(message.kind)
     if kind is None:
-        raise InvalidArgument(f"a resolution of kind {message.kind} is not known")
+        raise InvalidArgument(f"unknown resolution kind {message.kind}")
     return Resolution(attempt_from_proto(message.attempt), kind, packed_clock_from_proto(message.clock))

@@ -1,25 +1,25 @@
-"""Brings one order from its first attempt to its end, for one leader of the executors.
+"""The two-phase commit coordinator for one order, within one epoch of the executors' leader.
 
-The rules (presumed abort, fenced by attempt):
+The protocol is presumed abort, fenced by attempt:
 
-1. All participants are asked at the same time. If all vote commit, the coordinator proposes COMMIT to the decision
-   log. If one has a business reason to abort, it proposes REJECT. Any other answer, and silence, is a fault of ours and
-   never rejects an order: the coordinator gives the attempt up, and the next attempt has a higher number.
-2. Nobody is told a decision before the log has recorded it. The coordinator repeats a proposal until the log answers.
-   Until then it does not know the outcome, so it does not give the attempt up.
-3. The log's answer is the decision, whoever has proposed it. The coordinator repeats the decision until everybody who
-   took part has acknowledged it. Then it tells the queue, and then it records the order as finished.
-4. At most one attempt is alive. Answers about any other come too late and have no effect.
-5. A participant may say that the order is finished. Then this leader is late, and asks the log. The log answers only
-   the node that still leads.
+1. Prepare goes to all participants in parallel. If all vote commit, the coordinator proposes COMMIT to the decision
+   log. If one votes abort for a business reason, it proposes REJECT. Any other response, or a timeout, is a system
+   fault and never rejects an order: the coordinator abandons the attempt and starts one with a higher number.
+2. No decision is sent before the log has recorded it. A proposal is retried until the log responds. Until then its
+   outcome is unknown, so the attempt cannot be abandoned.
+3. The log's response is the decision, whichever leader proposed it. The coordinator resends it until every participant
+   has acknowledged it, sends the result to the queue, and records the order as fully acknowledged ("finished").
+4. At most one attempt is active. Responses for any other attempt are stale and are ignored.
+5. If a participant reports that the order is already fully acknowledged, this leader may have been deposed. It checks
+   with the log, which responds only to the current leader.
 
         STARTED ──▶ PREPARING ──▶ COMMITTING ──▶ COMMITTED
            ▲            │
            │            ▼
-        ABORTED ◀── ABORTING          (given up: back to STARTED with number + 1; rejected: the end)
+        ABORTED ◀── ABORTING          (abandoned: back to STARTED with number + 1; rejected: final)
 
-This module does no input and output. The runtime calls a method for each answer, and carries out the actions that the
-method returns, in any order. It calls `failed` for an action that got no answer.
+This module does no I/O. The runtime calls a method for each response and executes the returned actions in any order.
+It calls `failed` for an action that got no response.
 """
 
 import enum
@@ -49,10 +49,10 @@ PREPARE_TRIES_MAX = 3
 class AttemptState(enum.Enum):
     STARTED = enum.auto()
     PREPARING = enum.auto()
-    # COMMIT is proposed or recorded, and not yet acknowledged by all.
+    # COMMIT is proposed or recorded, but not every participant has acknowledged it.
     COMMITTING = enum.auto()
     COMMITTED = enum.auto()
-    # The attempt is given up, or REJECT is proposed or recorded, and not yet acknowledged by all.
+    # Either the attempt is abandoned, or REJECT is proposed or recorded but not yet acknowledged by all.
     ABORTING = enum.auto()
     ABORTED = enum.auto()
 
@@ -70,16 +70,16 @@ class Coordinator:
         """`recorded_decision` looks up an order in the part of the decision log that this leader has applied."""
         self.attempt = Attempt(order_id, epoch, 1)
         self.state = AttemptState.STARTED
-        # The proposal, or the log's answer to it. None while the attempt can still be given up.
+        # The proposed decision, later replaced by the recorded one. None while the attempt can still be abandoned.
         self.decision: OrderDecision | None = None
         self.is_recorded = False
         self.is_finished = False
         self._position = position
         self._participants = participants
         self._recorded_decision = recorded_decision
-        self._given_up = 0
-        # The votes on this attempt, by participant. None: the participant has not answered, after all tries.
-        self._answers: dict[str, Vote | None] = {}
+        self._abandoned = 0
+        # The current attempt's votes, by participant. None means that every Prepare to that participant failed.
+        self._votes: dict[str, Vote | None] = {}
         self._acknowledged: set[str] = set()
         self._confirmation_code = ""
 
@@ -88,35 +88,35 @@ class Coordinator:
         return self.attempt.order_id
 
     def start(self) -> list[Action]:
-        """Asks the participants to prepare, or takes over the decision if the log has one."""
+        """Sends Prepare to the participants, or delivers the decision if the log already has one."""
         if (known := self._recorded_decision(self.order_id)) is not None:
-            return self._take(known)
-        self._answers = {}
+            return self._adopt(known)
+        self._votes = {}
         self.state = AttemptState.PREPARING
         return [SendPrepare(participant, self.attempt) for participant in self._participants]
 
     def voted(self, participant: str, vote: Vote) -> list[Action]:
-        """A participant has answered a Prepare. The answer may be late or repeated."""
+        """Handles a participant's response to a Prepare, which may be late or a duplicate."""
         if not self._awaits(participant, vote.attempt):
             return []
         actions: list[Action] = []
         if vote.kind is VoteKind.ALREADY_COMMITTED or (vote.kind is VoteKind.REFUSED and vote.other_attempt is None):
-            # The participant says that the order has ended. This log has the decision, unless a later leader made it.
+            # The participant says that the order is decided. Our log has that decision unless a later leader made it.
             if (known := self._recorded_decision(self.order_id)) is not None:
                 if vote.kind is VoteKind.ALREADY_COMMITTED and not known.commit:
-                    actions.append(self._alarm(f"{participant} has committed what is rejected"))
-                return actions + self._take(known)
+                    actions.append(self._alarm(f"{participant} has committed a rejected order"))
+                return actions + self._adopt(known)
             if vote.other_attempt is None:
                 actions.append(ConfirmFinished(self.order_id))
             elif vote.other_attempt.epoch <= self.attempt.epoch:
-                actions.append(self._alarm(f"{participant} says that the order has ended, and the log does not"))
+                actions.append(self._alarm(f"{participant} reports a commit that is not in the decision log"))
         if vote.kind is VoteKind.ABORT and not vote.reasons:
             actions.append(self._alarm(f"{participant} voted abort without a reason"))
-        self._answers[participant] = vote
+        self._votes[participant] = vote
         return actions + self._decide()
 
     def failed(self, action: Request) -> list[Action]:
-        """The action got no answer, or an error that leaves its outcome open. Only a Prepare is ever given up."""
+        """Handles a timeout, or an error that leaves the outcome unknown. Only Prepare has a retry limit."""
         again = replace(action, tries=action.tries + 1)
         match action:
             case SendPrepare():
@@ -124,132 +124,134 @@ class Coordinator:
                     return []
                 if again.tries < PREPARE_TRIES_MAX:
                     return [again]
-                self._answers[action.participant] = None
+                self._votes[action.participant] = None
                 return self._decide()
             case Propose():
                 return [] if self.is_recorded else [again]
             case SendDecision():
-                # The abort of an attempt that was given up is sent only once.
+                # The abort of an abandoned attempt is not retried.
                 return [again] if self._delivers(action) else []
             case _:
                 return [again]
 
     def try_again(self, attempt: Attempt) -> list[Action]:
-        """The pause after the given-up `attempt` is over."""
+        """Starts the next attempt once the backoff after the abandoned `attempt` has elapsed."""
         if attempt != self.attempt or self.decision is not None:
             return []
-        others = [answer.other_attempt for answer in self._answers.values() if answer and answer.other_attempt]
+        others = [vote.other_attempt for vote in self._votes.values() if vote and vote.other_attempt]
         numbers = [other.number for other in others if other.epoch == attempt.epoch]
         self.attempt = Attempt(self.order_id, attempt.epoch, max([attempt.number, *numbers]) + 1)
         return self.start()
 
     def recorded(self, decision: OrderDecision) -> list[Action]:
-        """The log has answered the proposal with the order's decision."""
-        return [] if self.is_recorded else self._take(decision)
+        """Handles the log's response to a proposal. `decision` is the recorded one, which may differ from ours."""
+        return [] if self.is_recorded else self._adopt(decision)
 
     def acknowledged(self, action: SendDecision, acknowledgement: Acknowledgement) -> list[Action]:
-        """A participant has answered a decision."""
+        """Handles a participant's response to a decision."""
         if not self._delivers(action):
             return []
         if acknowledgement.finished:
             return [ConfirmFinished(self.order_id)]
         if acknowledgement.attempt != action.decision.attempt or not acknowledgement.done:
             return [
-                self._alarm(f"{action.participant} does not know the attempt that it is told to end"),
+                self._alarm(f"{action.participant} cannot apply the decision to this attempt"),
                 replace(action, tries=action.tries + 1),
             ]
         if action.decision.commit and action.participant == PAYMENT:
-            # Other participants may have codes of their own. The customer gets that of the payment.
+            # Other participants may return codes too, but the customer gets only the payment's confirmation code.
             self._confirmation_code = acknowledgement.confirmation_code
         self._acknowledged.add(action.participant)
         assert self.decision is not None
         if len(self._acknowledged) < len(self.decision.participants):
             return []
         if self.decision.commit and not self._confirmation_code:
-            # An approval needs its code. Participants that have committed can always acknowledge again.
+            # An approval needs a confirmation code. Commit is idempotent, so send it again to get the code.
             self._acknowledged = set()
-            return [self._alarm("committed without a confirmation code"), *self._tell_all(action.tries + 1)]
+            return [self._alarm("committed without a confirmation code"), *self._send_decisions(action.tries + 1)]
         self.state = AttemptState.COMMITTED if self.decision.commit else AttemptState.ABORTED
         return [Complete(self.order_id, self.decision.commit, self._confirmation_code, self.decision.reasons)]
 
     def completed(self) -> list[Action]:
-        """The queue has the result."""
+        """Handles the queue's confirmation that it has stored the result."""
         assert self.state in (AttemptState.COMMITTED, AttemptState.ABORTED)
         return [RecordAsFinished(self.order_id)]
 
     def confirmed(self, finished_below: int) -> list[Action]:
-        """The log has answered ConfirmFinished: all orders below this position of the queue's log are finished."""
+        """Handles the log's response to ConfirmFinished: all orders below `finished_below` are fully acknowledged."""
         if self._position < finished_below:
             return self.finished()
-        return [self._alarm("a participant says that the order is finished, and the log does not")]
+        return [self._alarm("a participant reports the order as fully acknowledged, but the decision log does not")]
 
     def finished(self) -> list[Action]:
-        """The log has the order as finished."""
+        """Handles the log's confirmation that the order is recorded as fully acknowledged."""
         self.is_finished = True
         return []
 
-    def has_given_up(self, attempt: Attempt) -> bool:
-        """Whether `attempt`, one of this epoch, was given up before anything was proposed for it."""
+    def has_abandoned(self, attempt: Attempt) -> bool:
+        """Returns whether `attempt`, which must be of this epoch, was abandoned before a decision was proposed."""
         if attempt.number == self.attempt.number:
             return self.state is AttemptState.ABORTING and self.decision is None
         return attempt.number < self.attempt.number
 
     def _awaits(self, participant: str, attempt: Attempt) -> bool:
-        return self.state is AttemptState.PREPARING and attempt == self.attempt and participant not in self._answers
+        return self.state is AttemptState.PREPARING and attempt == self.attempt and participant not in self._votes
 
     def _delivers(self, action: SendDecision) -> bool:
         return (
             self.is_recorded
             and self.state in (AttemptState.COMMITTING, AttemptState.ABORTING)
-            and action.decision == self._told()
+            and action.decision == self._decision_message()
             and action.participant not in self._acknowledged
         )
 
     def _decide(self) -> list[Action]:
-        if len(self._answers) < len(self._participants):
+        if len(self._votes) < len(self._participants):
             return []
-        # The reasons of all participants count, in the order of the participants and not of their answers.
-        answers = [self._answers[participant] for participant in self._participants]
-        kinds = [None if answer is None else answer.kind for answer in answers]
-        noes = [answer for answer in answers if answer is not None and answer.kind is VoteKind.ABORT]
-        reasons = tuple(reason for no in noes for reason in no.reasons)[:REASONS_MAX]
+        # Collect the reasons in participant order, so that the result does not depend on which vote arrived first.
+        votes = [self._votes[participant] for participant in self._participants]
+        kinds = [None if vote is None else vote.kind for vote in votes]
+        aborts = [vote for vote in votes if vote is not None and vote.kind is VoteKind.ABORT]
+        reasons = tuple(reason for abort in aborts for reason in abort.reasons)[:REASONS_MAX]
         if reasons or all(kind is VoteKind.COMMIT for kind in kinds):
             self.state = AttemptState.ABORTING if reasons else AttemptState.COMMITTING
             self.decision = OrderDecision(
                 self.attempt, self._position, not reasons, reasons, participants=self._participants
             )
             return [Propose(self.decision)]
-        return self._give_up(kinds)
+        return self._abandon(kinds)
 
-    def _give_up(self, kinds: list[VoteKind | None]) -> list[Action]:
+    def _abandon(self, kinds: list[VoteKind | None]) -> list[Action]:
         self.state = AttemptState.ABORTING
-        self._given_up += 1
+        self._abandoned += 1
         why = ", ".join(
-            f"{participant}: {kind.value if kind else 'no answer'}"
+            f"{participant}: {kind.value if kind else 'no response'}"
             for participant, kind in zip(self._participants, kinds, strict=True)
         )
-        # The aborts free what is held early. If one is lost, the next attempt frees it, or the participant asks.
+        # These aborts only release the holds early. If one is lost, the next attempt or an in-doubt inquiry does it.
         aborts = [SendDecision(participant, Decision(self.attempt, commit=False)) for participant in self._participants]
-        return [*aborts, TryAgain(self.attempt, self._given_up, why)]
+        return [*aborts, TryAgain(self.attempt, self._abandoned, why)]
 
-    def _take(self, decision: OrderDecision) -> list[Action]:
+    def _adopt(self, decision: OrderDecision) -> list[Action]:
         self.state = AttemptState.COMMITTING if decision.commit else AttemptState.ABORTING
         self.decision = decision
         self.is_recorded = True
         self._acknowledged = set()
-        return self._tell_all(0)
+        return self._send_decisions(0)
 
-    def _told(self) -> Decision:
-        """Returns what the participants are told of the decision."""
+    def _decision_message(self) -> Decision:
+        """Returns the decision in the form that is sent to the participants."""
         assert self.decision is not None
         if self.decision.commit:
             return Decision(self.decision.attempt, commit=True)
-        # An old rejection also ends what this leader has prepared since.
+        # A rejection from an earlier attempt must also abort whatever this leader has prepared since.
         return Decision(max(self.decision.attempt, self.attempt), commit=False)
 
-    def _tell_all(self, tries: int) -> list[Action]:
+    def _send_decisions(self, tries: int) -> list[Action]:
         assert self.decision is not None
-        return [SendDecision(participant, self._told(), tries) for participant in self.decision.participants]
+        return [
+            SendDecision(participant, self._decision_message(), tries) for participant in self.decision.participants
+        ]
 
     def _alarm(self, what: str) -> Alarm:
         return Alarm(self.order_id, what)

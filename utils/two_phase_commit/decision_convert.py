@@ -1,6 +1,6 @@
 """Converts decisions, commands and epochs to the messages of utils/pb/decision_log.proto, and back.
 
-Every `..._from_proto` but that of an epoch raises InvalidArgument for a value that is missing or out of range.
+Every `..._from_proto` except `epoch_from_proto` raises InvalidArgument for a missing or out-of-range value.
 """
 
 from utils.clocks.history import DATABASE, PAYMENT
@@ -21,14 +21,14 @@ def epoch_to_proto(epoch: Epoch) -> pb.Epoch:
 
 
 def epoch_from_proto(message: pb.Epoch) -> Epoch:
-    """Nobody holds the first epoch (NO_EPOCH), so the names may be empty."""
+    """Does not validate the names, because they are empty in NO_EPOCH."""
     return Epoch(message.number, message.node_id, message.incarnation)
 
 
 def check_holder(message: pb.Epoch | pb.RaiseEpochRequest) -> None:
-    """Raises InvalidArgument if the message does not say who holds the epoch, or wants it."""
+    """Raises InvalidArgument unless the message has a valid node id and incarnation."""
     if not all(1 <= len(name) <= NAME_LENGTH_MAX for name in (message.node_id, message.incarnation)):
-        raise InvalidArgument(f"node_id and incarnation have from 1 to {NAME_LENGTH_MAX} characters")
+        raise InvalidArgument(f"node_id and incarnation must have 1 to {NAME_LENGTH_MAX} characters")
 
 
 def order_decision_to_proto(decision: OrderDecision) -> pb.OrderDecision:
@@ -44,7 +44,7 @@ def order_decision_to_proto(decision: OrderDecision) -> pb.OrderDecision:
 
 def order_decision_from_proto(message: pb.OrderDecision) -> OrderDecision:
     if message.commit == bool(message.reasons) or len(message.reasons) > REASONS_MAX:
-        raise InvalidArgument(f"a rejection has from 1 to {REASONS_MAX} reasons, a commit has none")
+        raise InvalidArgument(f"a rejection must have 1 to {REASONS_MAX} reasons, and a commit none")
     return OrderDecision(
         attempt_from_proto(message.attempt),
         message.position,
@@ -74,4 +74,4 @@ def command_from_proto(message: pb.DecisionCommand) -> Command:
         case "ended_below":
             return PublishFinished(message.ended_below)
         case _:
-            raise InvalidArgument("a command is a decision, the id of a finished order or a position")
+            raise InvalidArgument("a command must set decision, finished_order_id or ended_below")

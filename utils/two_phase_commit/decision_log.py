@@ -1,11 +1,11 @@
-"""The executors' replicated state: one decision for each order, and which of these orders are finished.
+"""The executors' replicated state: one decision per order, and which orders are fully acknowledged ("finished").
 
-The first decision that is recorded for an order stands for ever. A later proposal is answered with it. An order without
-a decision was not committed (presumed abort).
+The first decision recorded for an order is final, and a later proposal gets that decision as its response. An order
+without a decision was not committed (presumed abort).
 
-The queue says below which position of its log all orders have ended. Once the decided ones among them are finished, the
-log forgets their decisions and keeps only the position. No such order can be decided again: the queue does not hand it
-out, and participants refuse it.
+The queue reports a position in its log below which all orders are completed. Once those orders are also fully
+acknowledged, the log garbage-collects their decisions and keeps only the position. Such an order cannot be decided
+again, because the queue no longer hands it out and participants refuse it.
 """
 
 import itertools
@@ -24,13 +24,13 @@ class RecordDecision(msgspec.Struct, frozen=True, tag=True):
 
 
 class RecordFinished(msgspec.Struct, frozen=True, tag=True):
-    """Those who took part have acknowledged the decision, and the queue has the result."""
+    """Records that every participant has acknowledged the order's decision and that the queue has the result."""
 
     order_id: str
 
 
 class PublishFinished(msgspec.Struct, frozen=True, tag=True):
-    """The queue says that every order below this position of its log has ended."""
+    """Advances the garbage-collection watermark. All orders below queue position `ended_below` are completed."""
 
     ended_below: int
 
@@ -47,20 +47,19 @@ class _DecisionState(msgspec.Struct, frozen=True):
 
 
 COMMANDS: Format[Sequence[Command]] = Format("commands of the decision log", tuple[Command, ...], version=3)
-# Returns one entry of the log.
 encode = COMMANDS.encode
 SNAPSHOT: Format[_DecisionState] = Format("a snapshot of the decision log", _DecisionState, version=3)
 
 
 class DecisionLog:
-    """A utils.raft StateMachine. Any node may lag behind, but a decision that it knows is final."""
+    """A utils.raft StateMachine. A node may lag behind, but every decision that it has applied is final."""
 
     def __init__(self) -> None:
         self._decisions: dict[str, OrderDecision] = {}
-        # A set that keeps its order.
+        # Used as an insertion-ordered set.
         self._unfinished: dict[str, None] = {}
         self.forgotten_count = 0
-        # Every order below this position of the queue's log is finished.
+        # Every order below this position of the queue's log is fully acknowledged.
         self.finished_below = 0
 
     def decision(self, order_id: str) -> OrderDecision | None:
@@ -71,7 +70,7 @@ class DecisionLog:
         return [self._decisions[order_id] for order_id in self._unfinished]
 
     def all_finished_below(self, ended_below: int) -> int:
-        """Returns what PublishFinished would set `finished_below` to."""
+        """Returns the value that PublishFinished(ended_below) would assign to `finished_below`."""
         lowest = min((self._decisions[order_id].position for order_id in self._unfinished), default=ended_below)
         return max(self.finished_below, min(ended_below, lowest))
 
@@ -80,11 +79,11 @@ class DecisionLog:
         return self.forgotten_count + len(self._decisions) - len(self._unfinished)
 
     def apply(self, index: int, command: bytes) -> list[OrderDecision | None]:
-        """Returns what `record` returns for each command."""
+        """Applies a batch of commands, and returns the result of `record` for each."""
         return [self.record(part) for part in COMMANDS.decode(command)]
 
     def record(self, command: Command) -> OrderDecision | None:
-        """Returns the order's decision; None for PublishFinished, and for an order that is finished and forgotten."""
+        """Applies a command and returns the order's decision, or None for PublishFinished or an evicted order."""
         match command:
             case RecordDecision(decision):
                 if decision.order_id not in self._decisions and decision.position >= self.finished_below:
@@ -102,7 +101,7 @@ class DecisionLog:
                 return None
 
     def page(self, after: int, decisions_max: int) -> list[OrderDecision]:
-        """Returns decisions in the order in which they were recorded, without the first `after`."""
+        """Returns up to `decisions_max` decisions in recording order, skipping the first `after`."""
         return list(itertools.islice(self._decisions.values(), after, after + decisions_max))
 
     @property
@@ -112,7 +111,7 @@ class DecisionLog:
     def replace(
         self, decisions: Sequence[OrderDecision], unfinished: Iterable[str], finished_below: int, forgotten_count: int
     ) -> None:
-        """Takes over the state of another log. `unfinished` are order ids."""
+        """Replaces the whole state with that of another log. `unfinished` holds order ids."""
         self._decisions = {decision.order_id: decision for decision in decisions}
         self._unfinished = dict.fromkeys(unfinished)
         self.finished_below = finished_below
@@ -127,24 +126,24 @@ class DecisionLog:
         self.replace(state.decisions, state.unfinished, state.finished_below, state.forgotten)
 
 
-def resolve(attempt: Attempt, *, epoch: int, log: DecisionLog, was_given_up: bool) -> Resolution:
-    """Returns what the leader of `epoch` may tell a participant in doubt about `attempt`.
+def resolve(attempt: Attempt, *, epoch: int, log: DecisionLog, was_abandoned: bool) -> Resolution:
+    """Returns the response of the leader of `epoch` to a participant that is in doubt about `attempt`.
 
-    The leader must have applied its own no-op. `was_given_up` says that it gave the attempt up before it proposed
-    anything. Every answer but "undecided" stays true for ever, so a leader that is deposed meanwhile does no harm: a
-    COMMIT of an earlier epoch is proposed only in that term, so it precedes the leader's no-op or is never recorded.
+    The leader must have applied its own no-op. `was_abandoned` means that it abandoned the attempt before proposing a
+    decision. Every response except "undecided" is final, even if the leader is deposed meanwhile: a COMMIT of an
+    earlier epoch is proposed only in that term, so it either precedes the leader's no-op or is never recorded.
     """
     decision = log.decision(attempt.order_id)
     clock = pack_clock(last_clock(decision.story)) if decision is not None else b""
-    return Resolution(attempt, _resolution(attempt, epoch, decision, was_given_up), clock)
+    return Resolution(attempt, _resolution(attempt, epoch, decision, was_abandoned), clock)
 
 
-def _resolution(attempt: Attempt, epoch: int, decision: OrderDecision | None, was_given_up: bool) -> ResolutionKind:
+def _resolution(attempt: Attempt, epoch: int, decision: OrderDecision | None, was_abandoned: bool) -> ResolutionKind:
     if attempt.epoch > epoch:
         return ResolutionKind.UNDECIDED
     if decision is not None:
         is_it = decision.commit and decision.attempt == attempt
         return ResolutionKind.COMMITTED if is_it else ResolutionKind.ABORTED
-    if attempt.epoch < epoch or was_given_up:
+    if attempt.epoch < epoch or was_abandoned:
         return ResolutionKind.ABORTED
     return ResolutionKind.UNDECIDED

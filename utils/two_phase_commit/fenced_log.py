@@ -1,8 +1,8 @@
-"""Records decisions only for the node that holds the epoch.
+"""A decision log with fencing: only the node that holds the current epoch can record decisions.
 
-Under Bully, two nodes may believe at the same time that they lead. A node that starts to lead first raises the epoch by
-compare-and-set. A decision is recorded only if the epoch is still the writer's, which is checked in the same step. So
-after a raise no decision of an older epoch can follow, and the new leader can read all of them.
+Under Bully, two nodes may both believe that they are the leader. A new leader therefore first raises the epoch by
+compare-and-set, and every write checks the writer's epoch atomically. After a raise, no decision from an older epoch
+can be recorded, so the new leader can read all of them.
 """
 
 from collections.abc import Sequence
@@ -14,7 +14,10 @@ from utils.two_phase_commit.decision_log import Command, DecisionLog
 
 
 class Epoch(msgspec.Struct, frozen=True):
-    """Who leads. `incarnation` is new for each start of leading, so no node takes an old epoch for its own."""
+    """A fencing token.
+
+    `incarnation` is unique per election win, so a node cannot mistake its old epoch for a new one.
+    """
 
     number: int
     node_id: str
@@ -25,19 +28,19 @@ NO_EPOCH = Epoch(0, "", "")
 
 
 class FencedLog:
-    """Part of a replicated state machine."""
+    """Part of the database's replicated state machine."""
 
     def __init__(self, epoch: Epoch = NO_EPOCH, decisions: bytes | None = None) -> None:
-        """`decisions` is a snapshot of them."""
+        """`decisions` is a DecisionLog snapshot to restore."""
         self.epoch = epoch
         self.decisions = DecisionLog()
         if decisions is not None:
             self.decisions.restore(decisions)
 
     def raise_epoch(self, expected_number: int, node_id: str, incarnation: str, *, above: int) -> Epoch:
-        """Raises the epoch if its number is the expected one, to a number that is also above `above`.
+        """Compare-and-set: if the epoch has `expected_number`, raises it past both that number and `above`.
 
-        Returns the present epoch. It is the caller's if it has the caller's incarnation.
+        Returns the current epoch. The caller holds that epoch if it carries the caller's incarnation.
         """
         if self.epoch.number == expected_number:
             self.epoch = Epoch(max(self.epoch.number, above) + 1, node_id, incarnation)
@@ -46,7 +49,7 @@ class FencedLog:
     def record(self, epoch: Epoch, commands: Sequence[Command]) -> tuple[OrderDecision | None, ...] | Epoch:
         """Returns the order's decision for each command.
 
-        If `epoch` is over, records nothing and returns the present epoch.
+        If `epoch` is stale, records nothing and returns the current epoch.
         """
         if epoch != self.epoch:
             return self.epoch

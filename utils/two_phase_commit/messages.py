@@ -1,7 +1,7 @@
 """The messages of two-phase commit (presumed abort; Mohan, Lindsay & Obermarck 1986).
 
-`clock` is the sender's vector clock, packed. It is empty if the sender keeps none. `story` holds the sender's events of
-the order (utils.clocks.history).
+A `clock` field is the sender's packed vector clock, or empty if the sender keeps none. A `story` field is the sender's
+part of the order's event history (utils.clocks.history).
 """
 
 import enum
@@ -13,10 +13,10 @@ from utils.domain.order import PaymentInstrument, PricedItem, Reason
 
 
 class Attempt(msgspec.Struct, frozen=True, order=True):
-    """One try to commit one order.
+    """One run of two-phase commit for one order.
 
-    Attempts of the same order compare by epoch first, then by number. `epoch` is that of the executors' leader. It
-    counts its attempts from 1.
+    Attempts of the same order compare by epoch, then by number. `epoch` identifies the executors' leader, which numbers
+    an order's attempts from 1.
     """
 
     order_id: str
@@ -29,7 +29,7 @@ class Attempt(msgspec.Struct, frozen=True, order=True):
 
 
 class Transaction(msgspec.Struct, frozen=True):
-    """What a Prepare asks for. It has everything that any participant needs, and each reads its own part."""
+    """The payload of a Prepare. All participants get the same one, and each reads the fields that it needs."""
 
     attempt: Attempt
     # The order's index in the queue's log.
@@ -42,26 +42,26 @@ class Transaction(msgspec.Struct, frozen=True):
 
 
 class VoteKind(enum.StrEnum):
-    """Only COMMIT and ABORT are votes: they bind the participant."""
+    """The responses to a Prepare. Only COMMIT and ABORT are binding votes."""
 
     COMMIT = "commit"
-    # For a business reason.
+    # The order is rejected for a business reason, such as a declined payment.
     ABORT = "abort"
-    # The attempt ended before, or the participant has seen a higher one.
+    # The attempt was already aborted, or the participant has seen a higher attempt.
     REFUSED = "refused"
-    # Undecided orders hold what this one needs. Try again.
+    # Undecided orders hold the resources that this order needs, so the coordinator should retry.
     BUSY = "busy"
     ALREADY_COMMITTED = "already_committed"
 
 
 class Vote(msgspec.Struct, frozen=True):
-    """A participant's answer to the Prepare of `attempt`."""
+    """A participant's response to the Prepare of `attempt`."""
 
     attempt: Attempt
     kind: VoteKind
-    # At least one with ABORT, none otherwise.
+    # An ABORT vote has at least one reason; other kinds have none.
     reasons: tuple[Reason, ...] = ()
-    # With REFUSED, the highest attempt that the participant has seen, or None if the order is finished. With
+    # For REFUSED, the highest attempt that the participant has seen, or None if the order is fully acknowledged. For
     # ALREADY_COMMITTED, the committed attempt.
     other_attempt: Attempt | None = None
     clock: PackedClock = b""
@@ -80,16 +80,16 @@ class Decision(msgspec.Struct, frozen=True):
 
 
 class Acknowledgement(msgspec.Struct, frozen=True):
-    """A participant's answer to a decision.
+    """A participant's response to a decision.
 
-    It is not `done` if the participant is told to commit an attempt that it has not prepared, or to abort the attempt
-    that it has committed. That is an alarm. `finished` means that the order is finished, and that the participant may
-    have forgotten it.
+    `done` is False if the participant was told to commit an attempt that it has not prepared, or to abort the attempt
+    that it has committed; both raise an alarm. `finished` means that the order was already fully acknowledged, so the
+    participant may have garbage-collected its record.
     """
 
     attempt: Attempt
     done: bool
-    # Only with a commit. The customer gets the one of payment.
+    # Set only after a commit. The customer gets the code that the payment service returns.
     confirmation_code: str = ""
     finished: bool = False
     story: EventHistory = ()
@@ -109,9 +109,9 @@ class Compensation(msgspec.Struct, frozen=True):
 
 
 class Compensated(msgspec.Struct, frozen=True):
-    """A participant's answer to a compensation. A repeated compensation gets the same answer."""
+    """A participant's response to a compensation. A retried compensation gets the same response."""
 
-    # Only from payment.
+    # Set only by the payment service.
     refund_code: str = ""
     story: EventHistory = ()
 
@@ -119,14 +119,14 @@ class Compensated(msgspec.Struct, frozen=True):
 class ResolutionKind(enum.StrEnum):
     COMMITTED = "committed"
     ABORTED = "aborted"
-    # Ask again later.
+    # The participant should ask again later.
     UNDECIDED = "undecided"
 
 
 class Resolution(msgspec.Struct, frozen=True):
-    """The coordinator's answer to a participant in doubt about exactly this attempt."""
+    """The coordinator's response to a participant that is in doubt about `attempt`."""
 
     attempt: Attempt
     kind: ResolutionKind
-    # Empty without a decision.
+    # The decision's vector clock, or empty if no decision is recorded.
     clock: PackedClock = b""

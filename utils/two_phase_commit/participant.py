@@ -1,24 +1,23 @@
-"""The rules by which a participant of two-phase commit answers.
+"""The state machine of a two-phase commit participant.
 
-A participant keeps one record for each order. The record is about the highest attempt that the participant has seen:
+A participant keeps one record per order, which describes the highest attempt that it has seen:
 
-    (none) ──Prepare──▶ PREPARED ──Commit──▶ COMMITTED, for ever
+    (none) ──Prepare──▶ PREPARED ──Commit──▶ COMMITTED (final)
        │ │                 ▲ └───Abort──▶ ABORTED
        │ └──▶ DECLINED     │ a higher Prepare releases the older hold first
        └────▶ BUSY ────────┘ the same Prepare again
 
-- A Prepare is refused if its attempt is lower, was aborted, or is prepared with another content. A repeated Prepare
-  gets the same answer.
-- Abort(a) ends every attempt up to `a`, also those that are still to come. It never changes a committed order.
+- A Prepare is refused if its attempt is lower, was aborted, or was prepared with a different payload. A duplicate
+  Prepare gets the same vote.
+- Abort(a) aborts every attempt up to `a`, even one whose Prepare has not arrived. It never changes a committed order.
 - Commit(a) commits exactly `a`.
 
-The coordinators say below which position of the queue's log all orders are finished. The participant refuses to prepare
-these orders, and may forget them.
+Each Prepare carries a position in the queue's log below which all orders are fully acknowledged (`finished_below`).
+The participant refuses to prepare those orders, and may garbage-collect their records.
 
-Each change of a record is one event of the order's story (utils.clocks.history). A repeated message changes nothing, so
-it adds no event.
+Each change to a record adds one event to the order's history (utils.clocks.history); a duplicate message adds none.
 
-This module does no input and output. `Work` is what the business has to know of an order.
+This module does no I/O. `Work` is the part of an order that the resource manager needs.
 """
 
 import enum
@@ -43,23 +42,27 @@ Work_contra = TypeVar("Work_contra", contravariant=True)
 
 
 class HoldResult(msgspec.Struct, frozen=True):
-    """The answer of the business to a Prepare: COMMIT (it holds what the order needs), ABORT with reasons, or BUSY."""
+    """A resource manager's response to a Prepare: COMMIT (the resources are held), ABORT with reasons, or BUSY."""
 
     kind: VoteKind
     reasons: tuple[Reason, ...] = ()
 
 
 class ResourceManager(Protocol[Work_contra]):
-    """What a participant does for an order. No method is called again for a repeated message."""
+    """The application logic behind a participant. Duplicate messages are filtered out before they reach it."""
 
     def hold(self, attempt: Attempt, work: Work_contra) -> HoldResult:
-        """Takes hold of everything that the order needs, or of nothing."""
+        """Atomically reserves everything that the order needs, or nothing."""
 
     def commit(self, attempt: Attempt, work: Work_contra) -> str:
         """Makes the hold final. Returns a confirmation code, or an empty string."""
 
     def release(self, attempt: Attempt, work: Work_contra) -> None:
-        """Gives the hold back."""
+        """Releases the resources that `hold` reserved."""
+
+
+# The released name of ResourceManager.
+Business = ResourceManager
 
 
 class Phase(enum.StrEnum):
@@ -74,29 +77,29 @@ _PHASES = {VoteKind.COMMIT: Phase.PREPARED, VoteKind.ABORT: Phase.DECLINED, Vote
 
 
 class Record(msgspec.Struct, Generic[Work], frozen=True):
-    """What is remembered of one order."""
+    """A participant's durable state for one order."""
 
-    # The highest attempt seen; once committed, the committed one.
+    # The highest attempt seen, or the committed attempt once the order is committed.
     attempt: Attempt
     phase: Phase
-    # The order's index in the queue's log; 0 if no message has named it.
+    # The order's index in the queue's log, or 0 if no message has supplied it.
     position: int
-    # Only while prepared.
+    # Set only in the PREPARED phase.
     work: Work | None = None
-    # Only when declined.
+    # Set only in the DECLINED phase.
     reasons: tuple[Reason, ...] = ()
-    # Only when committed.
+    # Set only in the COMMITTED phase.
     confirmation_code: str = ""
-    # Empty if no message about the order had a clock.
+    # The event history. It is empty if no message about the order carried a vector clock.
     story: EventHistory = ()
 
 
 class Records(Protocol[Work]):
-    """Where a participant keeps its records."""
+    """The storage for a participant's records."""
 
     @property
     def finished_below(self) -> int:
-        """All orders below this position of the queue's log are finished."""
+        """All orders below this position of the queue's log are fully acknowledged."""
 
     def get(self, order_id: str) -> Record[Work] | None: ...
 
@@ -104,26 +107,26 @@ class Records(Protocol[Work]):
 
 
 class ParticipantCore(Generic[Work]):
-    """Answers messages. An answer may leave only once the record that it speaks of is durable."""
+    """Handles Prepare and Decide. The caller must make the record durable before it sends the response."""
 
     def __init__(self, business: ResourceManager[Work], records: Records[Work], *, host: str) -> None:
-        """`host` is the participant's name in an order's story."""
-        self._business = business
+        """`business` is the resource manager. `host` is the participant's name in an order's event history."""
+        self._resource_manager = business
         self._records = records
         self._host = host
 
     def prepare(self, attempt: Attempt, position: int, work: Work, clock: PackedClock = b"") -> Vote:
         before = self._records.get(attempt.order_id)
         vote, record = self._vote(before, attempt, position, work)
-        story = self._keep(before, record, clock)
-        return msgspec.structs.replace(vote, clock=pack_clock(last_clock(story)))
+        history = self._store(before, record, clock)
+        return msgspec.structs.replace(vote, clock=pack_clock(last_clock(history)))
 
     def decide(self, decision: Decision) -> Acknowledgement:
         before = self._records.get(decision.attempt.order_id)
         if before is None and 0 < decision.position < self._records.finished_below:
             return Acknowledgement(decision.attempt, done=True, finished=True)
-        answer, record = self._commit(before, decision) if decision.commit else self._abort(before, decision)
-        return msgspec.structs.replace(answer, story=self._keep(before, record, decision.clock))
+        acknowledgement, record = self._commit(before, decision) if decision.commit else self._abort(before, decision)
+        return msgspec.structs.replace(acknowledgement, story=self._store(before, record, decision.clock))
 
     def _vote(
         self, record: Record[Work] | None, attempt: Attempt, position: int, work: Work
@@ -139,14 +142,14 @@ class ParticipantCore(Generic[Work]):
             if attempt == record.attempt and record.phase is not Phase.BUSY:
                 if record.phase is Phase.DECLINED:
                     return Vote(attempt, VoteKind.ABORT, record.reasons), record
-                # What is held stays held if the content is another one, and this is no vote for it.
+                # A Prepare with the same attempt but a different payload is refused, and the existing hold stays.
                 is_repeated = record.phase is Phase.PREPARED and work == record.work
                 return Vote(attempt, VoteKind.COMMIT) if is_repeated else refusal, record
             self._release(record)
-        verdict = self._business.hold(attempt, work)
-        held = work if verdict.kind is VoteKind.COMMIT else None
-        vote = Vote(attempt, verdict.kind, verdict.reasons)
-        return vote, Record(attempt, _PHASES[verdict.kind], position, held, verdict.reasons)
+        result = self._resource_manager.hold(attempt, work)
+        held = work if result.kind is VoteKind.COMMIT else None
+        vote = Vote(attempt, result.kind, result.reasons)
+        return vote, Record(attempt, _PHASES[result.kind], position, held, result.reasons)
 
     def _commit(self, record: Record[Work] | None, decision: Decision) -> tuple[Acknowledgement, Record[Work] | None]:
         attempt = decision.attempt
@@ -154,7 +157,7 @@ class ParticipantCore(Generic[Work]):
             return Acknowledgement(attempt, done=False), record
         if record.phase is Phase.PREPARED:
             assert record.work is not None
-            code = self._business.commit(attempt, record.work)
+            code = self._resource_manager.commit(attempt, record.work)
             record = Record(attempt, Phase.COMMITTED, record.position, confirmation_code=code)
         return Acknowledgement(attempt, done=True, confirmation_code=record.confirmation_code), record
 
@@ -164,7 +167,7 @@ class ParticipantCore(Generic[Work]):
         if record is None:
             return done, Record(attempt, Phase.ABORTED, decision.position)
         if record.phase is Phase.COMMITTED:
-            # Another attempt may be given up after the commit. Only the abort of the committed one is a contradiction.
+            # A late abort of another attempt is harmless. Only an abort of the committed attempt is a contradiction.
             return Acknowledgement(attempt, done=attempt != record.attempt), record
         if attempt < record.attempt:
             return done, record
@@ -174,27 +177,27 @@ class ParticipantCore(Generic[Work]):
     def _release(self, record: Record[Work]) -> None:
         if record.phase is Phase.PREPARED:
             assert record.work is not None
-            self._business.release(record.attempt, record.work)
+            self._resource_manager.release(record.attempt, record.work)
 
-    def _keep(self, before: Record[Work] | None, record: Record[Work] | None, heard: PackedClock) -> EventHistory:
-        """Keeps the record if the message has changed it. Returns the order's story, with an event for the change."""
+    def _store(self, before: Record[Work] | None, record: Record[Work] | None, received: PackedClock) -> EventHistory:
+        """Stores the record and appends an event if the message changed it. Returns the order's event history."""
         if record is None:
             return ()
-        story = before.story if before is not None else ()
-        record = msgspec.structs.replace(record, story=story)
+        history = before.story if before is not None else ()
+        record = msgspec.structs.replace(record, story=history)
         if record != before:
-            if heard or story:
-                attempt, clock = record.attempt, unpack_clock(heard)
-                story = append_event(
-                    story, self._host, record.phase.value, clock, epoch=attempt.epoch, number=attempt.number
+            if received or history:
+                attempt, clock = record.attempt, unpack_clock(received)
+                history = append_event(
+                    history, self._host, record.phase.value, clock, epoch=attempt.epoch, number=attempt.number
                 )
-                story = story[-EVENTS_MAX:]
-            self._records.put(msgspec.structs.replace(record, story=story))
-        return story
+                history = history[-EVENTS_MAX:]
+            self._records.put(msgspec.structs.replace(record, story=history))
+        return history
 
 
 class MemoryRecords(Generic[Work]):
-    """Records in memory, for a replicated machine. It forgets the orders that are finished."""
+    """In-memory records for a replicated state machine. Records of fully acknowledged orders are evicted."""
 
     def __init__(self, by_order_id: dict[str, Record[Work]], finished_below: int) -> None:
         self.by_order_id = by_order_id
@@ -202,7 +205,7 @@ class MemoryRecords(Generic[Work]):
 
     @property
     def in_doubt(self) -> tuple[Attempt, ...]:
-        """The prepared attempts. Their decision is not known here."""
+        """The attempts that are prepared and still waiting for a decision."""
         return tuple(record.attempt for record in self.by_order_id.values() if record.phase is Phase.PREPARED)
 
     def get(self, order_id: str) -> Record[Work] | None:
@@ -212,9 +215,10 @@ class MemoryRecords(Generic[Work]):
         self.by_order_id[record.attempt.order_id] = record
 
     def finish_below(self, position: int) -> None:
-        """Says that all orders below this position of the queue's log are finished.
+        """Evicts the records below this position of the queue's log, whose orders are fully acknowledged.
 
-        A prepared order among them contradicts the coordinators. It stays, and the participant asks about it.
+        A prepared record below the position contradicts the coordinator. It is kept, so that the participant asks for
+        its decision.
         """
         if position > self.finished_below:
             self.finished_below = position

@@ -1,4 +1,4 @@
-"""A participant asks the coordinators about attempts that it has prepared and hears nothing of."""
+"""The termination protocol: a participant that is in doubt asks the coordinator for the decision."""
 
 import asyncio
 
@@ -19,9 +19,9 @@ ATTEMPTS_MAX = 256
 
 
 class InDoubtInquiry:
-    """Asks about an attempt when it has been in doubt for `in_doubt_s` seconds, and again each time they have passed.
+    """Asks about each attempt that has been in doubt for `in_doubt_s` seconds, and repeats at that interval.
 
-    The seconds are those of this process. They say when to ask, never what is decided.
+    The local clock determines only when to ask. A timeout never decides a transaction.
     """
 
     def __init__(self, executors: ClusterChannel, participant: LocalParticipant, *, in_doubt_s: float) -> None:
@@ -39,7 +39,7 @@ class InDoubtInquiry:
             try:
                 await self._resolve()
             except ServiceError as error:
-                # The attempts stay prepared, so they are asked about again.
+                # The attempts stay prepared, so the next round retries them.
                 log.warning("could not resolve attempts in doubt", attempts=len(self._since), error=error.message)
 
     async def _resolve(self) -> None:

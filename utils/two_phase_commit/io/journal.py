@@ -1,4 +1,4 @@
-"""A participant that keeps its records in an SQLite database, beside the tables of its business."""
+"""A participant that stores its records in the same SQLite database as its resource manager's tables."""
 
 import asyncio
 import contextlib
@@ -29,10 +29,10 @@ from utils.two_phase_commit.messages import (
 from utils.two_phase_commit.participant import ParticipantCore, Phase, Record, ResourceManager, Work
 
 _T = TypeVar("_T")
-# Called by a schema.
+# An SQL function that a schema migration can call.
 Function = Callable[[bytes], bytes | int | None]
 
-# The first step of a journal's schema: where a participant keeps its records. Released, so it never changes.
+# The first migration of a journal, which creates the participant's tables. It is released and must not change.
 RECORDS = """
 CREATE TABLE records (order_id TEXT PRIMARY KEY, record BLOB NOT NULL, prepared INTEGER NOT NULL) WITHOUT ROWID;
 CREATE INDEX prepared_records ON records (order_id) WHERE prepared;
@@ -42,21 +42,22 @@ INSERT INTO finished VALUES (0);
 
 
 class JournalDamagedError(Exception):
-    """The file does not hold what was written. The process must not start with it."""
+    """The journal file is corrupt, so the process must not start."""
 
     def __init__(self, path: Path, why: str) -> None:
-        super().__init__(f"{path} is damaged ({why}); nothing starts with it: restore it from a backup")
+        super().__init__(f"{path} is damaged ({why}); restore it from a backup before starting the service")
 
 
 class Journal:
-    """An SQLite database that belongs to this process alone. What a transaction has written survives a power cut."""
+    """An SQLite database that this process locks exclusively. Committed transactions survive a power failure."""
 
     def __init__(
         self, path: Path, schema: Sequence[str], functions: Mapping[str, Function] = MappingProxyType({})
     ) -> None:
-        """`schema` has one script for each version of the format. `functions` are what these scripts call, by name.
+        """`schema` has one migration script per format version. `functions` are the SQL functions that they call.
 
-        Raises JournalDamagedError, FormatTooNewError, and sqlite3.OperationalError if another process has the file.
+        Raises JournalDamagedError, FormatTooNewError, or sqlite3.OperationalError if another process has locked the
+        file.
         """
         path.parent.mkdir(parents=True, exist_ok=True)
         self.database = sqlite3.connect(path, isolation_level=None, check_same_thread=False, timeout=0)
@@ -75,14 +76,14 @@ class Journal:
                 raise JournalDamagedError(path, verdict)
         except BaseException as error:
             self.database.close()
-            # An OperationalError is about the disk or another process, not about the content of the file.
+            # An OperationalError comes from the disk or from another process's lock, so it does not mean corruption.
             if isinstance(error, sqlite3.DatabaseError) and not isinstance(error, sqlite3.OperationalError):
                 raise JournalDamagedError(path, str(error)) from error
             raise
 
     @contextlib.contextmanager
     def transaction(self) -> Iterator[None]:
-        """Everything in the block is written, or nothing is. Raises ResourceExhausted if the disk is full."""
+        """Runs the block as one atomic transaction. Raises ResourceExhausted if the disk is full."""
         try:
             self.database.execute("BEGIN IMMEDIATE")
             yield
@@ -104,12 +105,12 @@ class Journal:
         for number, script in enumerate(schema[version:], version + 1):
             self.database.executescript(f"BEGIN; {script} PRAGMA user_version = {number}; COMMIT;")
         if version == 0:
-            # SQLite syncs the directory for its log, not for the file that it has just made.
+            # SQLite fsyncs the directory when it creates its write-ahead log, but not for a new database file.
             OsFiles().sync_directory(path.parent)
 
 
 class StoredRecords(Generic[Work]):
-    """The records of a participant, in its journal. They are never deleted."""
+    """A participant's records, stored in its journal and never deleted."""
 
     def __init__(self, database: sqlite3.Connection, kind: type[Record[Work]]) -> None:
         self._database = database
@@ -137,37 +138,41 @@ class StoredRecords(Generic[Work]):
 
 
 class StoredResourceManager(ResourceManager[Work], Protocol[Work]):
-    """A business with tables in the journal. Its methods are called in a transaction, so they never commit."""
+    """A resource manager with tables in the journal. Its methods run inside a transaction and must not issue COMMIT."""
 
     def work(self, transaction: Transaction) -> Work:
-        """What the business has to know of an order."""
+        """Extracts the data that this resource manager needs from a Prepare."""
 
     def compensate(self, compensation: Compensation) -> Compensated:
-        """Undoes the order's commit, once. Raises FailedPrecondition, and writes nothing, if it cannot."""
+        """Undoes the order's commit, idempotently. Raises FailedPrecondition, and writes nothing, if it cannot."""
+
+
+# The released name of StoredResourceManager.
+StoredBusiness = StoredResourceManager
 
 
 class JournalledParticipant(Generic[Work]):
-    """A LocalParticipant (participant_service.py) with a journal.
+    """A LocalParticipant (participant_service.py) that is backed by a journal.
 
-    It answers many questions in one transaction: while one transaction is written, the next questions gather.
+    It uses group commit: requests that arrive while one transaction is being written share the next transaction.
     """
 
     def __init__(
         self, journal: Journal, business: StoredResourceManager[Work], record: type[Record[Work]], *, host: str
     ) -> None:
-        """`record` is `Record[Work]`. `host` is the participant's name in an order's story."""
+        """`business` is the resource manager, `record` is `Record[Work]`, and `host` is the name in event histories."""
         self._journal = journal
-        self._business = business
+        self._resource_manager = business
         self._records = StoredRecords(journal.database, record)
         self._core = ParticipantCore(business, self._records, host=host)
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="journal")
-        self._questions: Batcher[Callable[[], Any], Any] = Batcher(self._answer, items_max=1_024, calls_max=1)
+        self._requests: Batcher[Callable[[], Any], Any] = Batcher(self._run_batch, items_max=1_024, calls_max=1)
 
     async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
         def vote() -> list[Vote]:
             self._records.finish_below(finished_below)
             return [
-                self._core.prepare(one.attempt, one.position, self._business.work(one), one.clock)
+                self._core.prepare(one.attempt, one.position, self._resource_manager.work(one), one.clock)
                 for one in transactions
             ]
 
@@ -177,7 +182,7 @@ class JournalledParticipant(Generic[Work]):
         return await self.ask(lambda: [self._core.decide(decision) for decision in decisions])
 
     async def compensate(self, compensation: Compensation) -> Compensated:
-        return await self.ask(lambda: self._business.compensate(compensation))
+        return await self.ask(lambda: self._resource_manager.compensate(compensation))
 
     async def in_doubt(self) -> Sequence[Attempt]:
         return await self.ask(self._records.in_doubt)
@@ -187,35 +192,35 @@ class JournalledParticipant(Generic[Work]):
         return record.story if record is not None else ()
 
     async def ask(self, question: Callable[[], _T]) -> _T:
-        """Answers a question about the journal. The answer leaves once everything that it says is on the disk."""
-        answer: _T | ServiceError = await self._questions.submit(question)
-        if isinstance(answer, ServiceError):
-            raise answer
-        return answer
+        """Runs `question` in a journal transaction, and returns its result once that transaction is durable."""
+        result: _T | ServiceError = await self._requests.submit(question)
+        if isinstance(result, ServiceError):
+            raise result
+        return result
 
     async def close(self) -> None:
-        await self._questions.close()
+        await self._requests.close()
         self._thread.shutdown()
         self._journal.close()
 
-    async def _answer(self, questions: Sequence[Callable[[], Any]]) -> Sequence[Any]:
+    async def _run_batch(self, requests: Sequence[Callable[[], Any]]) -> Sequence[Any]:
         try:
-            return await asyncio.get_running_loop().run_in_executor(self._thread, self._answer_at_once, questions)
+            return await asyncio.get_running_loop().run_in_executor(self._thread, self._run_in_transaction, requests)
         except ResourceExhausted:
             raise
-        except Exception as error:  # noqa: BLE001 - a defect, or a disk that fails
-            # Whatever else was answered, it might not be on the disk.
+        except Exception as error:  # noqa: BLE001 - a bug or a disk failure
+            # Exit, because later responses could report state that is not durable.
             status = DISK_FAILED if isinstance(error, sqlite3.Error) else INVARIANT_BROKEN
             end_process(status, "the journal cannot be written", error)
 
-    def _answer_at_once(self, questions: Sequence[Callable[[], Any]]) -> list[Any]:
+    def _run_in_transaction(self, requests: Sequence[Callable[[], Any]]) -> list[Any]:
         with self._journal.transaction():
-            return [_answer_or_error(question) for question in questions]
+            return [_result_or_error(request) for request in requests]
 
 
-def _answer_or_error(question: Callable[[], Any]) -> Any:
-    """One question that cannot be answered must not hold up the others."""
+def _result_or_error(request: Callable[[], Any]) -> Any:
+    """Returns a ServiceError instead of raising it, so that one failed request does not fail its whole batch."""
     try:
-        return question()
+        return request()
     except ServiceError as error:
         return error

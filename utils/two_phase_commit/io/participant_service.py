@@ -1,4 +1,4 @@
-"""ParticipantService: how the executors ask a participant, and how a participant answers them."""
+"""The gRPC client and server of ParticipantService, through which executors call a participant."""
 
 from collections.abc import Sequence
 from typing import Any, Protocol, TypeVar
@@ -24,40 +24,40 @@ from utils.two_phase_commit.messages import (
 
 log = get_logger()
 
-_Answer = TypeVar("_Answer", Vote, Acknowledgement)
+_Response = TypeVar("_Response", Vote, Acknowledgement)
 
-# Far more orders than an executor sends in one call. A call stays small enough for one entry of a log.
+# The batch limit. It is far above what an executor sends, and small enough for a batch to fit in one log entry.
 ORDERS_MAX = 1_024
 
 
 class Participant(Protocol):
-    """A participant, in this process or across the wire.
+    """A local or remote participant.
 
-    Every method is idempotent and raises ServiceError. The participant answers each question, in the order asked. What
-    it answers is durable.
+    Every method is idempotent and may raise ServiceError. A batch gets one response per request, in request order. A
+    participant responds only after the state that it reports is durable.
     """
 
     async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
-        """All orders below the position `finished_below` of the queue's log are finished, and may be forgotten."""
+        """Orders below the queue position `finished_below` are fully acknowledged and may be garbage-collected."""
 
     async def decide(self, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]: ...
 
     async def compensate(self, compensation: Compensation) -> Compensated:
-        """Undoes the order's commit, once. Raises FailedPrecondition, and changes nothing, if it cannot."""
+        """Undoes the order's commit, idempotently. Raises FailedPrecondition, and changes nothing, if it cannot."""
 
 
 class LocalParticipant(Participant, Protocol):
     """A participant in this process."""
 
     async def in_doubt(self) -> Sequence[Attempt]:
-        """The prepared attempts without a decision. Empty if this process may not carry out decisions now."""
+        """Returns the prepared attempts that lack a decision, or nothing if this process cannot apply decisions now."""
 
     async def story(self, order_id: str) -> EventHistory:
-        """What has happened to the order here, as far as the participant remembers it."""
+        """Returns the part of the order's event history that this participant still stores."""
 
 
 class ParticipantClient:
-    """A Participant across the wire. A call that gets no answer fails after `timeout_s` seconds, not earlier."""
+    """A remote Participant. A call without a response fails only after the full `timeout_s` seconds."""
 
     def __init__(self, channel: ClusterChannel, *, timeout_s: float) -> None:
         self._stub = two_phase_commit_pb2_grpc.ParticipantServiceStub(channel)  # type: ignore[arg-type]
@@ -81,7 +81,7 @@ class ParticipantClient:
 
 
 class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, story_pb2_grpc.StoryServiceServicer):
-    """Raises InvalidArgument for a malformed request, and what `participant` raises."""
+    """Raises InvalidArgument for a malformed request, and propagates the errors of `participant`."""
 
     def __init__(self, participant: LocalParticipant) -> None:
         self._participant = participant
@@ -112,12 +112,12 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
         return pb.CompensateResponse(refund_code=compensated.refund_code, story=compensated.story)
 
     async def GetStory(self, request: story_pb2.GetStoryRequest, context: Any) -> story_pb2.GetStoryResponse:
-        story = await self._participant.story(order_id_from_proto(request.order_id))
-        return story_pb2.GetStoryResponse(events=history_to_proto(story))
+        history = await self._participant.story(order_id_from_proto(request.order_id))
+        return story_pb2.GetStoryResponse(events=history_to_proto(history))
 
 
 async def carry_out(participant: Participant, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:
-    """Tells the participant the decisions, and logs what it answers. A contradiction is an alarm."""
+    """Applies the decisions and logs the results. A decision that contradicts the participant raises an alarm."""
     acknowledgements = await participant.decide(decisions)
     for decision, acknowledgement in zip(decisions, acknowledgements, strict=True):
         fields = decision.attempt.log_fields | {"commit": decision.commit}
@@ -125,17 +125,17 @@ async def carry_out(participant: Participant, decisions: Sequence[Decision]) -> 
             log.info("carried out a decision", **fields)
         else:
             count("participant.alarms")
-            log.error("alarm: a decision contradicts what this participant knows", **fields)
+            log.error("alarm: a decision contradicts this participant's record", **fields)
     return acknowledgements
 
 
 def _check_size(orders: int) -> None:
     if not 1 <= orders <= ORDERS_MAX:
-        raise InvalidArgument(f"a call holds from 1 to {ORDERS_MAX} orders, not {orders}")
+        raise InvalidArgument(f"a request must have 1 to {ORDERS_MAX} orders, not {orders}")
 
 
-def _in_order(asked: Sequence[Transaction] | Sequence[Decision], answers: list[_Answer]) -> list[_Answer]:
-    """Raises Internal for any other order. An answer taken for that of another order would break atomicity."""
-    if [answer.attempt for answer in answers] != [question.attempt for question in asked]:
-        raise Internal("the participant did not answer each question, in the order asked")
-    return answers
+def _in_order(requests: Sequence[Transaction] | Sequence[Decision], responses: list[_Response]) -> list[_Response]:
+    """Raises Internal unless the responses match the requests in order. A mismatched vote would break atomicity."""
+    if [response.attempt for response in responses] != [request.attempt for request in requests]:
+        raise Internal("the participant's responses do not match the requests in order")
+    return responses

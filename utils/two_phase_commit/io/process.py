@@ -1,4 +1,4 @@
-"""Runs a participant that is one process, as payment is."""
+"""Runs a participant as a single, unreplicated process, such as the payment service."""
 
 import asyncio
 from dataclasses import dataclass
@@ -17,11 +17,11 @@ class ParticipantConfig:
     node_id: str = variable("NODE_ID")
     bind_host: str = variable("BIND_HOST", default="0.0.0.0")
     port: int = variable("PORT", default=50053, minimum=0, maximum=65535)
-    # Holds the journal.
+    # The directory of the journal.
     data_dir: str = variable("DATA_DIR")
     # host:port of every executor.
     order_executor: tuple[str, ...] = variable("ORDER_EXECUTOR")
-    # For how long a prepared order waits for its decision before the participant asks for it.
+    # How long a prepared order waits for its decision before the participant asks the coordinator.
     in_doubt_s: float = variable("IN_DOUBT_S", default=5.0, minimum=0.05, maximum=3_600)
 
     def server(self) -> RpcServer:
@@ -31,7 +31,7 @@ class ParticipantConfig:
 async def serve_participant(
     participant: JournalledParticipant[Work], server: RpcServer, config: ParticipantConfig, stopping: asyncio.Event
 ) -> None:
-    """Serves until `stopping` is set. `server` may have other services, too."""
+    """Serves until `stopping` is set. The caller may have added other services to `server`."""
     ParticipantServicer(participant).add_to(server)
     executors = ClusterChannel(config.order_executor)
     inquiry = InDoubtInquiry(executors, participant, in_doubt_s=config.in_doubt_s)
