@@ -1,22 +1,22 @@
-"""Explores the order protocol: python -m tests.model, --without RULE, --list."""
+"""Model-checks the order protocol by exploring every reachable state."""
 
 import argparse
 import sys
 import time
 
 from tests.model.rules import RULES, Rule
-from tests.model.scenarios import MISSED, SCENARIOS, SHORT, explore, explore_without
+from tests.model.scenarios import SCENARIOS, SHORT, VIOLATIONS, explore, explore_without
 
-# What takes longer says how far it is.
+# A run that takes longer than this prints its progress.
 QUIET_S = 10
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.model", description=__doc__)
-    parser.add_argument("scenarios", nargs="*", help=f"of {', '.join(SCENARIOS)}; or all; otherwise the short ones")
-    parser.add_argument("--list", action="store_true", help="the rules that can be taken away")
+    parser.add_argument("scenarios", nargs="*", help=f"{', '.join(SCENARIOS)}, or all (default: the short ones)")
+    parser.add_argument("--list", action="store_true", help="list the rules that can be disabled")
     parser.add_argument("--without", type=Rule, metavar="RULE", help="print what breaks without this rule")
-    parser.add_argument("--model-only", action="store_true", help="without the project's code beside the model")
+    parser.add_argument("--model-only", action="store_true", help="do not run the real code beside the model")
     arguments = parser.parse_args()
     if arguments.list:
         for rule, sentence in RULES.items():
@@ -32,11 +32,11 @@ def main() -> int:
 
 
 def _print_without(rule: Rule) -> int:
-    missed = MISSED[rule]
+    violation = VIOLATIONS[rule]
     print(f"Without: {RULES[rule]}")
-    for other in sorted(missed.also):
+    for other in sorted(violation.also):
         print(f"     and: {RULES[other]}")
-    print(f"Scenario {missed.scenario.name}:")
+    print(f"Scenario {violation.scenario.name}:")
     explored = explore_without(rule)
     print(explored.counter_example or f"Nothing breaks in {explored.states:,} states.")
     return 0 if explored.counter_example is not None else 1

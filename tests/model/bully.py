@@ -1,22 +1,22 @@
-"""The same world with leaders by Bully: two may believe to lead at once, and the log is fenced by an epoch.
+"""The model's world with leaders elected by Bully: two may be active at once, and an epoch fences the log.
 
-Whoever starts to lead raises the epoch, and then reads the decisions; between the two, and after, proposals of older
-leaders arrive, and the log refuses them. A leader knows of decisions what it has read, and what it was answered.
+A new leader raises the epoch and then reads the decisions. Proposals from older leaders can arrive between or after
+those steps, and the log refuses them. A leader knows only the decisions that it has read or received in a response.
 """
 
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
+from tests.model.invariants import Fault
+from tests.model.messages import EPOCHS, HEALED_EPOCH, Recorded
 from tests.model.nodes import Leader, Nodes, Outcome
-from tests.model.promises import Fault
 from tests.model.rules import Rule
 from tests.model.state import State, Step
-from tests.model.words import EPOCHS, HEALED_EPOCH, Recorded
 from tests.model.world import World
 
 
 class Candidate(NamedTuple):
-    """Between its two steps: it has raised the epoch, or, without the rule, has read `log`."""
+    """A node halfway through taking over: it has raised the epoch or, without READ_AFTER_RAISE, has read `log`."""
 
     epoch: int
     log: Any = None
@@ -58,14 +58,14 @@ class BullyWorld(World):
             yield Step("read" if reads_first else "raise", -1), state._replace(leaders=leaders, log=raised), None
 
     def after_commit(self, state: State, log: int) -> tuple[int, ...]:
-        """A leader hears of it by the answer, and others do not."""
+        """Changes no leader: only the proposer learns of a commit, and only from the response."""
         return state.leaders
 
     def catch_up(self, state: State) -> Iterator[tuple[Step, State, Fault | None]]:
         return iter(())
 
     def may_commit(self, state: State, message: int) -> bool:
-        """The log itself refuses what is of another epoch."""
+        """Always true, because the fenced log itself refuses proposals from other epochs."""
         return True
 
     def _raised(self, state: State, epoch: int) -> int:

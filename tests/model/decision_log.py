@@ -1,4 +1,4 @@
-"""The executors' log as the model has it: what is recorded, what is finished, and what a leader answers from it."""
+"""The model's decision log: the recorded decisions, the fully acknowledged orders, and in-doubt resolution."""
 
 from typing import NamedTuple
 
@@ -8,7 +8,7 @@ from utils.two_phase_commit.messages import Attempt, ResolutionKind
 
 
 class State(NamedTuple):
-    """What has been applied."""
+    """The applied state of the log."""
 
     decisions: frozenset[OrderDecision] = frozenset()
     finished: frozenset[str] = frozenset()
@@ -28,7 +28,7 @@ class ModelLog:
         return order_id in state.finished
 
     def record(self, state: State, decision: OrderDecision) -> tuple[State, OrderDecision | None]:
-        """The state after it, and the decision that is answered, if any is."""
+        """Returns the next state and the decision in the response, if there is one."""
         first = self.decision(state, decision.order_id)
         if first is None:
             return state._replace(decisions=state.decisions | {decision}), decision
@@ -39,14 +39,14 @@ class ModelLog:
     def finish(self, state: State, order_id: str) -> State:
         return state._replace(finished=state.finished | {order_id})
 
-    def resolve(self, state: State, attempt: Attempt, epoch: int, *, was_given_up: bool) -> ResolutionKind:
-        """What the leader of `epoch` answers to a participant in doubt."""
+    def resolve(self, state: State, attempt: Attempt, epoch: int, *, was_abandoned: bool) -> ResolutionKind:
+        """Returns the response of the leader of `epoch` to a participant in doubt."""
         if attempt.epoch > epoch and Rule.LATER_EPOCH_IS_NOT_ANSWERED not in self._without:
             return ResolutionKind.UNDECIDED
         decision = self.decision(state, attempt.order_id)
         if decision is not None:
             return _of(decision.commit and decision.attempt == attempt)
-        if attempt.epoch == epoch and not was_given_up and Rule.OWN_EPOCH_IS_UNDECIDED not in self._without:
+        if attempt.epoch == epoch and not was_abandoned and Rule.OWN_EPOCH_IS_UNDECIDED not in self._without:
             return ResolutionKind.UNDECIDED
         return ResolutionKind.ABORTED
 

@@ -1,14 +1,14 @@
-"""Breadth first through every state that can be reached, so that the first fault found has a shortest trace."""
+"""Explores all reachable states breadth first, so that the first violation found has a shortest trace."""
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
-from tests.model.promises import Fault
+from tests.model.invariants import Fault
 from tests.model.reduction import Reduction
 from tests.model.state import State, Step
 from tests.model.world import World
 
-# Steps of a healed world until every order has ended.
+# The maximum number of steps in which a healed world must complete every order.
 HEALED_STEPS_MAX = 500
 
 
@@ -28,31 +28,31 @@ class Explored:
     steps: int
     # All traces of up to this many steps are explored.
     depth: int
-    # Whether there was nothing left to explore.
+    # Whether the whole state space was explored.
     is_complete: bool
     counter_example: CounterExample | None = None
 
 
-# Told after each depth: traces of so many steps, states met so far, and how many of them are new.
+# Called after each depth with the depth, the total number of states, and the number of new states.
 Progress = Callable[[int, int, int], None]
 
 
 class Explorer:
-    """`reduces`: leaves out what makes no difference. `checks_end`: in each state, healing must end every order."""
+    """`reduces` enables state-space reduction. `checks_liveness` checks that orders can complete from every state."""
 
     def __init__(
-        self, world: World, *, reduces: bool = True, checks_end: bool = True, progress: Progress | None = None
+        self, world: World, *, reduces: bool = True, checks_liveness: bool = True, progress: Progress | None = None
     ) -> None:
         self._world = world
         self._reduction = Reduction(world) if reduces else None
-        self._checks_end = checks_end
+        self._checks_liveness = checks_liveness
         self._progress = progress
         self._came_by: dict[State, tuple[State, Step] | None] = {}
-        # By log, queue, database and payment: whether a healed world ends from there.
-        self._ends: dict[tuple[int, int, int, int], CounterExample | None] = {}
+        # Caches the liveness check by the states of the log, the queue, the database and payment.
+        self._liveness: dict[tuple[int, int, int, int], CounterExample | None] = {}
 
     def run(self) -> Explored:
-        """Ends at the first fault, when all is explored, or when the scenario's bound of states is passed."""
+        """Stops at the first violation, when all states are explored, or at the scenario's state limit."""
         world, came_by, states_max = self._world, self._came_by, self._world.scenario.states_max
         steps_taken = depth = 0
         frontier = [world.initial()]
@@ -66,7 +66,7 @@ class Explorer:
                     if fault is None and after in came_by:
                         continue
                     broken = fault or world.check(after)
-                    healed = self._never_ends(after) if broken is None and self._checks_end else None
+                    healed = self._never_completes(after) if broken is None and self._checks_liveness else None
                     if broken is not None or healed is not None:
                         trace = (*self._trace(state), world.describe(step, state, after))
                         example = CounterExample(broken, trace) if broken else _joined(trace, healed)
@@ -83,7 +83,7 @@ class Explorer:
 
     @property
     def known(self) -> Iterable[State]:
-        """Every state met."""
+        """Every state visited so far."""
         return self._came_by
 
     def _trace(self, state: State) -> list[str]:
@@ -94,28 +94,28 @@ class Explorer:
             state = before
         return lines[::-1]
 
-    def _never_ends(self, state: State) -> CounterExample | None:
-        """How the orders do not end although all is healed from here on: a next leader, and no message lost."""
+    def _never_completes(self, state: State) -> CounterExample | None:
+        """Returns a counterexample if the orders do not complete even with a new leader and a reliable network."""
         if self._world.scenario.has_lost_disk:
             return None
         key = (state.log, state.queue, state.database, state.payment)
-        if key not in self._ends:
-            self._ends[key] = self._run_healed(self._world.healed(state))
-        return self._ends[key]
+        if key not in self._liveness:
+            self._liveness[key] = self._run_healed(self._world.healed(state))
+        return self._liveness[key]
 
     def _run_healed(self, state: State) -> CounterExample | None:
         seen = {state}
-        trace = ["all is healed, and the next leader is elected"]
-        while not self._world.has_ended(state):
+        trace = ["all faults heal, and the next leader is elected"]
+        while not self._world.is_complete(state):
             if len(seen) > HEALED_STEPS_MAX:
-                return CounterExample(Fault("every order ends", f"{HEALED_STEPS_MAX} steps were not enough"), ())
+                return CounterExample(Fault("every order completes", f"{HEALED_STEPS_MAX} steps were not enough"), ())
             for step, after, fault in self._world.healed_steps(state):
                 broken = fault or self._world.check(after)
                 if broken is not None or after not in seen:
                     trace.append(self._world.describe(step, state, after))
                     break
             else:
-                return CounterExample(Fault("every order ends", "the next leader gets no further"), tuple(trace))
+                return CounterExample(Fault("every order completes", "the next leader makes no progress"), tuple(trace))
             if broken is not None:
                 return CounterExample(broken, tuple(trace))
             state = after

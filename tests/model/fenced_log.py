@@ -1,11 +1,11 @@
-"""The log of executors that elect by Bully: as the model has it, and as the code has it."""
+"""The fenced log that Bully executors use, both as a model and as an adapter for the real code."""
 
 from typing import Any, NamedTuple
 
 from tests.model.decision_log import ModelLog
+from tests.model.messages import EPOCHS
 from tests.model.real import RealLog
 from tests.model.rules import Rule
-from tests.model.words import EPOCHS
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import RecordDecision, RecordFinished, resolve
 from utils.two_phase_commit.fenced_log import NO_EPOCH, Epoch, FencedLog
@@ -19,7 +19,7 @@ class State(NamedTuple):
 
 
 class ModelFencedLog(ModelLog):
-    """A decision counts in its own epoch only; whoever knows a decision already may tell it to another log."""
+    """Records a decision only in the current epoch. `learn` copies a recorded one into a leader's local log."""
 
     def initial(self) -> Any:
         return State()
@@ -37,7 +37,7 @@ class ModelFencedLog(ModelLog):
 
 
 class RealFencedLog(RealLog):
-    """`utils.two_phase_commit.fenced_log`."""
+    """Adapts `utils.two_phase_commit.fenced_log` to the model's interface."""
 
     def initial(self) -> Any:
         return self.raise_epoch((NO_EPOCH, None), EPOCHS[0])
@@ -69,8 +69,8 @@ class RealFencedLog(RealLog):
         log.record(log.epoch, [RecordFinished(order_id)])
         return _state(log)
 
-    def resolve(self, state: Any, attempt: Attempt, epoch: int, *, was_given_up: bool) -> ResolutionKind:
-        return resolve(attempt, epoch=epoch, log=_log(state).decisions, was_given_up=was_given_up).kind
+    def resolve(self, state: Any, attempt: Attempt, epoch: int, *, was_abandoned: bool) -> ResolutionKind:
+        return resolve(attempt, epoch=epoch, log=_log(state).decisions, was_abandoned=was_abandoned).kind
 
 
 def _epoch(number: int) -> Epoch:

@@ -1,21 +1,21 @@
-"""What must hold in every state, and at every step of a participant."""
+"""The invariants that are checked in every state and after every step of a participant."""
 
 from collections.abc import Mapping, Set as AbstractSet
 from typing import NamedTuple
 
-from tests.model.words import DATABASE, OUT_OF_STOCK, PAYMENT, TROUBLE, LostDisk, Standing, ToParticipant
+from tests.model.messages import DATABASE, OUT_OF_STOCK, PAYMENT, TROUBLE, LostDisk, Standing, ToParticipant
 from utils.two_phase_commit.actions import Complete, OrderDecision, SendDecision, SendPrepare
 from utils.two_phase_commit.messages import Acknowledgement, Vote, VoteKind
 
 
 class Fault(NamedTuple):
-    """Which promise is broken, and by what."""
+    """A violated guarantee, with a description of the violation."""
 
-    promise: str
+    guarantee: str
     what: str
 
     def __str__(self) -> str:
-        return f"{self.promise}: {self.what}"
+        return f"{self.guarantee}: {self.what}"
 
 
 def check_participant(
@@ -25,26 +25,26 @@ def check_participant(
     message: ToParticipant,
     answer: Vote | Acknowledgement | None,
     *,
-    only_promises: bool,
+    only_guarantees: bool,
 ) -> Fault | None:
-    """One step of one participant."""
+    """Checks one step of one participant."""
     if isinstance(message, SendDecision) and isinstance(answer, Acknowledgement):
         standing = after[message.decision.attempt.order_id]
         if answer.done and message.decision.commit and not standing.done:
             return Fault("no false acknowledgement", f"{name} acknowledges a commit that did not happen")
-        if not answer.done and not only_promises:
-            return Fault("no vote taken back", f"{name} cannot carry out a decision")
+        if not answer.done and not only_guarantees:
+            return Fault("votes are binding", f"{name} cannot carry out a decision")
     if isinstance(message, SendPrepare) and isinstance(answer, Vote):
         standing = before[message.attempt.order_id]
         is_bound = standing.phase == "prepared" and standing.attempt == message.attempt
-        if is_bound and answer.kind is not VoteKind.COMMIT and not only_promises:
-            return Fault("no vote taken back", f"{name} voted commit, and now answers {answer.kind}")
+        if is_bound and answer.kind is not VoteKind.COMMIT and not only_guarantees:
+            return Fault("votes are binding", f"{name} voted commit, but now responds {answer.kind}")
     for order_id, standing in after.items():
         if standing.done < before[order_id].done and not isinstance(message, LostDisk):
-            return Fault("committed for ever", f"{name} undoes a commit")
+            return Fault("commit is final", f"{name} undoes a commit")
         if standing.done > 1:
             return Fault("charged once", f"{name} commits an order {standing.done} times")
-        if standing.held != (standing.phase == "prepared") and not only_promises:
+        if standing.held != (standing.phase == "prepared") and not only_guarantees:
             return Fault(
                 "nothing leaks", f"{name} holds {standing.held} for an order that is {standing.phase or 'new'}"
             )
@@ -59,9 +59,9 @@ def check_world(
     standings: Mapping[str, Mapping[str, Standing]],
     *,
     has_lost_disk: bool,
-    only_promises: bool,
+    only_guarantees: bool,
 ) -> Fault | None:
-    """One state. A participant that lost its disk can only be asked to tell no lies."""
+    """Checks one state. After a lost disk, it checks only that no participant commits an undecided attempt."""
     for order_id, decision in decisions.items():
         for name, of in standings.items():
             if of[order_id].phase == "committed" and decision is not None and of[order_id].attempt != decision.attempt:
@@ -75,7 +75,7 @@ def check_world(
         there = {name: of[order_id] for name, of in standings.items()}
         fault = (
             _check_atomic(there)
-            or (None if only_promises else _check_decision(decision, there))
+            or (None if only_guarantees else _check_decision(decision, there))
             or _check_reasons(decision, database)
             or _check_result(results[order_id], decision, there)
             or _check_end(there, is_finished=order_id in finished)
@@ -89,22 +89,22 @@ def _check_atomic(there: Mapping[str, Standing]) -> Fault | None:
     committed = [name for name, standing in there.items() if standing.done]
     for name, standing in there.items():
         if committed and not standing.done and standing.phase != "prepared":
-            state = standing.phase or "as if it had never heard of the order"
+            state = standing.phase or "without a record of the order"
             return Fault("atomic", f"{committed[0]} has committed, and {name} is {state}")
     return None
 
 
 def _check_decision(decision: OrderDecision | None, there: Mapping[str, Standing]) -> Fault | None:
-    """Not promises, but what keeps them: beyond this, they break sooner or later."""
+    """Checks auxiliary invariants. Violating one is not yet visible to users, but eventually breaks a guarantee."""
     for name, standing in there.items():
         if standing.done and (decision is None or not decision.commit):
             how = "rejected" if decision is not None else "not decided"
-            return Fault("one decision", f"{name} has committed what is {how}")
+            return Fault("one decision", f"{name} has committed an order that is {how}")
         if decision is None or not decision.commit:
             continue
         if standing.attempt != decision.attempt or not (standing.done or standing.phase == "prepared"):
             of = "another attempt" if standing.attempt != decision.attempt else standing.phase
-            return Fault("no vote taken back", f"COMMIT is decided, and what {name} has is {of}")
+            return Fault("votes are binding", f"COMMIT is decided, but the record at {name} is {of}")
     return None
 
 
@@ -112,7 +112,7 @@ def _check_reasons(decision: OrderDecision | None, database: Mapping[str, Standi
     if decision is not None and not decision.commit:
         is_sold = any(standing.done for standing in database.values())
         if TROUBLE in decision.reasons or (OUT_OF_STOCK in decision.reasons and not is_sold):
-            return Fault("says the truth", f"rejected for {decision.reasons[0].code}, and the copy is not sold")
+            return Fault("truthful result", f"rejected for {decision.reasons[0].code}, and the copy is not sold")
     return None
 
 
@@ -122,17 +122,17 @@ def _check_result(
     if result is None:
         return None
     if decision is None or decision.commit != result.approved:
-        return Fault("one decision", "the queue is told what was not decided")
+        return Fault("one decision", "the queue's result differs from the decision")
     for name, standing in there.items():
         if result.approved and not standing.done:
-            return Fault("says the truth", f"the queue is told approved, and {name} has not committed")
+            return Fault("truthful result", f"the queue has the order as approved, but {name} has not committed")
     if result.approved and not result.confirmation_code:
-        return Fault("says the truth", f"approved without the confirmation code of {PAYMENT}")
+        return Fault("truthful result", f"approved without the confirmation code of {PAYMENT}")
     return None
 
 
 def _check_end(there: Mapping[str, Standing], *, is_finished: bool) -> Fault | None:
     for name, standing in there.items():
         if is_finished and standing.held:
-            return Fault("nothing leaks", f"the order is finished, and {name} holds {standing.held} for it")
+            return Fault("nothing leaks", f"the order is fully acknowledged, but {name} holds {standing.held} for it")
     return None

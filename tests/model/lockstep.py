@@ -1,34 +1,34 @@
-"""Code and model side by side, asked the same: a difference in what they answer is a fault."""
+"""Runs the real code and the model side by side on the same inputs. Any difference in output is a fault."""
 
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from tests.model.messages import plain
 from tests.model.participant import Resource
 from tests.model.parts import Parts, model_parts
 from tests.model.real import real_parts
-from tests.model.words import plain
 
-# What a node is asked for that changes it: its next state, and, of the second group, what it says to that.
+# The methods that change a node: _CHANGES return its next state, and _STEPS return that state and an output.
 _CHANGES = frozenset({"initial", "finish", "raise_epoch", "learn"})
 _STEPS = frozenset({"start", "step", "record"})
 
 
 class DriftError(Exception):
-    """Code and model answer differently."""
+    """The real code and the model returned different results."""
 
     def __init__(self, asked: object, code: object, model: object) -> None:
-        super().__init__(f"to {asked} the code answers {code}, and the model {model}")
+        super().__init__(f"for {asked} the code returns {code}, but the model returns {model}")
 
 
 class Pair(NamedTuple):
-    """One node, twice: as the code has it and as the model has it."""
+    """The state of one node, in the real code and in the model."""
 
     code: Any
     model: Any
 
 
 class Lockstep:
-    """A part of a world. Whatever it is asked, both are asked, each about its own state."""
+    """Forwards every call to both the real code and the model, each with its own state, and compares the results."""
 
     def __init__(self, code: Any, model: Any) -> None:
         self._code, self._model = code, model

@@ -1,7 +1,7 @@
-"""The vocabulary of the model: what travels, who receives it, and how a trace says it.
+"""The messages of the model.
 
-What coordinators send and what participants answer are the project's own words (`utils.two_phase_commit`), without
-their counters of tries, which no rule depends on. The few words beside them stand for a clock, a question or the log.
+Coordinators and participants use the real message types (`utils.two_phase_commit`) without their retry counters, on
+which no rule depends. The additional types here represent timeouts, inquiries, faults and responses.
 """
 
 from dataclasses import dataclass, replace
@@ -23,27 +23,27 @@ from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, 
 
 DATABASE, PAYMENT = "database", "payment"
 PARTICIPANTS = (DATABASE, PAYMENT)
-# Leaders in the order of their epochs, chosen so that a comparison of texts would get them wrong.
+# The leaders' epochs, chosen so that comparing them as strings gives the wrong order.
 EPOCHS = (9, 10, 11)
-# The epoch of a leader that comes when everything is healed.
+# The epoch of the leader that is elected after all faults have healed.
 HEALED_EPOCH = 12
 
 OUT_OF_STOCK = Reason("out_of_stock", "")
 DECLINED = Reason("payment_declined", "")
-# What a leader that breaks its rules rejects an order for.
+# The reason that a leader gives when it wrongly rejects an order for a transient fault.
 TROUBLE = Reason("trouble", "")
 
 
 @dataclass(frozen=True)
 class HandOut:
-    """A poll's answer, perhaps late or for the second time: the order, to any leader."""
+    """A dequeue response that gives the order to any leader. It may be late or duplicated."""
 
     order_id: str
 
 
 @dataclass(frozen=True)
 class Voted:
-    """A participant's answer to a Prepare."""
+    """A participant's response to a Prepare."""
 
     participant: str
     vote: Vote
@@ -51,10 +51,10 @@ class Voted:
 
 @dataclass(frozen=True)
 class Silence:
-    """All tries of a Prepare are used up: whoever has not answered until now does not.
+    """All tries of a Prepare have timed out, for every participant that has not yet responded.
 
-    One word for all participants: when a coordinator stops waiting for the first of them shows nowhere, and what
-    counts is who has answered when it stops waiting for the last.
+    One message covers all participants, because only the last timeout is observable: the outcome depends on which
+    participants have responded by then.
     """
 
     attempt: Attempt
@@ -62,14 +62,14 @@ class Silence:
 
 @dataclass(frozen=True)
 class Unknown:
-    """A proposal's outcome is not known in time. Only a leader that breaks its rules makes anything of it."""
+    """A proposal timed out with an unknown outcome. Only a leader without UNKNOWN_IS_REPEATED reacts to this."""
 
     decision: OrderDecision
 
 
 @dataclass(frozen=True)
 class Recorded:
-    """The log's answer to a proposal made in `epoch`."""
+    """The log's response to a proposal made in `epoch`."""
 
     epoch: int
     decision: OrderDecision
@@ -77,7 +77,7 @@ class Recorded:
 
 @dataclass(frozen=True)
 class Acknowledged:
-    """A participant's answer to a decision."""
+    """A participant's response to a decision."""
 
     participant: str
     decision: Decision
@@ -93,14 +93,14 @@ class Completed:
 
 @dataclass(frozen=True)
 class Finished:
-    """The log has the order as finished."""
+    """The log has recorded the order as fully acknowledged."""
 
     order_id: str
 
 
 @dataclass(frozen=True)
 class Ask:
-    """A participant in doubt about an attempt that it has prepared asks any leader."""
+    """An inquiry, to any leader, from a participant that is in doubt about a prepared attempt."""
 
     participant: str
     attempt: Attempt
@@ -108,14 +108,14 @@ class Ask:
 
 @dataclass(frozen=True)
 class PowerCut:
-    """A participant dies and starts again; what was not durable is lost."""
+    """A participant crashes and restarts, losing all state that was not durable."""
 
     participant: str
 
 
 @dataclass(frozen=True)
 class LostDisk:
-    """A participant comes back with an empty disk: a fault that the protocol cannot mask, but must not lie about."""
+    """A participant restarts with an empty disk. The protocol may block, but must not report a false result."""
 
     participant: str
 
@@ -126,14 +126,14 @@ Message = HandOut | ToCoordinator | ToParticipant | Ask | Propose | RecordAsFini
 
 
 class Standing(NamedTuple):
-    """What a participant knows and holds of one order. `attempt` and `phase` are those of its record, if it has one."""
+    """A participant's state for one order. `attempt` and `phase` come from its record, if it has one."""
 
     attempt: Attempt | None = None
-    # busy, prepared, declined, aborted, committed; or empty.
+    # One of busy, prepared, declined, aborted and committed, or empty without a record.
     phase: str = ""
-    # Copies reserved, or authorisations.
+    # The number of reserved copies or of authorisations.
     held: int = 0
-    # Copies sold, or captures.
+    # The number of sold copies or of captures.
     done: int = 0
 
 
@@ -141,7 +141,7 @@ NOTHING = Standing()
 
 
 def plain(action: Action) -> Action:
-    """Without what counts or explains."""
+    """Returns the action without its retry counter and its explanatory text."""
     match action:
         case TryAgain():
             return TryAgain(action.attempt, 0, "")

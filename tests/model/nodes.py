@@ -1,12 +1,9 @@
-"""What each kind of node makes of a message: its next state, what it sends, and what is wrong with that."""
+"""How each kind of node handles a message: its next state, the messages that it sends, and any violation."""
 
 from typing import Any, NamedTuple, TypeAlias
 
-from tests.model.parts import Parts
-from tests.model.promises import Fault, check_participant
-from tests.model.rules import Rule
-from tests.model.scenario import Scenario
-from tests.model.words import (
+from tests.model.invariants import Fault, check_participant
+from tests.model.messages import (
     HEALED_EPOCH,
     Acknowledged,
     Ask,
@@ -22,6 +19,9 @@ from tests.model.words import (
     Voted,
     plain,
 )
+from tests.model.parts import Parts
+from tests.model.rules import Rule
+from tests.model.scenario import Scenario
 from utils.two_phase_commit.actions import (
     Action,
     Alarm,
@@ -35,58 +35,59 @@ from utils.two_phase_commit.actions import (
 )
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, ResolutionKind, Vote, VoteKind
 
-# Attempts that a leader may use when everything is healed.
+# The number of attempts that the leader of a healed world may use.
 HEALED_ATTEMPTS = 5
 
 
 class Leader(NamedTuple):
-    """`log`: the state of the log as this leader has applied it.
+    """A leader's state. `log` is the part of the log that it has applied.
 
-    A coordinator waits for one of Completed and Finished at a time: the runtime gives an answer only to who asked.
+    A coordinator awaits either Completed or Finished, never both, because the runtime delivers a response only to the
+    coordinator that sent the request.
     """
 
     epoch: int
     log: Any
-    # By order: the coordinator's state and whether it waits for `Completed` or `Finished`; None: not in hand.
+    # Per order: the coordinator's state and the response that it awaits, or None if the order is not in flight.
     orders: tuple[Any, ...]
 
 
 class Dead(NamedTuple):
-    """What is left of a deposed leader that does nothing more: nobody, whose epoch no message names."""
+    """A deposed leader that takes no more steps. No message is addressed to its epoch, 0."""
 
     epoch: int = 0
 
 
-class GivenUp(NamedTuple):
-    """A coordinator after the last attempt that the scenario allows: it only remembers that."""
+class Abandoned(NamedTuple):
+    """A coordinator that has abandoned the last attempt that the scenario allows."""
 
     attempt: Attempt
 
 
-class Ended(NamedTuple):
-    """A coordinator that has finished. The queue, which has the result, hands it to this leader no more."""
+class FullyAcknowledged(NamedTuple):
+    """A coordinator whose order is fully acknowledged. The queue does not hand that order to this leader again."""
 
 
-# The next state, what is sent, and what is wrong.
+# The next state, the messages sent, and the violation, if any.
 Outcome: TypeAlias = tuple[Any, list[Message], Fault | None]
 
 
 class Nodes:
-    """The parts of a world, each behind the same question."""
+    """Gives all the nodes of a world one interface, `outcome`."""
 
-    def __init__(self, scenario: Scenario, parts: Parts, without: frozenset[Rule], *, only_promises: bool) -> None:
+    def __init__(self, scenario: Scenario, parts: Parts, without: frozenset[Rule], *, only_guarantees: bool) -> None:
         self.parts = parts
         self._scenario = scenario
         self._order_ids = scenario.order_ids
         self._without = without
-        # A lost disk can make an alarm of anything: what counts then is that nobody lies.
-        self._only_promises = only_promises or scenario.has_lost_disk
+        # A lost disk can cause any alarm, so in that case check only that no node reports a false result.
+        self._only_guarantees = only_guarantees or scenario.has_lost_disk
 
     def new_leader(self, epoch: int, log: Any) -> Leader:
         return Leader(epoch, log, (None,) * len(self._order_ids))
 
     def outcome(self, actor: str, state: Any, message: Message) -> Outcome:
-        """`actor`: `leader`, `log`, `queue`, or a participant's name."""
+        """`actor` is `leader`, `log`, `queue`, or a participant's name."""
         try:
             match actor:
                 case "leader":
@@ -97,8 +98,8 @@ class Nodes:
                     return self._at_queue(state, message)
                 case _:
                     return self._at_participant(actor, state, message)
-        except Exception as error:  # noqa: BLE001 - whatever a node raises is what is looked for
-            return state, [], Fault("a node breaks", f"{type(error).__name__}: {error}")
+        except Exception as error:  # noqa: BLE001 - any exception in a node is a finding
+            return state, [], Fault("no exception", f"{type(error).__name__}: {error}")
 
     def _at_participant(self, name: str, state: Any, message: Any) -> Outcome:
         part = self.parts.participants[name]
@@ -112,7 +113,7 @@ class Nodes:
             sent.append(Acknowledged(name, message.decision, answer))
         standings = (part.standings(state), part.standings(after))
         before, then = (dict(zip(self._order_ids, standing, strict=True)) for standing in standings)
-        fault = check_participant(name, before, then, message, answer, only_promises=self._only_promises)
+        fault = check_participant(name, before, then, message, answer, only_guarantees=self._only_guarantees)
         return after, sent, fault
 
     def _at_log(self, state: Any, message: Any) -> Outcome:
@@ -142,29 +143,29 @@ class Nodes:
         if isinstance(message, Ask):
             return leader, self.answer(leader, message), None
         at = self._order_ids.index(_order_id(message))
-        in_hand = leader.orders[at]
+        in_flight = leader.orders[at]
         known = self.parts.log.decision(leader.log, self._order_ids[at])
         if isinstance(message, HandOut):
-            if in_hand is not None:
+            if in_flight is not None:
                 return leader, [], None
             waits = None
             state, actions = self.parts.coordinator.start(message.order_id, at + 1, leader.epoch, known)
-        elif in_hand is None or isinstance(in_hand, GivenUp | Ended):
+        elif in_flight is None or isinstance(in_flight, Abandoned | FullyAcknowledged):
             return leader, [], None
         else:
-            before, waits = in_hand
+            before, waits = in_flight
             if isinstance(message, Completed | Finished) and waits is not type(message):
                 return leader, [], None
             state, actions = self.parts.coordinator.step(before, known, message)
         for action in actions:
             if isinstance(action, Complete | RecordAsFinished):
                 waits = Completed if isinstance(action, Complete) else Finished
-        in_hand = Ended() if self.parts.coordinator.is_finished(state) else (state, waits)
+        in_flight = FullyAcknowledged() if self.parts.coordinator.is_finished(state) else (state, waits)
         attempts_max = HEALED_ATTEMPTS if leader.epoch == HEALED_EPOCH else self._scenario.attempts[at]
         for action in actions:
             if isinstance(action, TryAgain) and action.attempt.number >= attempts_max:
-                in_hand = GivenUp(action.attempt)
-        orders = (*leader.orders[:at], in_hand, *leader.orders[at + 1 :])
+                in_flight = Abandoned(action.attempt)
+        orders = (*leader.orders[:at], in_flight, *leader.orders[at + 1 :])
         return leader._replace(orders=orders), *self._sent(actions)
 
     def _sent(self, actions: list[Action]) -> tuple[list[Message], Fault | None]:
@@ -175,25 +176,27 @@ class Nodes:
                 case Alarm():
                     fault = Fault("no alarm", action.what)
                 case ConfirmFinished():
-                    fault = Fault("no alarm", "an order is called finished, and nothing was published")
+                    fault = Fault(
+                        "no alarm", "an order is reported as fully acknowledged, but no watermark was published"
+                    )
                 case SendPrepare(_, attempt):
                     sent += [action, Silence(attempt)]
                 case Propose(decision) if Rule.UNKNOWN_IS_REPEATED in self._without:
                     sent += [action, Unknown(decision)]
                 case _:
                     sent.append(action)
-        return sent, None if self._only_promises else fault
+        return sent, None if self._only_guarantees else fault
 
     def answer(self, leader: Leader, ask: Ask) -> list[Message]:
         match leader.orders[self._order_ids.index(ask.attempt.order_id)]:
-            case None | Ended():
-                gave_up = False
-            case GivenUp(attempt):
-                gave_up = ask.attempt <= attempt
+            case None | FullyAcknowledged():
+                abandoned = False
+            case Abandoned(attempt):
+                abandoned = ask.attempt <= attempt
             case state, _:
-                gave_up = self.parts.coordinator.has_given_up(state, ask.attempt)
+                abandoned = self.parts.coordinator.has_abandoned(state, ask.attempt)
         kind = self.parts.log.resolve(
-            leader.log, ask.attempt, leader.epoch, was_given_up=gave_up and ask.attempt.epoch == leader.epoch
+            leader.log, ask.attempt, leader.epoch, was_abandoned=abandoned and ask.attempt.epoch == leader.epoch
         )
         if kind is ResolutionKind.UNDECIDED:
             return []
@@ -201,7 +204,7 @@ class Nodes:
 
 
 def addressee(message: Message) -> str | int:
-    """A participant's name, `log`, `queue`, the epoch of one leader, or `leaders` for all."""
+    """Returns a participant's name, `log`, `queue`, the epoch of one leader, or `leaders` for all of them."""
     match message:
         case SendPrepare(participant) | SendDecision(participant) | PowerCut(participant) | LostDisk(participant):
             return participant

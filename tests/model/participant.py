@@ -1,23 +1,23 @@
-"""A participant as the model has it: the fence, and how much of its resource each order holds and has used.
+"""The model's participant: its fencing state, and how much of its resource each order holds or has consumed.
 
-Independent of `utils.two_phase_commit.participant`. The resource is a number: copies of one book, one for each order,
-or authorisations, of which there are enough for everybody but the orders that are declined.
+It shares no logic with `utils.two_phase_commit.participant`. The resource is a count: either the copies of one book, of
+which each order needs one, or payment authorisations, which suffice for every order that is not declined.
 """
 
 from typing import NamedTuple, TypeAlias
 
+from tests.model.messages import DATABASE, DECLINED, NOTHING, OUT_OF_STOCK, LostDisk, PowerCut, Standing, ToParticipant
 from tests.model.rules import Rule
-from tests.model.words import DATABASE, DECLINED, NOTHING, OUT_OF_STOCK, LostDisk, PowerCut, Standing, ToParticipant
 from utils.domain.order import Reason
 from utils.two_phase_commit.actions import SendDecision, SendPrepare
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Vote, VoteKind
 
-# By order, in the orders' order.
+# One entry per order, in the sequence of `Resource.order_ids`.
 State: TypeAlias = tuple[Standing, ...]
 
 
 class Resource(NamedTuple):
-    """What a participant has for orders. `declined`: the orders that it will always refuse."""
+    """The resource that a participant manages. It always votes abort for the orders in `declined`."""
 
     name: str
     order_ids: tuple[str, ...]
@@ -129,7 +129,7 @@ class ModelParticipant:
         if standing.phase == "prepared" and Rule.VOTES_ARE_DURABLE in self._without:
             return NOTHING._replace(done=standing.done)
         if standing.phase == "prepared" and Rule.HOLDS_HAVE_NO_TIMER in self._without:
-            # It may be away for as long as a timer needs.
+            # The outage may last long enough for any timer to expire.
             return Standing(standing.attempt, "aborted", done=standing.done)
         return standing
 

@@ -1,7 +1,7 @@
-"""The nodes of a world: the model's, the project's own code, or both in lockstep.
+"""The node implementations of a world: the model's, the real code, or both in lockstep.
 
-All are functions from a state and a message to the next state and what is sent; states are immutable and hashable. The
-model's classes say what each function is for.
+Each is a function from a state and a message to the next state and the messages sent. States are immutable and
+hashable. The model's classes document the functions.
 """
 
 from collections.abc import Mapping
@@ -10,14 +10,14 @@ from typing import Any
 
 from tests.model.coordinator import ModelCoordinator
 from tests.model.decision_log import ModelLog
+from tests.model.messages import DATABASE, PAYMENT
 from tests.model.participant import ModelParticipant, Resource
 from tests.model.rules import Rule
-from tests.model.words import DATABASE, PAYMENT
 
 
 @dataclass(frozen=True)
 class Parts:
-    """`coordinator`: of one order at one leader."""
+    """`coordinator` handles one order at one leader."""
 
     coordinator: Any
     participants: Mapping[str, Any]
@@ -25,7 +25,7 @@ class Parts:
 
 
 def resources(order_ids: tuple[str, ...], copies: int, declined: frozenset[str]) -> tuple[Resource, Resource]:
-    """The database's and payment's."""
+    """Returns the resources of the database and of payment."""
     return (
         Resource(DATABASE, order_ids, copies),
         Resource(PAYMENT, order_ids, len(order_ids), declined),

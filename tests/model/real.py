@@ -1,7 +1,7 @@
-"""The project's own coordinator, participants and decision log as nodes of the model's world.
+"""Adapts the real coordinator, participants and decision log to be nodes of the model's world.
 
-A node's state is what the real object consists of (or its snapshot), taken out after each step and put back before the
-next, so every step of the exploration runs the real code, restored from the state that was reached.
+A node's state is the real object's attributes or snapshot. It is saved after each step and restored before the next, so
+every step of the exploration runs the real code.
 """
 
 from collections.abc import Hashable
@@ -12,9 +12,7 @@ import msgspec
 from db_node.database_machine import DatabaseMachine, Decide, OrderedCopies, Prepare, Seed, encode
 from payment.payments import PaymentState
 from payment.simulated_gateway import SimulatedGateway
-from tests.model.participant import Resource, code_of
-from tests.model.parts import Parts
-from tests.model.words import (
+from tests.model.messages import (
     DATABASE,
     NOTHING,
     PARTICIPANTS,
@@ -31,6 +29,8 @@ from tests.model.words import (
     ToParticipant,
     Voted,
 )
+from tests.model.participant import Resource, code_of
+from tests.model.parts import Parts
 from tests.support.payment import PaymentCore
 from utils.db_client.keys import stock_key
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem, Reason
@@ -49,14 +49,14 @@ from utils.two_phase_commit.participant import Record
 TITLE = "The Last Copy"
 _CARD = PaymentInstrument(PaymentMethod.CARD, "visa", "1111")
 _TRANSFER = PaymentInstrument(PaymentMethod.BANK_TRANSFER, "bank", "1111")
-# Who pays by card is authorised, who pays by transfer is declined.
-_LUCK = SimulatedGateway("model", 1.0, 0.0)
+# This gateway authorises every card payment and declines every bank transfer.
+_GATEWAY = SimulatedGateway("model", 1.0, 0.0)
 _TABLES = ("records", "payments")
 Tables = tuple[tuple[Any, ...], tuple[Any, ...]]
 
 
 class RealCoordinator:
-    """`utils.two_phase_commit.coordinator.Coordinator`. A state is all its attributes."""
+    """Adapts `utils.two_phase_commit.coordinator.Coordinator`. Its state is the set of all its attributes."""
 
     def start(
         self, order_id: str, position: int, epoch: int, known: OrderDecision | None
@@ -64,10 +64,10 @@ class RealCoordinator:
         coordinator = Coordinator(
             order_id, position, epoch=epoch, participants=PARTICIPANTS, recorded_decision=lambda _: known
         )
-        return self._taken_out(coordinator, coordinator.start())
+        return self._save(coordinator, coordinator.start())
 
     def step(self, state: Any, known: OrderDecision | None, message: ToCoordinator) -> tuple[Hashable, list[Action]]:
-        coordinator = _put_back(state, known)
+        coordinator = _restore(state, known)
         actions: list[Action] = []
         match message:
             case Voted(participant, vote):
@@ -85,21 +85,21 @@ class RealCoordinator:
                 actions = coordinator.completed()
             case Finished():
                 actions = coordinator.finished()
-        return self._taken_out(coordinator, actions)
+        return self._save(coordinator, actions)
 
-    def has_given_up(self, state: Any, attempt: Attempt) -> bool:
-        return _put_back(state, None).has_given_up(attempt)
+    def has_abandoned(self, state: Any, attempt: Attempt) -> bool:
+        return _restore(state, None).has_abandoned(attempt)
 
     def is_finished(self, state: Any) -> bool:
-        return _put_back(state, None).is_finished
+        return _restore(state, None).is_finished
 
-    def _taken_out(self, coordinator: Coordinator, actions: list[Action]) -> tuple[Hashable, list[Action]]:
+    def _save(self, coordinator: Coordinator, actions: list[Action]) -> tuple[Hashable, list[Action]]:
         attributes = vars(coordinator).items()
         return tuple((name, _frozen(value)) for name, value in attributes if name != "_recorded_decision"), actions
 
 
 class RealDatabase:
-    """`db_node.database_machine.DatabaseMachine`, one copy to an order. A state is its snapshot."""
+    """Adapts `db_node.database_machine.DatabaseMachine`, with one copy per order. Its state is its snapshot."""
 
     def __init__(self, resource: Resource) -> None:
         self._resource = resource
@@ -144,18 +144,18 @@ class RealDatabase:
             )
             for record in records
         )
-        # The orders' own records say what the stock says.
+        # The orders' records must agree with the stock entry.
         assert entry.reserved == sum(standing.held for standing in standings)
         assert entry.value == self._resource.copies - sum(standing.done for standing in standings)
         return standings
 
 
 class RealPayment:
-    """`payment.payments.Payments`, with its records. A state is the content of its tables."""
+    """Adapts `payment.payments.Payments` and its participant records. Its state is the content of its tables."""
 
     def __init__(self, resource: Resource) -> None:
         self._resource = resource
-        self._core = PaymentCore(_LUCK)
+        self._core = PaymentCore(_GATEWAY)
         self._database = self._core.journal.database
 
     def initial(self) -> Tables:
@@ -164,7 +164,7 @@ class RealPayment:
     def step(self, state: Tables, message: ToParticipant) -> tuple[Tables, Vote | Acknowledgement | None]:
         if isinstance(message, LostDisk):
             return self.initial(), None
-        self._put_back(state)
+        self._restore(state)
         answer: Vote | Acknowledgement | None = None
         match message:
             case SendPrepare(_, attempt):
@@ -179,7 +179,7 @@ class RealPayment:
         return (records, payments), None if answer is None else _plain_answer(answer)
 
     def standings(self, state: Tables) -> tuple[Standing, ...]:
-        self._put_back(state)
+        self._restore(state)
         return tuple(
             _standing(
                 self._core.records.get(order_id),
@@ -189,14 +189,14 @@ class RealPayment:
             for order_id in self._resource.order_ids
         )
 
-    def _put_back(self, state: Tables) -> None:
+    def _restore(self, state: Tables) -> None:
         for name, rows in zip(_TABLES, state, strict=True):
             self._database.execute(f"DELETE FROM {name}")
             self._database.executemany(f"INSERT INTO {name} VALUES (?, ?, ?)", rows)
 
 
 class RealLog:
-    """`utils.two_phase_commit.decision_log`. A state is the machine's snapshot."""
+    """Adapts `utils.two_phase_commit.decision_log`. Its state is its snapshot."""
 
     def initial(self) -> bytes:
         return DecisionLog().snapshot()
@@ -219,8 +219,8 @@ class RealLog:
         log.apply(1, encode_log((RecordFinished(order_id),)))
         return log.snapshot()
 
-    def resolve(self, state: bytes, attempt: Attempt, epoch: int, *, was_given_up: bool) -> ResolutionKind:
-        return resolve(attempt, epoch=epoch, log=_log(state), was_given_up=was_given_up).kind
+    def resolve(self, state: bytes, attempt: Attempt, epoch: int, *, was_abandoned: bool) -> ResolutionKind:
+        return resolve(attempt, epoch=epoch, log=_log(state), was_abandoned=was_abandoned).kind
 
 
 def real_parts(database: Resource, payment: Resource) -> Parts:
@@ -236,7 +236,7 @@ def _frozen(value: Any) -> Hashable:
     return None, value
 
 
-def _put_back(state: Any, known: OrderDecision | None) -> Coordinator:
+def _restore(state: Any, known: OrderDecision | None) -> Coordinator:
     coordinator = Coordinator.__new__(Coordinator)
     for name, (kind, value) in state:
         setattr(coordinator, name, value if kind is None else kind(value))
@@ -255,11 +255,11 @@ def _log(state: bytes) -> DecisionLog:
 
 
 def _plain_answer(answer: Vote | Acknowledgement) -> Vote | Acknowledgement:
-    """Without texts for people, and with a confirmation code that says whose it is."""
+    """Strips the human-readable messages, and replaces the confirmation code with one that names its attempt."""
     if isinstance(answer, Vote):
         reasons = tuple(Reason(reason.code, "") for reason in answer.reasons)
         return msgspec.structs.replace(answer, reasons=reasons)
     if not answer.confirmation_code:
         return answer
-    assert answer.confirmation_code == _LUCK.confirmation_code(answer.attempt)
+    assert answer.confirmation_code == _GATEWAY.confirmation_code(answer.attempt)
     return msgspec.structs.replace(answer, confirmation_code=code_of(answer.attempt))

@@ -1,31 +1,31 @@
-"""What the explorer leaves out, and why that hides nothing."""
+"""State-space reduction: what the explorer skips, and why that hides no behaviour."""
 
+from tests.model.messages import Acknowledged, Ask, Finished, HandOut, LostDisk, PowerCut
 from tests.model.state import State, bits_of
-from tests.model.words import Acknowledged, Ask, Finished, HandOut, LostDisk, PowerCut
 from tests.model.world import World
 from utils.two_phase_commit.actions import SendPrepare
 from utils.two_phase_commit.messages import Attempt
 
 
 class Reduction:
-    """Not for worlds in which a participant can lose what is durable: there, what is spent may matter again."""
+    """Unsound if a participant can lose durable state, because an obsolete message may then have an effect again."""
 
     def __init__(self, world: World) -> None:
         self._world = world
-        # How many messages are sorted: acknowledgements, and by whose state says whether a message is still of use.
+        # Messages are classified once: as acknowledgements, and by the node whose state makes them obsolete.
         self._sorted = 0
         self._acknowledgements = 0
         self._matter_to: dict[str | int, int] = {}
-        # By leaders and acknowledgements: the leaders, once they have heard them.
-        self._heard: dict[tuple[tuple[int, ...], int], tuple[int, ...]] = {}
-        # By messages, the state that they matter to, and leaders: those that are of use.
+        # Caches the leaders' states after they have received a set of acknowledgements.
+        self._acknowledged: dict[tuple[tuple[int, ...], int], tuple[int, ...]] = {}
+        # Caches which messages can still have an effect, by messages, reader, reader's state and leaders.
         self._live: dict[tuple[int, str | int, int, tuple[int, ...]], int] = {}
 
     def reduced(self, state: State) -> State:
-        """As good as `state` for everything that may follow."""
+        """Returns a state with the same possible futures as `state`."""
         for message in range(self._sorted, state.messages.bit_length()):
             self._sort(message)
-        return self._without_spent(self._after_acknowledgements(state))
+        return self._without_obsolete(self._after_acknowledgements(state))
 
     def _sort(self, message: int) -> None:
         content = self._world.message(message)
@@ -36,30 +36,29 @@ class Reduction:
         self._sorted += 1
 
     def _after_acknowledgements(self, state: State) -> State:
-        """With every acknowledgement heard that makes its leader neither say anything nor forgo anything.
+        """Delivers every acknowledgement that makes its leader send nothing and disables no other step.
 
-        That is the first one of a decision, and the log's of a finished order.
-
-        Such a step is seen by nobody and hinders no other, so nothing is lost by taking it at once.
+        These are the first acknowledgement of a decision, and the log's confirmation of a fully acknowledged order.
+        Such a step is invisible and independent of all others, so taking it immediately loses no behaviour.
         """
         key = (state.leaders, state.messages & self._acknowledgements)
-        if (leaders := self._heard.get(key)) is None:
+        if (leaders := self._acknowledged.get(key)) is None:
             leaders = state.leaders
             for message in bits_of(key[1]):
                 for at, leader in enumerate(leaders):
                     number, sent, fault = self._world.outcome("leader", leader, message)
                     if number != leader and not sent and fault is None:
                         leaders = (*leaders[:at], number, *leaders[at + 1 :])
-            self._heard[key] = leaders
+            self._acknowledged[key] = leaders
         return state._replace(leaders=leaders)
 
-    def _without_spent(self, state: State) -> State:
-        """Without the messages that nobody will ever make anything of.
+    def _without_obsolete(self, state: State) -> State:
+        """Drops the messages that can never have an effect again.
 
-        To lose a message is always possible, so this can hide behaviour, but not invent it. It hides none: a message is
-        spent only when no node would change by it or by what is answered to it, and that stays so. A coordinator never
-        returns to an earlier attempt or step, a participant's fence never falls, and whoever needs an answer later asks
-        for it again. Only a busy participant and a question in doubt can find another answer later.
+        Message loss is always allowed, so this cannot invent behaviour. It hides none either: a message is obsolete
+        only if neither it nor its response would change any node, and that is permanent. A coordinator never returns to
+        an earlier attempt or step, a participant's highest attempt never decreases, and a node that needs a response
+        later asks again. Only a busy Prepare and an in-doubt inquiry can get a different response later.
         """
         live = 0
         for reader, theirs in self._matter_to.items():
@@ -93,7 +92,7 @@ class Reduction:
         number, sent, fault = self._world.outcome(actor, node, message)
         if number != node or fault is not None:
             return True
-        # That a participant is in doubt is known from its own state; and leaders only answer by changing.
+        # An inquiry follows from the participant's own state, and a leader sends messages only when its state changes.
         return actor != "leader" and any(
             not isinstance(self._world.message(answer), Ask) and self._is_live(state, answer)
             for answer in bits_of(sent)

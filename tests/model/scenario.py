@@ -1,25 +1,25 @@
-"""What is explored: how many leaders, orders and attempts, and which faults beside those of the network."""
+"""The bounds of an exploration: the numbers of leaders, orders and attempts, and the non-network faults."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True)
 class Scenario:
-    """What is explored. `attempts`: how many each leader may start, by order."""
+    """`attempts` gives, for each order, how many attempts each leader may start."""
 
     name: str
     leaders: int = 2
     attempts: tuple[int, ...] = (2,)
-    # Orders, by number, that payment declines; all others it accepts.
+    # The numbers of the orders that payment declines. It authorises all others.
     declined: tuple[int, ...] = ()
     has_power_cuts: bool = False
     has_lost_disk: bool = False
     copies: int = 1
-    # How many deposed leaders go on, for as long as the explorer likes; of others only the messages live on.
+    # How many deposed leaders may keep running indefinitely. The others stop, but their messages stay in the network.
     deposed_max: int = 2
-    # Leaders by Bully, whose log is fenced by an epoch; else by Raft.
+    # Whether leaders are elected by Bully, with an epoch that fences the log, instead of by Raft.
     by_bully: bool = False
-    # Of what is too big to be explored to its end.
+    # The state limit for a scenario that is too large to explore completely.
     states_max: int | None = None
 
     @property

@@ -1,4 +1,4 @@
-"""What is explored, and where each rule is missed first."""
+"""The scenarios to explore, and for each rule the scenario that fails without it."""
 
 from dataclasses import dataclass, replace
 
@@ -29,58 +29,58 @@ BULLY = Scenario("bully-2x1", attempts=(1,), by_bully=True)
 BULLY_DECLINED = Scenario("bully-2x1-declined", attempts=(1,), declined=(1,), by_bully=True)
 BULLY_TWICE = Scenario("bully-2x2", by_bully=True)
 
-# Named by leaders x attempts of each. Those of the first group take seconds, those of the second minutes; what is in
-# neither takes a quarter of an hour or more and gigabytes, and is explored by hand.
+# A name gives leaders x attempts per leader. SHORT scenarios take seconds, and LONG ones take minutes. The rest need at
+# least a quarter of an hour and gigabytes of memory, and are run manually.
 SHORT = (ONE_LEADER, TWO_LEADERS, DECLINED, POWER_CUTS, LOST_DISK, LAST_COPY, LAST_COPY_DECLINED, BULLY, BULLY_DECLINED)
 LONG = (TWO_BY_TWO, DECLINED_TWICE, THREE_LEADERS, TWO_OF_THREE, LAST_COPY_TWICE, BULLY_TWICE)
 SCENARIOS = {scenario.name: scenario for scenario in (*SHORT, *LONG, LOST_DISK_TWICE, THREE_LEADERS_WHOLE)}
 
 
 @dataclass(frozen=True)
-class Missed:
-    """Where a rule is missed first. `also`: what else has to be away for that, if the rule is a second wall."""
+class Violation:
+    """How the protocol fails without a rule. For a redundant rule, `also` lists the rules to disable with it."""
 
     scenario: Scenario
-    # Which one is broken then.
-    promise: str
+    # The guarantee that is violated.
+    guarantee: str
     also: frozenset[Rule] = frozenset()
-    # False: what breaks is not yet a promise, but a resource is held that no decision will free.
-    only_promises: bool = True
-    # Whether what breaks is that the order never ends.
-    checks_end: bool = False
+    # False if the violation is an auxiliary invariant, such as a hold that no decision will release.
+    only_guarantees: bool = True
+    # Whether the violation is one of liveness: the order never completes.
+    checks_liveness: bool = False
 
 
-MISSED: dict[Rule, Missed] = {
-    Rule.RECORDED_BEFORE_TOLD: Missed(TWO_LEADERS, "atomic"),
-    Rule.COMPLETE_AFTER_ACKNOWLEDGED: Missed(ONE_LEADER, "says the truth"),
-    Rule.LEADER_APPLIES_ITS_LOG: Missed(TWO_LEADERS, "atomic"),
-    Rule.DECIDED_IS_NOT_TRIED_AGAIN: Missed(TWO_LEADERS, "atomic"),
-    Rule.PROPOSAL_ENDS_WITH_ITS_TERM: Missed(TWO_LEADERS, "atomic"),
-    Rule.FIRST_DECISION_WINS: Missed(DECLINED, "one decision", frozenset({Rule.PROPOSAL_ENDS_WITH_ITS_TERM})),
-    Rule.UNKNOWN_IS_REPEATED: Missed(ONE_LEADER, "atomic"),
-    Rule.TRANSIENT_NEVER_REJECTS: Missed(ONE_LEADER, "says the truth"),
-    Rule.COMMIT_NEEDS_ALL_VOTES: Missed(ONE_LEADER, "atomic"),
-    Rule.VOTES_COUNT_FOR_THEIR_ATTEMPT: Missed(ONE_LEADER, "atomic"),
-    Rule.NUMBER_IS_USED_ONCE: Missed(ONE_LEADER, "atomic"),
-    Rule.VOTES_ARE_DURABLE: Missed(POWER_CUTS, "atomic"),
-    Rule.HOLDS_HAVE_NO_TIMER: Missed(POWER_CUTS, "atomic"),
-    Rule.BUSY_IS_NO_NO: Missed(LAST_COPY, "says the truth"),
-    Rule.LOWER_PREPARE_IS_REFUSED: Missed(ONE_LEADER, "atomic"),
-    Rule.HIGHER_PREPARE_RELEASES: Missed(ONE_LEADER, "nothing leaks", only_promises=False),
-    Rule.SAME_PREPARE_SAME_ANSWER: Missed(ONE_LEADER, "atomic"),
-    Rule.ATTEMPTS_COMPARE_AS_NUMBERS: Missed(TWO_LEADERS, "atomic"),
-    Rule.ABORT_STOPS_AT_ITS_ATTEMPT: Missed(ONE_LEADER, "atomic"),
-    Rule.ABORT_LEAVES_A_MARK: Missed(DECLINED, "nothing leaks"),
-    Rule.ABORT_SPARES_A_COMMIT: Missed(TWO_LEADERS, "committed for ever"),
-    Rule.COMMIT_IS_OF_ONE_ATTEMPT: Missed(LOST_DISK_TWICE, "one decision"),
-    Rule.UNPREPARED_COMMIT_IS_AN_ALARM: Missed(LOST_DISK, "no false acknowledgement"),
-    Rule.COMMITTED_IS_REMEMBERED: Missed(ONE_LEADER, "every order ends", checks_end=True),
-    Rule.OWN_EPOCH_IS_UNDECIDED: Missed(ONE_LEADER, "atomic"),
-    Rule.LATER_EPOCH_IS_NOT_ANSWERED: Missed(TWO_LEADERS, "atomic"),
-    Rule.ONLY_A_READY_LEADER_ANSWERS: Missed(TWO_LEADERS, "atomic"),
-    Rule.EPOCH_IS_OF_ONE_LEADER: Missed(BULLY, "atomic"),
-    Rule.EPOCH_IS_CHECKED_AS_WRITTEN: Missed(BULLY, "atomic"),
-    Rule.READ_AFTER_RAISE: Missed(BULLY, "atomic"),
+VIOLATIONS: dict[Rule, Violation] = {
+    Rule.RECORDED_BEFORE_TOLD: Violation(TWO_LEADERS, "atomic"),
+    Rule.COMPLETE_AFTER_ACKNOWLEDGED: Violation(ONE_LEADER, "truthful result"),
+    Rule.LEADER_APPLIES_ITS_LOG: Violation(TWO_LEADERS, "atomic"),
+    Rule.DECIDED_IS_NOT_TRIED_AGAIN: Violation(TWO_LEADERS, "atomic"),
+    Rule.PROPOSAL_ENDS_WITH_ITS_TERM: Violation(TWO_LEADERS, "atomic"),
+    Rule.FIRST_DECISION_WINS: Violation(DECLINED, "one decision", frozenset({Rule.PROPOSAL_ENDS_WITH_ITS_TERM})),
+    Rule.UNKNOWN_IS_REPEATED: Violation(ONE_LEADER, "atomic"),
+    Rule.TRANSIENT_NEVER_REJECTS: Violation(ONE_LEADER, "truthful result"),
+    Rule.COMMIT_NEEDS_ALL_VOTES: Violation(ONE_LEADER, "atomic"),
+    Rule.VOTES_COUNT_FOR_THEIR_ATTEMPT: Violation(ONE_LEADER, "atomic"),
+    Rule.NUMBER_IS_USED_ONCE: Violation(ONE_LEADER, "atomic"),
+    Rule.VOTES_ARE_DURABLE: Violation(POWER_CUTS, "atomic"),
+    Rule.HOLDS_HAVE_NO_TIMER: Violation(POWER_CUTS, "atomic"),
+    Rule.BUSY_IS_NO_NO: Violation(LAST_COPY, "truthful result"),
+    Rule.LOWER_PREPARE_IS_REFUSED: Violation(ONE_LEADER, "atomic"),
+    Rule.HIGHER_PREPARE_RELEASES: Violation(ONE_LEADER, "nothing leaks", only_guarantees=False),
+    Rule.SAME_PREPARE_SAME_ANSWER: Violation(ONE_LEADER, "atomic"),
+    Rule.ATTEMPTS_COMPARE_AS_NUMBERS: Violation(TWO_LEADERS, "atomic"),
+    Rule.ABORT_STOPS_AT_ITS_ATTEMPT: Violation(ONE_LEADER, "atomic"),
+    Rule.ABORT_LEAVES_A_MARK: Violation(DECLINED, "nothing leaks"),
+    Rule.ABORT_SPARES_A_COMMIT: Violation(TWO_LEADERS, "commit is final"),
+    Rule.COMMIT_IS_OF_ONE_ATTEMPT: Violation(LOST_DISK_TWICE, "one decision"),
+    Rule.UNPREPARED_COMMIT_IS_AN_ALARM: Violation(LOST_DISK, "no false acknowledgement"),
+    Rule.COMMITTED_IS_REMEMBERED: Violation(ONE_LEADER, "every order completes", checks_liveness=True),
+    Rule.OWN_EPOCH_IS_UNDECIDED: Violation(ONE_LEADER, "atomic"),
+    Rule.LATER_EPOCH_IS_NOT_ANSWERED: Violation(TWO_LEADERS, "atomic"),
+    Rule.ONLY_A_READY_LEADER_ANSWERS: Violation(TWO_LEADERS, "atomic"),
+    Rule.EPOCH_IS_OF_ONE_LEADER: Violation(BULLY, "atomic"),
+    Rule.EPOCH_IS_CHECKED_AS_WRITTEN: Violation(BULLY, "atomic"),
+    Rule.READ_AFTER_RAISE: Violation(BULLY, "atomic"),
 }
 
 
@@ -89,29 +89,29 @@ def world_of(
     *,
     with_code: bool = False,
     without: frozenset[Rule] = frozenset(),
-    only_promises: bool = False,
+    only_guarantees: bool = False,
 ) -> World:
-    """Of the model's nodes, or of the code and the model in lockstep."""
+    """Builds a world from the model's nodes, or from the real code and the model in lockstep."""
     database, payment = resources(scenario.order_ids, scenario.copies, scenario.declined_ids)
     parts = lockstep_parts(database, payment) if with_code else model_parts(database, payment, without)
     if scenario.by_bully:
         parts = replace(
             parts, log=Lockstep(RealFencedLog(), ModelFencedLog()) if with_code else ModelFencedLog(without)
         )
-        return BullyWorld(scenario, parts, without, only_promises=only_promises)
-    return World(scenario, parts, without, only_promises=only_promises)
+        return BullyWorld(scenario, parts, without, only_guarantees=only_guarantees)
+    return World(scenario, parts, without, only_guarantees=only_guarantees)
 
 
 def explore(scenario: Scenario, *, with_code: bool = True, progress: Progress | None = None) -> Explored:
-    """The design as it is written."""
-    # After a lost disk a message can matter again that was spent before.
+    """Explores the scenario with all rules enabled."""
+    # After a lost disk, an obsolete message can have an effect again, so the reduction is unsound.
     world = world_of(scenario, with_code=with_code)
     return Explorer(world, reduces=not scenario.has_lost_disk, progress=progress).run()
 
 
 def explore_without(rule: Rule) -> Explored:
-    """The model as it would be if the rule did not hold."""
-    missed = MISSED[rule]
-    world = world_of(missed.scenario, without=missed.also | {rule}, only_promises=missed.only_promises)
-    reduces = not missed.scenario.has_lost_disk
-    return Explorer(world, reduces=reduces, checks_end=missed.checks_end).run()
+    """Explores the model with `rule` disabled."""
+    violation = VIOLATIONS[rule]
+    world = world_of(violation.scenario, without=violation.also | {rule}, only_guarantees=violation.only_guarantees)
+    reduces = not violation.scenario.has_lost_disk
+    return Explorer(world, reduces=reduces, checks_liveness=violation.checks_liveness).run()

@@ -1,30 +1,30 @@
-"""A state of the world as a few numbers, each of which stands for the state of a node or for a message."""
+"""A compact world state, in which node states and messages are interned as integers."""
 
 from collections.abc import Hashable, Iterator
 from typing import Any, NamedTuple
 
 
 class State(NamedTuple):
-    """By number. `leaders`: in the order of their epochs; the last one is the only one whose proposals count."""
+    """Interned node states. `leaders` is sorted by epoch, and only the last leader's proposals can commit."""
 
     log: int
     queue: int
     database: int
     payment: int
     leaders: tuple[int, ...]
-    # A set of messages, as bits.
+    # The messages in the network, as a bit set.
     messages: int
 
 
 class Step(NamedTuple):
-    """`actor`: a participant, `log`, `queue`, a step of an election, or a leader's epoch. `message`: its number."""
+    """`actor` is a participant, `log`, `queue`, an election step or a leader's epoch. `message` is interned."""
 
     actor: str | int
     message: int
 
 
 class Numbers:
-    """Gives equal values the same number."""
+    """Interns values: equal values get the same number."""
 
     def __init__(self) -> None:
         self.values: list[Any] = []
@@ -38,7 +38,7 @@ class Numbers:
 
 
 def bits_of(bits: int) -> Iterator[int]:
-    """The numbers in a set of numbers."""
+    """Yields the indexes of the set bits."""
     while bits:
         bit = bits & -bits
         bits ^= bit

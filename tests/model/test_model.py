@@ -1,4 +1,4 @@
-"""The slice of the model that every run of the suite explores, with the project's own code in lockstep."""
+"""Model-checks the order protocol, with the real code running in lockstep with the model."""
 
 from collections.abc import Callable
 
@@ -11,10 +11,10 @@ from tests.model.scenario import Scenario
 from tests.model.scenarios import (
     BULLY,
     LONG,
-    MISSED,
     ONE_LEADER,
     SHORT,
     TWO_LEADERS,
+    VIOLATIONS,
     explore,
     explore_without,
     world_of,
@@ -24,10 +24,10 @@ from utils.two_phase_commit.coordinator import Coordinator
 from utils.two_phase_commit.messages import Attempt, Decision, Vote
 from utils.two_phase_commit.participant import ParticipantCore
 
-# The longest of these computes for half a minute on a free core, and for several minutes on a slow and busy one.
+# The longest test takes half a minute on an idle core, and several minutes on a slow, busy one.
 pytestmark = pytest.mark.timeout(900)
 
-# Three leaders: enough for each of them to take the order, ask, decide and tell.
+# With three leaders, this depth lets each one take the order, prepare, decide and send the decision.
 DEPTH_MIN = 15
 
 
@@ -38,7 +38,7 @@ def expect_no_fault(scenario: Scenario) -> None:
 
 
 @pytest.mark.parametrize("scenario", SHORT, ids=lambda scenario: scenario.name)
-def test_code_and_model_agree_and_keep_the_promises_in_every_state(scenario: Scenario) -> None:
+def test_code_and_model_agree_and_keep_the_guarantees_in_every_state(scenario: Scenario) -> None:
     expect_no_fault(scenario)
 
 
@@ -50,15 +50,15 @@ def test_code_and_model_agree_in_every_state_of_the_long_scenarios(scenario: Sce
 
 
 @pytest.mark.parametrize("rule", Rule)
-def test_a_rule_that_is_taken_away_is_missed(rule: Rule) -> None:
+def test_disabling_a_rule_violates_a_guarantee(rule: Rule) -> None:
     example = explore_without(rule).counter_example
     assert example is not None, RULES[rule]
-    assert example.fault.promise == MISSED[rule].promise, f"\n{example}"
+    assert example.fault.guarantee == VIOLATIONS[rule].guarantee, f"\n{example}"
 
 
-@pytest.mark.parametrize("rule", [rule for rule in Rule if MISSED[rule].also])
+@pytest.mark.parametrize("rule", [rule for rule in Rule if VIOLATIONS[rule].also])
 @pytest.mark.parametrize("scenario", [TWO_LEADERS, ONE_LEADER, BULLY], ids=lambda scenario: scenario.name)
-def test_a_second_wall_is_not_missed_while_the_first_stands(rule: Rule, scenario: Scenario) -> None:
+def test_disabling_only_a_redundant_rule_violates_nothing(rule: Rule, scenario: Scenario) -> None:
     explored = Explorer(world_of(scenario, without=frozenset({rule}))).run()
     assert explored.is_complete
 
@@ -72,7 +72,7 @@ def test_a_second_wall_is_not_missed_while_the_first_stands(rule: Rule, scenario
     ],
     ids=lambda scenario: scenario.name,
 )
-def test_what_the_explorer_leaves_out_hides_no_state(scenario: Scenario) -> None:
+def test_the_reduction_hides_no_state(scenario: Scenario) -> None:
     seen = []
     for reduces in (True, False):
         world = world_of(scenario)
@@ -94,12 +94,12 @@ def lowers_the_fence(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(ParticipantCore, "prepare", trusting)
 
 
-def tells_an_old_rejection_only(patch: pytest.MonkeyPatch) -> None:
+def aborts_only_the_rejected_attempt(patch: pytest.MonkeyPatch) -> None:
     def told(coordinator: Coordinator) -> Decision:
         assert coordinator.decision is not None
         return Decision(coordinator.decision.attempt, coordinator.decision.commit)
 
-    patch.setattr(Coordinator, "_told", told)
+    patch.setattr(Coordinator, "_decision_message", told)
 
 
 MUTANTS = (
@@ -107,16 +107,16 @@ MUTANTS = (
     mutants_commit.an_abort_leaves_no_mark.plant,
     mutants_commit.counts_late_votes.plant,
     lowers_the_fence,
-    tells_an_old_rejection_only,
+    aborts_only_the_rejected_attempt,
 )
 
 
 @pytest.mark.parametrize("plant", MUTANTS, ids=lambda plant: plant.__name__)
-def test_a_bug_planted_in_the_code_is_found(
+def test_the_model_checker_kills_a_mutant_of_the_code(
     plant: Callable[[pytest.MonkeyPatch], None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     plant(monkeypatch)
     example = next(filter(None, (explore(scenario).counter_example for scenario in SHORT)), None)
     assert example is not None
-    # Nor by what has become of a stand-in whose original has other arguments now.
+    # The fault must come from the mutation, not from a patch that no longer matches the original's signature.
     assert not example.fault.what.startswith(("TypeError", "AttributeError", "NameError")), f"\n{example}"

@@ -1,8 +1,8 @@
-"""How a step is told: who does what, and what is sent because of it."""
+"""Formats a step of a trace: which node receives which message, and what it sends in response."""
 
 from collections.abc import Sequence
 
-from tests.model.words import (
+from tests.model.messages import (
     Acknowledged,
     Ask,
     Completed,
@@ -39,12 +39,12 @@ def line(actor: str | int, message: Message | None, sent: Sequence[Message]) -> 
     if message is None:
         return _OF_ELECTIONS.get(actor, f"leader {actor}, deposed, applies the log")
     who = f"leader {actor}" if isinstance(actor, int) else actor
-    # What follows from the rest anyway tells nothing.
+    # Omit the messages that the others imply.
     told = [say(item) for item in sent if not isinstance(item, Silence | Ask | Unknown)]
     return f"{who} <- {say(message)}" + (f"   -> {', '.join(told)}" if told else "")
 
 
-def say(message: Message) -> str:  # noqa: C901 - one line for each word
+def say(message: Message) -> str:  # noqa: C901 - one case per message type
     match message:
         case HandOut(order_id):
             return f"order {_order(order_id)} is handed out"
@@ -55,26 +55,26 @@ def say(message: Message) -> str:  # noqa: C901 - one line for each word
         case Voted(participant, vote):
             return f"{participant}'s vote on {_attempt(vote.attempt)}: {vote.kind}"
         case Silence(attempt):
-            return f"no further answer to Prepare {_attempt(attempt)}"
+            return f"timeout of Prepare {_attempt(attempt)}"
         case TryAgain(attempt):
-            return f"the pause after {_attempt(attempt)}"
+            return f"backoff after {_attempt(attempt)}"
         case Propose(decision):
             return f"proposal {_decision(decision)}"
         case Unknown(decision):
-            return f"no answer to the proposal {_decision(decision)}"
+            return f"timeout of proposal {_decision(decision)}"
         case Recorded(_, decision):
             return f"recorded: {_decision(decision)}"
         case Acknowledged(participant, decision, acknowledgement):
             what = f"{'Commit' if decision.commit else 'Abort'} {_attempt(decision.attempt)}"
-            return f"{participant} {'acknowledges' if acknowledgement.done else 'cannot do'} {what}"
+            return f"{participant} {'acknowledges' if acknowledgement.done else 'cannot apply'} {what}"
         case Complete(order_id, approved):
             return f"Complete {_order(order_id)}, {'approved' if approved else 'rejected'}"
         case Completed(order_id):
             return f"the queue has the result of {_order(order_id)}"
         case RecordAsFinished(order_id):
-            return f"finish {_order(order_id)}"
+            return f"record {_order(order_id)} as fully acknowledged"
         case Finished(order_id):
-            return f"{_order(order_id)} is finished"
+            return f"{_order(order_id)} is fully acknowledged"
         case Ask(participant, attempt):
             return f"{participant}, in doubt, asks about {_attempt(attempt)}"
         case PowerCut():

@@ -1,28 +1,21 @@
-"""All nodes, the network between them and the log under them, as one state; and every step that it can take.
+"""The global state of all nodes, the network and the log, and every transition from it.
 
-The network is a set of messages that stays deliverable: to lose one is never to deliver it, to double one is to deliver
-it again, and order is whatever the explorer chooses. What a dead leader does is nothing, from any moment on; a deposed
-one goes on for as long as the explorer likes.
+The network is a set of messages that stay deliverable. A lost message is never delivered, a duplicate is delivered
+again, and the explorer chooses the order. A leader may stop at any moment, and a deposed one may run indefinitely.
 
-The executors' log is what Raft promises of it: an entry proposed by the leader of an epoch is committed while no later
-leader has its own no-op, or never. Electing the next leader stands for that no-op.
+The executors' log models Raft's guarantee: a leader's proposal is committed before any later leader's no-op, or never.
+The election of the next leader represents that no-op.
 
-States of nodes and messages are numbered as they are met, so that a state of the world is a few small numbers, and a
-node is asked only once what it makes of a message: that is what makes millions of states affordable.
+Node states and messages are interned, so a world state is a few small integers, and each transition of a node is
+computed only once. That makes millions of states affordable.
 """
 
 import itertools
 from collections.abc import Hashable, Iterator
 from typing import Any
 
-from tests.model.nodes import Dead, Leader, Nodes, addressee
-from tests.model.parts import Parts
-from tests.model.promises import Fault, check_world
-from tests.model.rules import Rule
-from tests.model.scenario import Scenario
-from tests.model.state import Numbers, State, Step, bits_of
-from tests.model.trace import line
-from tests.model.words import (
+from tests.model.invariants import Fault, check_world
+from tests.model.messages import (
     DATABASE,
     EPOCHS,
     HEALED_EPOCH,
@@ -37,12 +30,18 @@ from tests.model.words import (
     Standing,
     Unknown,
 )
+from tests.model.nodes import Dead, Leader, Nodes, addressee
+from tests.model.parts import Parts
+from tests.model.rules import Rule
+from tests.model.scenario import Scenario
+from tests.model.state import Numbers, State, Step, bits_of
+from tests.model.trace import line
 from utils.two_phase_commit.actions import (
     RecordAsFinished,
     TryAgain,
 )
 
-# What a node makes of a message: its next state, what it sends, and what is wrong with that.
+# The result of delivering a message: the node's next state, the messages sent, and the violation, if any.
 _Outcome = tuple[int, int, Fault | None]
 
 
@@ -55,13 +54,13 @@ class World:
         parts: Parts,
         without: frozenset[Rule] = frozenset(),
         *,
-        only_promises: bool = False,
+        only_guarantees: bool = False,
     ) -> None:
-        """`only_promises`: a state in which a promise cannot be kept any more passes for as long as it is kept."""
+        """With `only_guarantees`, only violated guarantees are reported, and auxiliary invariants are not checked."""
         self.scenario = scenario
-        self._only_promises = only_promises
+        self._only_guarantees = only_guarantees
         self._parts = parts
-        self._nodes = self.nodes_type(scenario, parts, without, only_promises=only_promises)
+        self._nodes = self.nodes_type(scenario, parts, without, only_guarantees=only_guarantees)
         self._without = without
         self._order_ids = scenario.order_ids
         self._messages = Numbers()
@@ -90,13 +89,13 @@ class World:
         )
 
     def healed(self, state: State) -> State:
-        """A new leader, a network that has forgotten what was late, and everybody else as they are."""
+        """Returns the state with a new leader and without delayed messages. The other nodes are unchanged."""
         leader = self.new_leader(HEALED_EPOCH, self._applied_by_new_leader(state))
         messages = self._bits([HandOut(order_id) for order_id in self._order_ids])
         return state._replace(leaders=(leader,), messages=messages)
 
-    def has_ended(self, state: State) -> bool:
-        """Every order has its result, is finished, and holds nothing."""
+    def is_complete(self, state: State) -> bool:
+        """Returns whether every order has a result, is fully acknowledged, and holds no resources."""
         log = self._states["log"].values[state.log]
         return (
             None not in self._states["queue"].values[state.queue]
@@ -105,7 +104,7 @@ class World:
         )
 
     def check(self, state: State) -> Fault | None:
-        """What of the promises, or of what keeps them, this state breaks."""
+        """Returns the guarantee or auxiliary invariant that this state violates, if any."""
         key = (state.log, state.queue, state.database, state.payment)
         if key not in self._checked:
             log = self._states["log"].values[state.log]
@@ -116,19 +115,19 @@ class World:
                 dict(zip(self._order_ids, self._states["queue"].values[state.queue], strict=True)),
                 {name: dict(zip(self._order_ids, self._standings(name, state), strict=True)) for name in PARTICIPANTS},
                 has_lost_disk=self.scenario.has_lost_disk,
-                only_promises=self._only_promises,
+                only_guarantees=self._only_guarantees,
             )
         return self._checked[key]
 
     def outside(self, state: State) -> tuple[Hashable, ...]:
-        """What the world sees of a state: all but leaders and messages."""
+        """Returns the externally visible part of a state: everything except the leaders and the messages."""
         numbers = {"log": state.log, "queue": state.queue, DATABASE: state.database, PAYMENT: state.payment}
         return tuple(self._states[name].values[number] for name, number in numbers.items())
 
     # Steps.
 
     def steps(self, state: State) -> Iterator[tuple[Step, State, Fault | None]]:
-        """Every step that changes something."""
+        """Yields every step that changes the state or causes a violation."""
         yield from self.election_steps(state)
         remaining = state.messages
         while remaining:
@@ -160,7 +159,7 @@ class World:
         yield from self.catch_up(state)
 
     def healed_steps(self, state: State) -> Iterator[tuple[Step, State, Fault | None]]:
-        """Steps in an order that a healed world may take: answers come before anybody gives up waiting for them."""
+        """Yields the steps of a healed world, in which responses arrive before any timeout."""
         prompt: list[tuple[Step, State, Fault | None]] = []
         patient: list[tuple[Step, State, Fault | None]] = []
         for step, after, fault in self.steps(state):
@@ -171,7 +170,7 @@ class World:
         yield from patient
 
     def describe(self, step: Step, before: State, after: State) -> str:
-        """One line of a trace."""
+        """Formats a step as one line of a trace."""
         sent = after.messages & ~before.messages
         return line(
             step.actor,
@@ -180,7 +179,7 @@ class World:
         )
 
     def after_commit(self, state: State, log: int) -> tuple[int, ...]:
-        """Who leads applies what it commits; its coordinator hears of it by the answer."""
+        """The current leader applies the committed entry. Its coordinator learns of it only from the response."""
         return (*state.leaders[:-1], self._applied(state.leaders[-1], log))
 
     def election_steps(self, state: State) -> Iterator[tuple[Step, State, Fault | None]]:
@@ -191,7 +190,7 @@ class World:
                 yield Step("elect", -1), state._replace(leaders=(*deposed, leader)), None
 
     def _deposed(self, leaders: tuple[int, ...]) -> Iterator[tuple[int, ...]]:
-        """As many of them live on as the scenario allows; whichever they are."""
+        """Yields every choice of deposed leaders that keep running, up to the scenario's limit."""
         dead = self._states["leader"].number(Dead())
         places = range(len(leaders))
         for living in itertools.combinations(places, min(len(leaders), self.scenario.deposed_max)):
@@ -202,7 +201,7 @@ class World:
         return len(state.leaders) < self.scenario.leaders and leader.epoch != HEALED_EPOCH
 
     def catch_up(self, state: State) -> Iterator[tuple[Step, State, Fault | None]]:
-        """A deposed leader's log goes on, as any follower's."""
+        """Yields the steps in which a deposed leader applies the log, as any follower does."""
         for at, leader in enumerate(state.leaders[:-1]):
             if self._states["leader"].values[leader] == Dead():
                 continue
@@ -212,7 +211,7 @@ class World:
                 yield Step(EPOCHS[at], -1), state._replace(leaders=leaders), None
 
     def _reads_the_log(self, leader: int) -> bool:
-        """Whether this leader knows some order's decision not yet: afterwards the log tells it nothing."""
+        """Returns whether this leader still lacks a decision. Once it has them all, the log cannot affect it."""
         value: Leader = self._states["leader"].values[leader]
         return any(self._parts.log.decision(value.log, order_id) is None for order_id in self._order_ids)
 
@@ -231,7 +230,7 @@ class World:
             yield from self._answer_before_ready(state, message)
 
     def _answer_before_ready(self, state: State, message: int) -> Iterator[tuple[Step, State, Fault | None]]:
-        """The next leader is elected, and answers before its no-op is committed."""
+        """Yields the step in which a new leader responds to an inquiry before its no-op is committed."""
         ask = self._messages.values[message]
         if isinstance(ask, Ask) and self.may_elect(state):
             epoch = EPOCHS[len(state.leaders)]
@@ -239,7 +238,7 @@ class World:
             if sent := self._bits(self._nodes.answer(leader, ask)) & ~state.messages:
                 yield Step(epoch, message), state._replace(messages=state.messages | sent), None
 
-    # Numbers, and what they stand for.
+    # Interned states and messages.
 
     def outcome(self, actor: str, state: int, message: int) -> _Outcome:
         key = (actor, state, message)
@@ -265,7 +264,7 @@ class World:
         return self._standings(name, state)[self._order_ids.index(order_id)]
 
     def node_of(self, state: State, reader: str | int) -> int:
-        """The number of the state of the one node that reads its messages; of leaders, there are many."""
+        """Returns the interned state of the node `reader`, or -1 for leaders, of which there are several."""
         match reader:
             case "database":
                 return state.database

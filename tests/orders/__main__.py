@@ -1,4 +1,4 @@
-"""Plants bugs on the way of an order, one at a time, and shows which test kills each."""
+"""Mutation testing of order processing: applies one mutant at a time, and shows which test kills it."""
 
 import argparse
 import sys
@@ -9,7 +9,7 @@ from tests.simulation.mutation import plant_all
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.orders", description=__doc__)
-    parser.add_argument("names", nargs="*", help="of bugs; otherwise all are planted")
+    parser.add_argument("names", nargs="*", help="the mutants to run (default: all)")
     kills = plant_all(MUTANTS, parser.parse_args().names)
     return 0 if all(kill.is_killed for kill in kills) else 1
 

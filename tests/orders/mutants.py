@@ -1,4 +1,4 @@
-"""All bugs that are planted on the way of an order."""
+"""All mutants of the order-processing code."""
 
 from tests.orders import mutants_commit, mutants_queue, mutants_refunds
 from tests.simulation.mutation import bugs_in

@@ -1,4 +1,4 @@
-"""Small wrong changes to what carries an order from the queue to its end. See tests/simulation/mutation.py."""
+"""Mutants of two-phase commit. Each docstring describes the resulting failure. See tests/simulation/mutation.py."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -34,21 +34,21 @@ _LEADERSHIP = "tests/unit/order_executor/test_leadership.py::test_"
 # The coordinator
 
 
-@mutant(killer=f"{_COORDINATOR}nobody_hears_of_a_decision_before_the_log_has_recorded_it")
-def tells_before_it_is_committed(patch: pytest.MonkeyPatch) -> None:
-    """A participant captures, and the next leader finds no decision: presumed abort."""
+@mutant(killer=f"{_COORDINATOR}no_decision_is_sent_before_the_log_has_recorded_it")
+def sends_a_decision_before_it_is_recorded(patch: pytest.MonkeyPatch) -> None:
+    """Payment captures the amount, but the next leader finds no decision and presumes abort."""
     decide = Coordinator._decide
 
     def eager(self: Coordinator) -> list[Action]:
         actions = decide(self)
-        return actions + (self._tell_all(0) if actions and isinstance(actions[0], Propose) else [])
+        return actions + (self._send_decisions(0) if actions and isinstance(actions[0], Propose) else [])
 
     patch.setattr(Coordinator, "_decide", eager)
 
 
-@mutant(killer=f"{_DECISIONS}a_decision_is_delivered_without_end_until_all_acknowledge")
-def ends_with_the_first_acknowledgement(patch: pytest.MonkeyPatch) -> None:
-    """The queue and PostgreSQL have the order as approved before the other participant has taken stock or money."""
+@mutant(killer=f"{_DECISIONS}a_decision_is_resent_until_all_participants_acknowledge")
+def completes_after_the_first_acknowledgement(patch: pytest.MonkeyPatch) -> None:
+    """The order is reported as approved before the other participant has committed."""
     acknowledged = Coordinator.acknowledged
 
     def eager(self: Coordinator, action: SendDecision, answer: Acknowledgement) -> list[Action]:
@@ -59,21 +59,21 @@ def ends_with_the_first_acknowledgement(patch: pytest.MonkeyPatch) -> None:
 
 
 @mutant(killer=f"{_DECISIONS}an_unknown_outcome_repeats_the_same_proposal_and_nothing_else")
-def gives_up_what_it_has_proposed(patch: pytest.MonkeyPatch) -> None:
-    """The COMMIT of unknown outcome is committed after all, and the attempt was aborted."""
+def abandons_a_proposed_attempt(patch: pytest.MonkeyPatch) -> None:
+    """The attempt is aborted, but its COMMIT proposal, whose outcome was unknown, is recorded after all."""
     failed = Coordinator.failed
 
     def impatient(self: Coordinator, action: Any) -> list[Action]:
         if isinstance(action, Propose) and self.state is AttemptState.COMMITTING:
-            return self._give_up([VoteKind.COMMIT, VoteKind.COMMIT])
+            return self._abandon([VoteKind.COMMIT, VoteKind.COMMIT])
         return failed(self, action)
 
     patch.setattr(Coordinator, "failed", impatient)
 
 
-@mutant(killer=f"{_COORDINATOR}late_and_doubled_votes_mean_nothing")
+@mutant(killer=f"{_COORDINATOR}late_and_duplicate_votes_are_ignored")
 def counts_late_votes(patch: pytest.MonkeyPatch) -> None:
-    """A vote for an attempt that was given up stands for one that holds nothing."""
+    """A vote for an abandoned attempt is counted for the current one, which holds no resources."""
     voted = Coordinator.voted
 
     def trusting(self: Coordinator, participant: str, vote: Vote) -> list[Action]:
@@ -82,21 +82,21 @@ def counts_late_votes(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Coordinator, "voted", trusting)
 
 
-@mutant(killer=f"{_COORDINATOR}what_is_no_vote_never_rejects_but_gives_the_attempt_up")
-def rejects_for_our_own_fault(patch: pytest.MonkeyPatch) -> None:
-    """A customer hears "rejected" because a service of ours was away."""
+@mutant(killer=f"{_COORDINATOR}a_response_that_is_not_a_vote_abandons_the_attempt_and_never_rejects")
+def rejects_on_a_transient_fault(patch: pytest.MonkeyPatch) -> None:
+    """A customer's order is rejected because one of our services was unavailable."""
 
     def harsh(self: Coordinator, kinds: Sequence[VoteKind | None]) -> list[Action]:
         self.state = AttemptState.ABORTING
         self.decision = OrderDecision(self.attempt, self._position, commit=False)
         return [Propose(self.decision)]
 
-    patch.setattr(Coordinator, "_give_up", harsh)
+    patch.setattr(Coordinator, "_abandon", harsh)
 
 
-@mutant(killer=f"{_DECISIONS}what_the_log_answers_is_the_decision_whoever_proposed_it")
-def believes_itself_and_not_the_log(patch: pytest.MonkeyPatch) -> None:
-    """Two leaders decide differently, and each tells its own."""
+@mutant(killer=f"{_DECISIONS}the_recorded_decision_wins_whichever_leader_proposed_it")
+def ignores_the_recorded_decision(patch: pytest.MonkeyPatch) -> None:
+    """Two leaders decide differently, and each delivers its own decision."""
     recorded = Coordinator.recorded
 
     def stubborn(self: Coordinator, decision: OrderDecision) -> list[Action]:
@@ -105,9 +105,9 @@ def believes_itself_and_not_the_log(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Coordinator, "recorded", stubborn)
 
 
-@mutant(killer=f"{_DECISIONS}a_decision_is_delivered_without_end_until_all_acknowledge")
+@mutant(killer=f"{_DECISIONS}a_decision_is_resent_until_all_participants_acknowledge")
 def delivers_a_decision_three_times(patch: pytest.MonkeyPatch) -> None:
-    """A participant that is down for longer stays prepared for ever."""
+    """A participant that is down for more than three tries stays prepared forever."""
     failed = Coordinator.failed
 
     def tired(self: Coordinator, action: Any) -> list[Action]:
@@ -116,9 +116,9 @@ def delivers_a_decision_three_times(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Coordinator, "failed", tired)
 
 
-@mutant(killer=f"{_DECISIONS}what_is_not_done_is_an_alarm_and_no_acknowledgement")
-def takes_a_complaint_for_an_acknowledgement(patch: pytest.MonkeyPatch) -> None:
-    """A participant that never prepared is said to have committed."""
+@mutant(killer=f"{_DECISIONS}a_negative_acknowledgement_raises_an_alarm_and_does_not_count")
+def counts_a_negative_acknowledgement(patch: pytest.MonkeyPatch) -> None:
+    """A participant that never prepared is counted as having committed."""
     acknowledged = Coordinator.acknowledged
 
     def polite(self: Coordinator, action: SendDecision, answer: Acknowledgement) -> list[Action]:
@@ -131,9 +131,9 @@ def takes_a_complaint_for_an_acknowledgement(patch: pytest.MonkeyPatch) -> None:
 # The decision log
 
 
-@mutant(killer=f"{_LOG}the_first_decision_wins_and_answers_later_proposals")
+@mutant(killer=f"{_LOG}the_first_decision_wins_and_is_returned_to_later_proposals")
 def the_last_decision_wins(patch: pytest.MonkeyPatch) -> None:
-    """A REJECT after the COMMIT that participants have carried out."""
+    """A REJECT overwrites a COMMIT that the participants have already applied."""
     record = DecisionLog.record
 
     def forgetful(self: DecisionLog, command: Any) -> Any:
@@ -144,20 +144,20 @@ def the_last_decision_wins(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(DecisionLog, "record", forgetful)
 
 
-@mutant(killer=f"{_LOG}an_attempt_of_our_own_is_undecided_until_it_is_given_up")
+@mutant(killer=f"{_LOG}an_attempt_of_the_current_epoch_is_undecided_until_it_is_abandoned")
 def presumes_abort_of_its_own_epoch(patch: pytest.MonkeyPatch) -> None:
-    """A participant asks between its vote and the COMMIT, and rolls back what is about to be committed."""
+    """A participant that asks between its vote and the COMMIT rolls back an attempt that then commits."""
     resolution = decision_log._resolution
 
-    def hasty(attempt: Any, epoch: int, decision: Any, was_given_up: bool) -> ResolutionKind:
+    def hasty(attempt: Any, epoch: int, decision: Any, was_abandoned: bool) -> ResolutionKind:
         return resolution(attempt, epoch, decision, True)
 
     patch.setattr(decision_log, "_resolution", hasty)
 
 
-@mutant(killer=f"{_LOG}what_is_finished_below_a_position_is_forgotten_and_stays_finished")
-def finishes_what_is_not_finished(patch: pytest.MonkeyPatch) -> None:
-    """A decision is forgotten before every participant has carried it out."""
+@mutant(killer=f"{_LOG}decisions_below_the_watermark_are_evicted_and_cannot_be_recorded_again")
+def evicts_unacknowledged_decisions(patch: pytest.MonkeyPatch) -> None:
+    """A decision is garbage-collected before every participant has applied it."""
     patch.setattr(DecisionLog, "all_finished_below", lambda self, ended_below: ended_below)
 
 
@@ -166,7 +166,7 @@ def finishes_what_is_not_finished(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PARTICIPANT}abort_leaves_a_mark_so_that_a_late_prepare_is_refused")
 def an_abort_leaves_no_mark(patch: pytest.MonkeyPatch) -> None:
-    """A Prepare that comes late holds stock for an attempt which nobody will ever end."""
+    """A late Prepare reserves stock for an attempt that no coordinator will ever decide."""
     abort = ParticipantCore._abort
 
     def forgetful(self: ParticipantCore[Any], record: Record[Any] | None, decision: Decision) -> Any:
@@ -178,7 +178,7 @@ def an_abort_leaves_no_mark(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PARTICIPANT}abort_of_an_older_attempt_leaves_the_newer_one")
 def an_abort_is_not_fenced(patch: pytest.MonkeyPatch) -> None:
-    """The late Abort of a given-up attempt takes the copies of the one that is about to be committed."""
+    """The late Abort of an abandoned attempt releases the copies of the attempt that is about to commit."""
     abort = ParticipantCore._abort
 
     def unfenced(self: ParticipantCore[Any], record: Record[Any] | None, decision: Decision) -> Any:
@@ -191,11 +191,11 @@ def an_abort_is_not_fenced(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DATABASE}abort_gives_the_copies_back")
 def a_hold_is_never_released(patch: pytest.MonkeyPatch) -> None:
-    """The copies of a rejected order are sold to nobody."""
+    """The copies of a rejected order stay reserved and can never be sold."""
     patch.setattr(Keyspace, "release", lambda self, attempt, work: None)
 
 
-@mutant(killer=f"{_PARTICIPANT}an_unknown_order_that_is_not_finished_is_an_alarm_still")
+@mutant(killer=f"{_PARTICIPANT}a_commit_of_an_unknown_order_above_the_watermark_raises_an_alarm")
 def a_commit_needs_no_prepare(patch: pytest.MonkeyPatch) -> None:
     """A Commit of an attempt that holds nothing is acknowledged."""
     patch.setattr(
@@ -203,9 +203,9 @@ def a_commit_needs_no_prepare(patch: pytest.MonkeyPatch) -> None:
     )
 
 
-@mutant(killer=f"{_PARTICIPANT}a_no_is_the_same_for_ever_and_holds_nothing")
-def a_no_is_thought_over(patch: pytest.MonkeyPatch) -> None:
-    """The same Prepare again is asked of the business again: one attempt gets two votes."""
+@mutant(killer=f"{_PARTICIPANT}an_abort_vote_is_final_and_holds_nothing")
+def an_abort_vote_is_not_final(patch: pytest.MonkeyPatch) -> None:
+    """A duplicate Prepare reaches the resource manager again, so one attempt can get two different votes."""
     vote = ParticipantCore._vote
 
     def fickle(self: ParticipantCore[Any], record: Record[Any] | None, *rest: Any) -> Any:
@@ -215,8 +215,8 @@ def a_no_is_thought_over(patch: pytest.MonkeyPatch) -> None:
 
 
 @mutant(killer=f"{_DATABASE}no_only_if_no_undecided_order_could_free_the_copies")
-def no_stock_though_it_may_come_back(patch: pytest.MonkeyPatch) -> None:
-    """The last copy is reserved by an order that is then declined, and the competitor was told No."""
+def votes_abort_instead_of_busy(patch: pytest.MonkeyPatch) -> None:
+    """An order is rejected as out of stock, although the order that holds the last copy is later declined."""
     hold = Keyspace.hold
 
     def pessimistic(self: Keyspace, attempt: Any, work: dict[str, int]) -> HoldResult:
@@ -228,38 +228,38 @@ def no_stock_though_it_may_come_back(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DATABASE}a_restored_database_goes_on_where_the_other_was")
 def a_snapshot_without_remembered_requests(patch: pytest.MonkeyPatch) -> None:
-    """A repeated DecrementStock takes twice, on a node that was restored in between."""
+    """A retried DecrementStock is applied twice on a node that was restored from a snapshot in between."""
     patch.setattr(RememberedRequests, "__init__", lambda self, clients: setattr(self, "clients", {}))
 
 
-@mutant(killer=f"{_JOURNAL}a_vote_leaves_only_once_it_is_on_the_disk")
-def a_participant_answers_before_its_disk(patch: pytest.MonkeyPatch) -> None:
-    """A vote that a power cut takes back."""
+@mutant(killer=f"{_JOURNAL}a_vote_is_sent_only_once_it_is_durable")
+def responds_before_the_vote_is_durable(patch: pytest.MonkeyPatch) -> None:
+    """A vote is sent before it is durable, so a power failure can undo it."""
 
-    def lazy(self: JournalledParticipant[Any], questions: Sequence[Any]) -> list[Any]:
+    def lazy(self: JournalledParticipant[Any], requests: Sequence[Any]) -> list[Any]:
         self._journal.database.execute("BEGIN")
-        answers = [question() for question in questions]
+        answers = [request() for request in requests]
         self._journal.database.execute("ROLLBACK")
         return answers
 
-    patch.setattr(JournalledParticipant, "_answer_at_once", lazy)
+    patch.setattr(JournalledParticipant, "_run_in_transaction", lazy)
 
 
-@mutant(killer=f"{_PAYMENT}a_new_attempt_has_the_same_luck")
-def the_luck_of_each_attempt_is_another(patch: pytest.MonkeyPatch) -> None:
-    """A vote is not keepable: the second attempt of an order is declined where the first was authorised."""
+@mutant(killer=f"{_PAYMENT}a_new_attempt_has_the_same_outcome")
+def the_gateway_decides_each_attempt_anew(patch: pytest.MonkeyPatch) -> None:
+    """The gateway declines the second attempt of an order whose first attempt it authorised."""
     hold = Payments.hold
 
     def fickle(self: Payments, attempt: Any, work: Any) -> HoldResult:
-        self._luck = SimulatedGateway(f"{self._luck.seed}{attempt.number}", 0.5, 0.5)
+        self._gateway = SimulatedGateway(f"{self._gateway.seed}{attempt.number}", 0.5, 0.5)
         return hold(self, attempt, work)
 
     patch.setattr(Payments, "hold", fickle)
 
 
 @mutant(killer=f"{_DATABASE}a_restored_database_goes_on_where_the_other_was")
-def the_fence_does_not_restore(patch: pytest.MonkeyPatch) -> None:
-    """A restarted database has forgotten which orders it has committed."""
+def a_snapshot_loses_the_participant_records(patch: pytest.MonkeyPatch) -> None:
+    """A restarted database loses its record of the orders that it has committed."""
     restore = DatabaseMachine.restore
 
     def forgetful(self: DatabaseMachine, snapshot: bytes) -> None:
@@ -272,8 +272,8 @@ def the_fence_does_not_restore(patch: pytest.MonkeyPatch) -> None:
 # The executor
 
 
-@mutant(killer=f"{_LEADERSHIP}undecided_orders_are_bounded_and_held_ones_are_named")
-def does_not_say_what_it_holds(patch: pytest.MonkeyPatch) -> None:
+@mutant(killer=f"{_LEADERSHIP}undecided_orders_are_bounded_and_each_poll_lists_the_held_ones")
+def a_poll_omits_the_held_orders(patch: pytest.MonkeyPatch) -> None:
     """Each poll hands the same orders out again."""
     poll = LeaderEpoch._poll
 

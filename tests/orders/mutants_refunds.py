@@ -1,4 +1,4 @@
-"""Small wrong changes to what takes an approved order back. See tests/simulation/mutation.py."""
+"""Mutants of the refund code. Each docstring describes the resulting failure. See tests/simulation/mutation.py."""
 
 from typing import Any
 
@@ -28,9 +28,9 @@ _EXECUTOR = "tests/unit/order_executor/test_refunds.py::test_"
 # Payment
 
 
-@mutant(killer=f"{_PAYMENT}what_was_captured_is_refunded_once_and_then_always_answered_alike")
+@mutant(killer=f"{_PAYMENT}refunding_a_captured_payment_is_idempotent")
 def refunds_each_time_it_is_asked(patch: pytest.MonkeyPatch) -> None:
-    """A repeated request gives the money back twice."""
+    """A retried request refunds the payment twice."""
     get = Payments.get
 
     def forgetful(self: Payments, order_id: str) -> Payment | None:
@@ -42,9 +42,9 @@ def refunds_each_time_it_is_asked(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Payments, "get", forgetful)
 
 
-@mutant(killer=f"{_PAYMENT}what_was_not_captured_is_not_refunded")
-def refunds_what_is_only_held(patch: pytest.MonkeyPatch) -> None:
-    """Money is given back that was never taken."""
+@mutant(killer=f"{_PAYMENT}an_uncaptured_payment_is_not_refunded")
+def refunds_an_uncaptured_payment(patch: pytest.MonkeyPatch) -> None:
+    """A payment that was never captured is refunded."""
     patch.setattr(Payment, "was_captured", property(lambda self: self.state is not PaymentState.DECLINED))
 
 
@@ -53,7 +53,7 @@ def refunds_what_is_only_held(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DATABASE}the_copies_of_a_committed_order_return_once")
 def restocks_each_time_it_is_asked(patch: pytest.MonkeyPatch) -> None:
-    """A repeated request puts copies on the shelf that nobody has: oversold."""
+    """A retried request restocks copies that do not exist, so the shop oversells."""
     restock = DatabaseMachine._restock
 
     def again(self: DatabaseMachine, command: Restock) -> Any:
@@ -64,8 +64,8 @@ def restocks_each_time_it_is_asked(patch: pytest.MonkeyPatch) -> None:
 
 
 @mutant(killer=f"{_DATABASE}the_copies_of_a_committed_order_return_once")
-def a_snapshot_forgets_what_was_restocked(patch: pytest.MonkeyPatch) -> None:
-    """A node that was restored restocks again, and the others do not."""
+def a_snapshot_loses_the_restocked_orders(patch: pytest.MonkeyPatch) -> None:
+    """A node that was restored from a snapshot restocks again, and diverges from the other nodes."""
     restore = DatabaseMachine.restore
 
     def forgetful(self: DatabaseMachine, snapshot: bytes) -> None:
@@ -77,16 +77,16 @@ def a_snapshot_forgets_what_was_restocked(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DATABASE}nothing_returns_of_an_order_that_took_nothing")
 def restocks_what_was_never_sold(patch: pytest.MonkeyPatch) -> None:
-    """An order that was rejected adds to the shelf."""
+    """The copies of a rejected order are added to the inventory."""
     patch.setattr(DatabaseMachine, "_is_committed", lambda self, order_id, position: True)
 
 
 # The executors
 
 
-@mutant(killer=f"{_EXECUTOR}what_was_never_captured_is_an_alarm_and_holds_no_other_refund_up")
+@mutant(killer=f"{_EXECUTOR}refunding_an_uncaptured_payment_raises_an_alarm_and_blocks_no_other_refund")
 def restocks_before_it_refunds(patch: pytest.MonkeyPatch) -> None:
-    """Where there is nothing to refund, copies return to the shelf all the same."""
+    """The copies are restocked even when there is no payment to refund."""
     carry_out = Refunds._carry_out
 
     async def hasty(self: Refunds, refund: UnfinishedRefund) -> None:
@@ -96,9 +96,9 @@ def restocks_before_it_refunds(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Refunds, "_carry_out", hasty)
 
 
-@mutant(killer=f"{_EXECUTOR}payment_refunds_and_the_copies_are_back_unless_they_are_lost")
+@mutant(killer=f"{_EXECUTOR}a_refund_returns_the_payment_and_restocks_if_requested")
 def completes_before_anything_is_done(patch: pytest.MonkeyPatch) -> None:
-    """The leader dies, and nobody hears of the refund any more."""
+    """If the leader then crashes, the refund is marked complete but never executed."""
     carry_out = Refunds._carry_out
 
     async def hasty(self: Refunds, refund: UnfinishedRefund) -> None:
@@ -114,7 +114,7 @@ def completes_before_anything_is_done(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_QUEUE}what_cannot_be_refunded_says_why_and_changes_nothing")
 def refunds_a_rejected_order(patch: pytest.MonkeyPatch) -> None:
-    """Whatever has ended can be refunded."""
+    """Any completed order can be refunded, even a rejected one."""
     changed = queue_machine._changed
 
     def lenient(record: OrderRecord, command: Change, index: int) -> OrderRecord | None:
@@ -126,8 +126,8 @@ def refunds_a_rejected_order(patch: pytest.MonkeyPatch) -> None:
 
 
 @mutant(killer=f"{_QUEUE}a_repeated_request_is_answered_with_the_first")
-def tells_of_a_refund_that_may_not_be_kept(patch: pytest.MonkeyPatch) -> None:
-    """The operator believes in a refund, and its leader dies before the log has it."""
+def confirms_a_refund_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
+    """The operator gets a confirmation, but the queue's leader crashes before the refund is in the log."""
     requested = RefundServicer._requested
 
     async def eager(self: RefundServicer, request: RequestRefundRequest, context: Any) -> OrderRecord:
@@ -154,8 +154,8 @@ def a_new_leader_knows_of_no_refund(patch: pytest.MonkeyPatch) -> None:
 
 
 @mutant(killer=f"{_QUEUE}a_refund_is_forgotten_only_when_postgresql_has_its_end")
-def forgets_a_refund_before_its_end(patch: pytest.MonkeyPatch) -> None:
-    """The order is old enough to be forgotten, and its refund goes with it."""
+def evicts_a_pending_refund(patch: pytest.MonkeyPatch) -> None:
+    """An order is evicted because of its age, and its pending refund is lost with it."""
     forget = QueueMachine._forget
 
     def forgetful(self: QueueMachine, up_to_index: int, orders_max: int) -> Forgot:
@@ -167,7 +167,7 @@ def forgets_a_refund_before_its_end(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_RECORDS}a_refund_is_written_over_what_was_there_and_nothing_older_over_it")
 def a_late_leader_writes_over_what_is_newer(patch: pytest.MonkeyPatch) -> None:
-    """PostgreSQL says of a refunded order that its refund is still to come."""
+    """PostgreSQL shows a completed refund as still pending."""
     newer = " AND order_records.changed_index < EXCLUDED.changed_index"
     insert = record_store._INSERT.as_string()
     assert newer in insert

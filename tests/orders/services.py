@@ -1,7 +1,7 @@
-"""The real machines of the queue, the database, payment and the executors' log, each with labelled places to crash.
+"""The real state machines of the queue, the database, payment and the decision log, with labelled crash points.
 
-A machine that crashes answers nobody and comes back from what was durable: its snapshot, or its journal. An executor
-that crashes hears nothing more; the next one leads a higher epoch.
+A crashed machine sends no response, and recovers from its snapshot or journal. A crashed executor receives nothing
+more, and its successor leads a higher epoch.
 """
 
 import asyncio
@@ -33,14 +33,14 @@ from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command, DecisionLog, encode as encode_log
 from utils.two_phase_commit.messages import Acknowledgement, Compensated, Compensation, Decision, Transaction, Vote
 
-# Who pays by card is authorised, who pays by transfer is declined.
-LUCK = SimulatedGateway("sweep", 1.0, 0.0)
+# This gateway authorises every card payment and declines every bank transfer.
+GATEWAY = SimulatedGateway("sweep", 1.0, 0.0)
 _BOUNDS = commands.Bounds(pending_max=100, unrecorded_max=100)
 _LINK_S = 0.001
 
 
 class Trap:
-    """Springs at each of its points once, one after the other."""
+    """Fires once at each of its points, in sequence."""
 
     def __init__(self, points: Sequence[Point]) -> None:
         self.left = list(points)
@@ -55,17 +55,17 @@ class Trap:
 
 
 class Service:
-    """Carries out one call at a time, as their owners do."""
+    """Executes one call at a time, as the real services do."""
 
     name: str
-    # What whoever asked sees of a crash.
+    # The error that a caller sees when this service crashes.
     crash: Exception = Unavailable("it crashed")
 
     def __init__(self, trap: Trap) -> None:
         self._trap = trap
 
     def restart(self) -> None:
-        """Comes back from what is durable."""
+        """Recovers from the durable state."""
         raise NotImplementedError
 
     async def call(self, name: str, carry_out: Callable[[], Any]) -> Any:
@@ -83,12 +83,12 @@ class Service:
             self.restart()
             raise self.crash
         self._trap.executor_died.set()
-        # It never comes back from here: its tasks are cancelled.
+        # A crashed executor never resumes; its tasks are cancelled while they wait here.
         await asyncio.Event().wait()
 
 
 class Queue(Service):
-    """An order_executor.ports.OrderQueue over the real machine; the claims are the names in the latest poll."""
+    """An order_executor.ports.OrderQueue on the real state machine. The latest poll defines the claimed orders."""
 
     name = "queue"
 
@@ -158,7 +158,7 @@ class Queue(Service):
         )
         return refunds
 
-    async def complete_refund(self, order_id: str, refund_code: str, story: EventHistory) -> None:
+    async def complete_refund(self, order_id: str, refund_code: str, history: EventHistory) -> None:
         def end() -> None:
             self.conflicts += self._apply(commands.CompleteRefund(order_id, refund_code)).is_alarm
 
@@ -170,7 +170,7 @@ class Queue(Service):
 
 
 class Database(Service):
-    """A participant over the real machine."""
+    """A Participant on the database's real state machine."""
 
     name = "database"
 
@@ -204,9 +204,9 @@ class Database(Service):
         for item in compensation.items:
             quantities[item.title] += item.quantity
         command = Restock(compensation.order_id, compensation.position, dict(quantities))
-        story = await self.call("compensate", lambda: self._apply(command))
-        assert isinstance(story, tuple), story
-        return Compensated(story=story)
+        history = await self.call("compensate", lambda: self._apply(command))
+        assert isinstance(history, tuple), history
+        return Compensated(story=history)
 
     def _apply(self, command: Any) -> Any:
         self._index += 1
@@ -214,16 +214,16 @@ class Database(Service):
 
 
 class Payment(Service):
-    """A Participant over payment's own business. Its tables are what survives a crash."""
+    """A Participant on payment's real resource manager. Its tables survive a crash."""
 
     name = "payment"
 
     def __init__(self, trap: Trap) -> None:
         super().__init__(trap)
-        self.core = PaymentCore(LUCK)
+        self.core = PaymentCore(GATEWAY)
 
     def restart(self) -> None:
-        """Nothing is kept outside the tables."""
+        """Does nothing, because all state is in the tables."""
 
     async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
         def vote() -> list[Vote]:
@@ -245,7 +245,7 @@ class Payment(Service):
 
 
 class Log(Service):
-    """An order_executor.ports.Election: the real decision log, led by whoever is told to."""
+    """An order_executor.ports.Election on the real decision log. The test chooses the leader."""
 
     name = "log"
     crash = Unavailable("the node that led crashed")
@@ -261,11 +261,11 @@ class Log(Service):
         return LeaderStatus("order_executor_1", self.epoch, "order_executor_1", None, True)
 
     def changed(self) -> Coroutine[Any, Any, Any]:
-        """Nobody else ever leads: an executor that dies is replaced as a whole."""
+        """Never completes, because the test replaces a crashed executor instead of deposing it."""
         return asyncio.Event().wait()
 
     def restart(self) -> None:
-        # The executor reads the same object all its life.
+        # Restore in place, because the executor keeps a reference to this object.
         self.decisions.restore(self.decisions.snapshot())
 
     async def record(self, told: Sequence[Command], *, epoch: int) -> Sequence[OrderDecision | None]:

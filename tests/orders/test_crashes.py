@@ -1,8 +1,8 @@
-"""Every labelled point of the coordinator, the database, payment, the queue and the log: alone, and every ordered pair.
+"""Crashes the coordinator, the database, payment, the queue and the log at every point and every pair of points.
 
-On the real machines and the real executor, in virtual time. Five orders meet each crash: two are approved, one is
-declined, and two compete for a last copy; one of them arrives only after the first crash. Whatever is approved is
-refunded at once, and the copies are back but for the last one.
+The real state machines and the real executor run in virtual time. Each case has five orders: two are approved, one is
+declined, and two compete for a last copy. One order arrives only after the first crash. Every approved order is
+refunded immediately, and all copies except the contested one are restocked.
 """
 
 import asyncio
@@ -29,7 +29,7 @@ STOCK = {"Book A": 10, "The Last Copy": 1}
 ORDERS = {1: "Book A", 2: "Book A", 3: "The Last Copy", 4: "The Last Copy", 5: "Book A"}
 DECLINED = 2
 LATE = 5
-# What is refunded goes back to the shelf, but for this.
+# The only title that is refunded without restocking.
 LOST = "The Last Copy"
 PRICE_CENTS = 1_250
 VIRTUAL_S_MAX = 600
@@ -66,13 +66,13 @@ class System:
                 self.queue.put(queued_order(number))
 
     async def run(self) -> None:
-        """Until every order has ended and nothing is left to do, with a new executor after each that dies."""
+        """Runs until all orders and refunds are complete, replacing each executor that crashes."""
         late = asyncio.create_task(self._order_late())
         operator = asyncio.create_task(self._refund_all())
         while not self._is_done:
             executor = asyncio.create_task(self._executor().run())
             died = asyncio.create_task(self.trap.executor_died.wait())
-            done = asyncio.create_task(eventually_async(lambda: self._is_done, "all orders end", VIRTUAL_S_MAX))
+            done = asyncio.create_task(eventually_async(lambda: self._is_done, "all orders complete", VIRTUAL_S_MAX))
             await asyncio.wait((executor, died, done), return_when=asyncio.FIRST_COMPLETED)
             assert not executor.done(), executor.exception()
             for task in (executor, died, done):
@@ -94,16 +94,16 @@ class System:
         self.queue.put(queued_order(LATE))
 
     async def _refund_all(self) -> None:
-        """Each approved order as soon as the queue knows that it is."""
+        """Refunds each order as soon as the queue has it as approved."""
         for number in sorted(ORDERS):
-            while not (record := self._record(number)).ended_index:  # noqa: ASYNC110 - the queue's machine tells nobody
+            while not (record := self._record(number)).ended_index:  # noqa: ASYNC110 - the state machine has no event to await
                 await asyncio.sleep(0.001)
             if record.state is OrderState.APPROVED:
                 self.queue.request_refund(order_id(number), restock=ORDERS[number] != LOST)
         self.refunds_requested = True
 
     def _record(self, number: int) -> OrderRecord:
-        """LATE is known from the first crash on."""
+        """The order LATE exists only after the first crash."""
         record = self.queue.machine.record(order_id(number))
         return record or OrderRecord(order_id(number), OrderState.PENDING, 0, b"")
 
@@ -113,7 +113,7 @@ class System:
         return has_ended and self.refunds_requested and not self.queue.machine.unfinished_refunds(1)
 
     def check(self) -> None:
-        """Promises 1 to 4: one end for each order, everybody knows the same, and what was given is taken back once."""
+        """Checks that each order has one outcome, that all services agree on it, and that each refund happened once."""
         assert self.trap.left == [], f"{self.trap.left} was never reached"
         assert self.queue.conflicts == 0
         approved = set()
@@ -155,19 +155,19 @@ def sweep(points: Sequence[Point]) -> None:
 
     task = loop.create_task(run())
     loop.run_until(VIRTUAL_S_MAX * 1_000_000)
-    assert task.done(), f"not all orders have ended after {VIRTUAL_S_MAX} s"
+    assert task.done(), f"not all orders have completed after {VIRTUAL_S_MAX} s"
     task.result()
     system[0].check()
 
 
 @pytest.mark.parametrize("point", POINTS, ids=str)
-def test_one_crash_breaks_no_promise(point: Point) -> None:
+def test_one_crash_breaks_no_guarantee(point: Point) -> None:
     sweep([point])
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("part", range(PARTS))
-def test_two_crashes_break_no_promise(part: int) -> None:
+def test_two_crashes_break_no_guarantee(part: int) -> None:
     for first, second in PAIRS[part::PARTS]:
         try:
             sweep([first, second])

@@ -1,7 +1,4 @@
-"""The rows of the crash table, as places in an executor where it dies.
-
-They are put between an executor and its ports: the executor itself knows nothing of them.
-"""
+"""The crash points of docs/two_phase_commit.md, injected between an executor and its ports."""
 
 import asyncio
 import enum
@@ -35,7 +32,7 @@ class CrashPoint(enum.StrEnum):
 
 
 class Trap(ABC):
-    """Kills whoever first comes to `point`; `first` is the participant that is told before the other."""
+    """Crashes the first executor that reaches `point`. `first` is the participant that is contacted first."""
 
     def __init__(self, point: CrashPoint, first: str) -> None:
         self.point = point
@@ -47,7 +44,7 @@ class Trap(ABC):
 
     @abstractmethod
     async def crash(self) -> None:
-        """Dies, or comes back after its successor has gone on."""
+        """Never returns, or returns only after the next leader has taken over."""
 
     async def spring(self, *points: CrashPoint) -> None:
         if self.is_at(*points):
@@ -65,7 +62,7 @@ def _crashing_record(election: Election, trap: Trap) -> Callable[..., Awaitable[
         is_proposed = _proposal_watch(election)
         proposal = asyncio.create_task(record(commands, epoch=epoch))
         if trap.is_at(CrashPoint.DECISION_PROPOSED):
-            while not is_proposed():  # noqa: ASYNC110 - a log tells nobody
+            while not is_proposed():  # noqa: ASYNC110 - the log has no event to await
                 await asyncio.sleep(0)
             await trap.crash()
         result = await proposal
@@ -76,14 +73,14 @@ def _crashing_record(election: Election, trap: Trap) -> Callable[..., Awaitable[
 
 
 def _proposal_watch(election: Election) -> Callable[[], bool]:
-    """Whether what is proposed from now on is under way; whether it will be recorded is open."""
+    """Returns a predicate that is true once the next proposal is in flight, whether or not it will be recorded."""
     if isinstance(election, ConsensusElection):
         raft = election._node
         last_log_index = raft.status.last_log_index
-        # In this node's log.
+        # With Raft, the proposal is in flight once it is in this node's log.
         return lambda: raft.status.last_log_index > last_log_index
     turns = itertools.count()
-    # The call is on the wire to the database.
+    # Otherwise, after a few turns of the event loop the request has been sent.
     return lambda: next(turns) > 3
 
 
@@ -108,7 +105,7 @@ class _CrashingParticipant:
         return await self._inner.compensate(compensation)
 
     async def _first_only(self, call: Callable[[], Awaitable[Any]]) -> None:
-        """The other one hears nothing before the crash."""
+        """Calls only the first participant, so that the other receives nothing before the crash."""
         if self._name != self._trap.first:
             await asyncio.Event().wait()
         await call()
@@ -134,8 +131,8 @@ class _CrashingQueue:
     ) -> Sequence[UnfinishedRefund]:
         return await self._inner.poll_refunds(held_order_ids, max_refunds, wait_s)
 
-    async def complete_refund(self, order_id: str, refund_code: str, story: EventHistory) -> None:
-        await self._inner.complete_refund(order_id, refund_code, story)
+    async def complete_refund(self, order_id: str, refund_code: str, history: EventHistory) -> None:
+        await self._inner.complete_refund(order_id, refund_code, history)
 
 
 def install(node: ExecutorNode, trap: Trap) -> None:

@@ -1,7 +1,7 @@
 """`python -m tests.integration.order_executor.crashing_executor <crash point> <first participant> <signal> <marker>`
 
-An executor's process that sends itself SIGKILL or SIGSTOP at a crash point, if it is the first to come there. Stopped
-and continued, it goes on from that very point.
+Runs an executor that sends itself SIGKILL or SIGSTOP if it is the first to reach the crash point. After SIGCONT it
+resumes from that point.
 """
 
 import asyncio
@@ -19,7 +19,7 @@ from utils.rpc.service import run_service
 
 
 class SignalTrap(Trap):
-    """One for all processes: the marker file says who was caught."""
+    """A trap that fires once across all processes. The marker file names the node that it caught."""
 
     def __init__(
         self, point: CrashPoint, first: str, signal_number: signal.Signals, marker: Path, node_id: str
@@ -34,7 +34,7 @@ class SignalTrap(Trap):
         return not self._marker.exists()
 
     async def crash(self) -> None:
-        # A rename, so that nobody reads an empty marker.
+        # Write and then rename, so that no reader sees an empty marker.
         written = self._marker.with_name(f"{self._marker.name}-{self._node_id}")
         written.write_text(self._node_id)
         written.rename(self._marker)

@@ -1,4 +1,4 @@
-"""Elections of every kind between nodes in one process, over real sockets, and what a test may do to them."""
+"""In-process clusters for each kind of election, over real sockets, with crashes and partitions on demand."""
 
 import asyncio
 import contextlib
@@ -26,16 +26,16 @@ from utils.two_phase_commit.decision_log import Command, DecisionLog
 from utils.two_phase_commit.fenced_log import Epoch, FencedLog
 
 
-class Keeper(FencedLogClient):
-    """The fenced log of all nodes, as one of them reaches it. Its answers, and what it is sent, may be lost or late."""
+class FencedLogDouble(FencedLogClient):
+    """One node's connection to the shared fenced log. It can delay writes and lose responses."""
 
     def __init__(self, log: FencedLog) -> None:
         self.log = log
-        self.is_away = False
-        self.answers_lost = 0
-        # While it is clear, what is to be recorded is on its way.
-        self.way = asyncio.Event()
-        self.way.set()
+        self.is_down = False
+        self.responses_lost = 0
+        # While this event is clear, writes are delayed.
+        self.may_write = asyncio.Event()
+        self.may_write.set()
         self.raises = 0
         self.failed_calls = 0
 
@@ -47,20 +47,20 @@ class Keeper(FencedLogClient):
         await self._reach()
         self.raises += 1
         epoch = self.log.raise_epoch(expected_number, node_id, incarnation, above=0)
-        if self.answers_lost:
-            self.answers_lost -= 1
-            raise Unavailable("the answer was lost")
+        if self.responses_lost:
+            self.responses_lost -= 1
+            raise Unavailable("the response was lost")
         return epoch
 
     async def record(self, epoch: Epoch, commands: Sequence[Command]) -> Sequence[OrderDecision | None]:
         await self._reach()
-        await self.way.wait()
+        await self.may_write.wait()
         recorded = self.log.record(epoch, commands)
         if isinstance(recorded, Epoch):
             raise FailedPrecondition("the epoch is over")
-        if self.answers_lost:
-            self.answers_lost -= 1
-            raise Unavailable("the answer was lost")
+        if self.responses_lost:
+            self.responses_lost -= 1
+            raise Unavailable("the response was lost")
         return recorded
 
     async def read_into(self, log: DecisionLog) -> None:
@@ -69,13 +69,13 @@ class Keeper(FencedLogClient):
 
     async def _reach(self) -> None:
         await asyncio.sleep(0)
-        if self.is_away:
+        if self.is_down:
             self.failed_calls += 1
-            raise Unavailable("away")
+            raise Unavailable("the database is down")
 
 
 class Member(ABC):
-    """One node; after a restart it is another Member."""
+    """One run of a node. A restart creates a new Member."""
 
     election: Election
 
@@ -88,10 +88,10 @@ class Member(ABC):
 
     @abstractmethod
     async def crash(self) -> None:
-        """Without a word to the others."""
+        """Stops without notifying the other nodes."""
 
     @abstractmethod
-    def hear_only(self, node_ids: Iterable[str]) -> None: ...
+    def receive_only_from(self, node_ids: Iterable[str]) -> None: ...
 
 
 class RaftMember(Member):
@@ -112,17 +112,17 @@ class RaftMember(Member):
         await self.node.stop()
         await self.server.stop(grace_s=0)
 
-    def hear_only(self, node_ids: Iterable[str]) -> None:
+    def receive_only_from(self, node_ids: Iterable[str]) -> None:
         self._transport.cut_off = set(self._peers) - set(node_ids)
 
 
 class BullyMember(Member):
     def __init__(self, config: ExecutorConfig, log: FencedLog) -> None:
         super().__init__(config)
-        self.keeper = Keeper(log)
-        self.election: BullyElection = BullyElection(config, self.keeper)
+        self.fenced_log = FencedLogDouble(log)
+        self.election: BullyElection = BullyElection(config, self.fenced_log)
         self.election.add_to(self.server)
-        self._heard = frozenset(config.peers)
+        self._received = frozenset(config.peers)
         self._send = self.election._messenger.send
         self.election._messenger.send = self._deliver
 
@@ -131,15 +131,15 @@ class BullyMember(Member):
         await self.election.start()
 
     async def crash(self) -> None:
-        self._heard = frozenset()
+        self._received = frozenset()
         await self.election.stop()
         await self.server.stop(grace_s=0)
 
-    def hear_only(self, node_ids: Iterable[str]) -> None:
-        self._heard = frozenset(node_ids)
+    def receive_only_from(self, node_ids: Iterable[str]) -> None:
+        self._received = frozenset(node_ids)
 
     def _deliver(self, message: Message, epoch: int) -> None:
-        if message.recipient in self._heard:
+        if message.recipient in self._received:
             self._send(message, epoch)
 
 
@@ -163,8 +163,8 @@ class EtcdElectionMember(Member):
         await self.server.stop(grace_s=0)
         await self._links.close()
 
-    def hear_only(self, node_ids: Iterable[str]) -> None:
-        """etcd is on the side of the majority."""
+    def receive_only_from(self, node_ids: Iterable[str]) -> None:
+        """etcd stays reachable only from the majority side of a partition."""
         if len(set(node_ids)) < self._majority:
             self._links.cut()
         else:
@@ -172,7 +172,7 @@ class EtcdElectionMember(Member):
 
 
 def member_configs(kind: str, directory: Path, count: int, timeout_ms: int = 300) -> dict[str, ExecutorConfig]:
-    """By node id, for a cluster that knows nobody else."""
+    """Returns the configurations, by node id, of a cluster without a queue or participants."""
     node_ids = [f"order_executor_{number}" for number in range(1, count + 1)]
     ports = reserve_ports(count)
     peers = {node_id: f"127.0.0.1:{port}" for node_id, port in zip(node_ids, ports, strict=True)}
@@ -225,7 +225,7 @@ class ElectionCluster:
         await member.crash()
 
     async def ready(self, among: Iterable[str] | None = None) -> Member:
-        """The one that leads, and is known to lead by all of `among` (default: all that run)."""
+        """Waits for a leader that all of `among` recognise. The default is all running nodes."""
         chosen: list[Member] = []
 
         def known() -> bool:
@@ -241,7 +241,7 @@ class ElectionCluster:
     def split(self, *groups: Iterable[str]) -> None:
         for group in groups:
             for node_id in group:
-                self.members[node_id].hear_only(group)
+                self.members[node_id].receive_only_from(group)
 
     def heal(self) -> None:
         self.split(self._configs)

@@ -34,8 +34,6 @@ from utils.two_phase_commit.messages import Decision, ResolutionKind
 
 
 class ParticipantServicer(ParticipantServiceServicer):
-    """Prepare and Decide."""
-
     def __init__(self, double: ParticipantDouble) -> None:
         self._double = double
 
@@ -56,7 +54,7 @@ class ParticipantServicer(ParticipantServiceServicer):
 
 
 class QueueServicer(OrderQueueServiceServicer):
-    """Dequeue and Complete; an executor calls nothing else."""
+    """Serves only Dequeue and Complete."""
 
     def __init__(self, double: QueueDouble) -> None:
         self._double = double
@@ -92,13 +90,13 @@ class QueueServicer(OrderQueueServiceServicer):
 
 
 class Neighbours:
-    """Each at an address of its own, which it keeps when it is stopped and started."""
+    """Serves the queue and each participant at its own address, which stays the same across restarts."""
 
     def __init__(self, world: World) -> None:
         self._world = world
         self.ports = dict(zip(("queue", "database", "payment"), reserve_ports(3), strict=True))
         self._servers: dict[str, RpcServer] = {}
-        # Where executors that elect by Bully keep their epoch and their decisions.
+        # Stores the epoch and the decisions of executors that elect by Bully.
         self.database_machine = DatabaseMachine()
         self._database_node = FakeConsensus(self.database_machine)
 
@@ -123,7 +121,7 @@ class Neighbours:
         await asyncio.gather(*(self.stop(name) for name in list(self._servers)))
 
     def environment(self) -> dict[str, str]:
-        """For the configuration of an executor."""
+        """Returns the variables that point an executor at these services."""
         return {
             "ORDER_QUEUE": f"127.0.0.1:{self.ports['queue']}",
             "DB_NODES": f"127.0.0.1:{self.ports['database']}",
@@ -145,7 +143,7 @@ async def neighbours(world: World) -> AsyncIterator[Neighbours]:
 def executor_environments(
     served: Neighbours, directory: str, *, count: int = 3, **settings: str
 ) -> dict[str, dict[str, str]]:
-    """Of `count` nodes, by node id."""
+    """Returns the environments of `count` executors, by node id."""
     node_ids = [f"order_executor_{number}" for number in range(1, count + 1)]
     ports = dict(zip(node_ids, reserve_ports(count), strict=True))
     return {
@@ -168,8 +166,8 @@ def addresses(environments: dict[str, dict[str, str]]) -> list[str]:
     return [f"127.0.0.1:{environment['PORT']}" for environment in environments.values()]
 
 
-async def end_doubts(world: World, executor_addresses: list[str]) -> None:
-    """A Prepare that was under way when its sender died may come last; then the participant asks."""
+async def resolve_in_doubt(world: World, executor_addresses: list[str]) -> None:
+    """Resolves attempts left in doubt, as participants do when a crashed leader's Prepare arrives last."""
     channel = ClusterChannel(executor_addresses)
     stub = CoordinatorServiceStub(channel)
     for participant in (world.database, world.payment):

@@ -1,4 +1,4 @@
-"""Executors as processes of their own."""
+"""Runs executors as separate processes."""
 
 import asyncio
 import contextlib
@@ -23,9 +23,9 @@ async def start_executor(
 async def executor_processes(
     environments: dict[str, dict[str, str]], directory: Path, command: Sequence[str] = ("order_executor",)
 ) -> AsyncIterator[dict[str, Process]]:
-    """`python -m <command>` for each environment, by node id; what still runs at the end has to stop when asked to.
+    """Runs `python -m <command>` for each environment. Processes still running at the end must stop when asked.
 
-    A test may put another process in the place of one that has ended: `start_executor`.
+    A test can replace a process that has exited by calling `start_executor`.
     """
     processes: dict[str, Process] = {}
     try:

@@ -1,4 +1,4 @@
-"""Bully cannot tell two leaders of a split apart; the epoch in the database can, whatever is lost or late."""
+"""Bully can elect two leaders in a partition. The epoch in the database fences one, despite lost or late messages."""
 
 import asyncio
 from collections import defaultdict
@@ -46,8 +46,8 @@ def member(cluster: ElectionCluster, node_id: str) -> BullyMember:
     return bully_member(cluster.members[node_id])
 
 
-async def test_the_highest_node_leads_and_takes_over_again_when_it_is_back(tmp_path: Path) -> None:
-    # It counts epochs, so a pause of a busy machine must not look like a dead leader.
+async def test_the_highest_node_leads_and_takes_over_again_after_it_recovers(tmp_path: Path) -> None:
+    # The test counts epochs, so a long timeout keeps a pause on a busy machine from causing an election.
     async with elections("bully", tmp_path, timeout_ms=3_000) as cluster:
         first = await leader_of(cluster)
         assert first.node_id == THREE
@@ -67,7 +67,7 @@ class Watching:
         self._reads: defaultdict[str, list[Callable[[], Iterable[metrics.Figure]]]] = defaultdict(list)
 
     def record(self, name: str, value: float, labels: metrics.Labels) -> None:
-        """Nothing is counted here."""
+        """Ignores recorded values, because the test reads only gauges."""
 
     def watch(self, name: str, read: Callable[[], Iterable[metrics.Figure]]) -> None:
         self._reads[name].append(read)
@@ -92,31 +92,31 @@ async def test_the_metrics_show_one_leader_and_its_term(tmp_path: Path, monkeypa
         assert max(watching.figures("bookstore.cluster.term")) > epoch
 
 
-async def test_a_raise_whose_answer_was_lost_is_recognised(cluster: ElectionCluster) -> None:
+async def test_an_epoch_raise_whose_response_was_lost_is_recognised(cluster: ElectionCluster) -> None:
     leader = await leader_of(cluster)
     two = member(cluster, TWO)
-    # It may have led for a moment while the cluster started.
-    two.keeper.raises = 0
-    two.keeper.answers_lost = 1
+    # The node may briefly have been the leader while the cluster started.
+    two.fenced_log.raises = 0
+    two.fenced_log.responses_lost = 1
     epoch = cluster.log.epoch.number
     await cluster.crash(leader)
     following = await leader_of(cluster)
-    # It has raised once, and was told so later, when it asked.
-    assert (following.node_id, two.keeper.raises) == (TWO, 1)
+    # The node raised the epoch only once, and learned of its success by reading the epoch.
+    assert (following.node_id, two.fenced_log.raises) == (TWO, 1)
     assert following.election.status.epoch == cluster.log.epoch.number == epoch + 1
 
 
-async def test_a_node_that_was_started_again_does_not_take_its_old_epoch_for_its_own(cluster: ElectionCluster) -> None:
-    """Only the incarnation tells: everything else of the record is the node's own."""
+async def test_a_restarted_node_does_not_reuse_its_old_epoch(cluster: ElectionCluster) -> None:
+    """Only the incarnation distinguishes the old epoch, because the node id is the same."""
     old = await leader_of(cluster)
     held = cluster.log.epoch
     old.election._ticker.stop()
-    old._heard = frozenset()
+    old._received = frozenset()
     again = bully_member(await _restarted_beside(cluster, old))
     await eventually_async(lambda: again.election.status.ready, "the new process leads")
     assert cluster.log.epoch.node_id == held.node_id
     assert again.election.status.epoch == held.number + 1
-    # The old process is still there, and has not heard of it.
+    # The old process is still running and has not noticed the new epoch.
     with pytest.raises(NotLeader):
         await old.election.record([RecordDecision(commit(1, held.number))], epoch=held.number)
     assert cluster.log.decisions.remembered_count == 0
@@ -133,22 +133,22 @@ async def test_a_decision_that_is_delayed_past_the_raise_is_refused_and_ends_the
 ) -> None:
     leader = await leader_of(cluster)
     epoch = leader.election.status.epoch
-    leader.keeper.way.clear()
+    leader.fenced_log.may_write.clear()
     late = asyncio.create_task(leader.election.record([RecordDecision(commit(1, epoch))], epoch=epoch))
     cluster.split([THREE], [ONE, TWO])
     following = await leader_of(cluster, ONE, TWO)
     assert await following.election.record([RecordDecision(reject(1, epoch + 1))], epoch=epoch + 1)
-    leader.keeper.way.set()
+    leader.fenced_log.may_write.set()
     with pytest.raises(NotLeader):
         await late
     assert not leader.election.status.ready
     assert cluster.log.decisions.decision(commit(1).order_id) == reject(1, epoch + 1)
 
 
-async def test_a_leader_that_hears_nothing_learns_from_the_database_that_it_is_fenced(
+async def test_an_isolated_leader_learns_from_the_database_that_it_is_fenced(
     cluster: ElectionCluster,
 ) -> None:
-    """It has nothing to decide, and nobody can reach it."""
+    """The leader has no decisions to record, and no peer can reach it."""
     leader = await leader_of(cluster)
     cluster.split([THREE], [ONE, TWO])
     following = await leader_of(cluster, ONE, TWO)
@@ -156,8 +156,8 @@ async def test_a_leader_that_hears_nothing_learns_from_the_database_that_it_is_f
     assert following.election.status.epoch == cluster.log.epoch.number
 
 
-async def test_in_a_split_each_side_acts_in_its_turn_and_never_both(cluster: ElectionCluster) -> None:
-    """Whoever raised last holds the epoch; the other waits before it takes it back, so that orders end between."""
+async def test_in_a_partition_the_two_leaders_alternate_and_never_overlap(cluster: ElectionCluster) -> None:
+    """The last node to raise the epoch holds it. The other backs off first, so that orders can complete in between."""
     await leader_of(cluster)
     cluster.split([THREE], [ONE, TWO])
     recorded: dict[str, list[int]] = {THREE: [], TWO: []}
@@ -184,16 +184,16 @@ async def test_in_a_split_each_side_acts_in_its_turn_and_never_both(cluster: Ele
         )
         for task in busy:
             task.cancel()
-    # No epoch is both sides', and the log's order is that of the epochs: no older one wrote after a newer one.
+    # No epoch belongs to both sides, and the log is sorted by epoch: no older epoch wrote after a newer one.
     assert not set(recorded[THREE]) & set(recorded[TWO])
     order = [decision.attempt.epoch for decision in cluster.log.decisions.page(0, 100_000)]
     assert order == sorted(order)
-    # A turn is long enough for some work.
+    # Each turn lasts long enough to record several decisions.
     assert len(order) > 10 * len(set(order))
 
 
 class RaisedBetweenPages(Primary):
-    """Whoever raises the epoch after the first page also publishes what has ended, so that the next one is another."""
+    """After the first page is read, a rival raises the epoch and garbage-collects decisions, shifting the next page."""
 
     rival: pb.Epoch | None = None
 
@@ -205,7 +205,7 @@ class RaisedBetweenPages(Primary):
         return response
 
 
-async def test_decisions_of_which_a_rival_changed_some_between_two_pages_are_not_led_with(
+async def test_a_node_does_not_lead_with_decisions_that_a_rival_changed_between_pages(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(decision_servicer, "PAGE", 2)
@@ -230,37 +230,37 @@ async def test_decisions_of_which_a_rival_changed_some_between_two_pages_are_not
         await server.stop(grace_s=0)
 
 
-async def test_a_reign_begins_when_the_database_is_there(cluster: ElectionCluster) -> None:
+async def test_a_reign_begins_only_when_the_database_is_available(cluster: ElectionCluster) -> None:
     leader = await leader_of(cluster)
     two = member(cluster, TWO)
-    two.keeper.is_away = True
+    two.fenced_log.is_down = True
     await cluster.crash(leader)
     await eventually_async(lambda: two.election.status.leader_id == TWO, "it may lead")
-    await eventually_async(lambda: two.keeper.failed_calls >= 2, "it has failed to reach the database, and retried")
+    await eventually_async(lambda: two.fenced_log.failed_calls >= 2, "it has failed to reach the database, and retried")
     assert not two.election.status.ready
-    two.keeper.is_away = False
+    two.fenced_log.is_down = False
     assert (await leader_of(cluster)).node_id == TWO
 
 
-async def test_a_database_that_is_away_for_a_moment_ends_no_reign(cluster: ElectionCluster) -> None:
+async def test_a_brief_database_outage_does_not_end_a_reign(cluster: ElectionCluster) -> None:
     leader = await leader_of(cluster)
     epoch = leader.election.status.epoch
-    leader.keeper.is_away = True
+    leader.fenced_log.is_down = True
     with pytest.raises(Unavailable):
         await leader.election.record([RecordDecision(commit(1, epoch))], epoch=epoch)
-    failed_before = leader.keeper.failed_calls
-    await eventually_async(lambda: leader.keeper.failed_calls >= failed_before + 2, "two checks of the epoch fail")
-    leader.keeper.is_away = False
+    failed_before = leader.fenced_log.failed_calls
+    await eventually_async(lambda: leader.fenced_log.failed_calls >= failed_before + 2, "two checks of the epoch fail")
+    leader.fenced_log.is_down = False
     assert await leader.election.record([RecordDecision(commit(1, epoch))], epoch=epoch)
     assert leader.election.status.epoch == epoch
 
 
-async def test_decisions_whose_answers_were_lost_are_read_by_the_same_node_in_its_next_reign(
+async def test_decisions_whose_responses_were_lost_are_read_in_the_next_reign(
     cluster: ElectionCluster,
 ) -> None:
     leader = await leader_of(cluster)
     epoch = leader.election.status.epoch
-    leader.keeper.answers_lost = 1
+    leader.fenced_log.responses_lost = 1
     with pytest.raises(Unavailable):
         await leader.election.record([RecordDecision(commit(1, epoch))], epoch=epoch)
     await leader.election.record([RecordDecision(commit(number, epoch)) for number in (2, 3)], epoch=epoch)

@@ -1,4 +1,4 @@
-"""Participants over the wire: answers that do not fit what was asked, and a process that does not answer at all."""
+"""ParticipantClient over gRPC, including mismatched responses and a frozen participant process."""
 
 import asyncio
 import os
@@ -26,7 +26,7 @@ def transactions() -> list[Transaction]:
     ]
 
 
-async def test_votes_and_acknowledgements_come_back_as_they_were_given() -> None:
+async def test_votes_and_acknowledgements_arrive_unchanged() -> None:
     world = World(declined=[2])
     async with neighbours(world) as served:
         channel = ClusterChannel([f"127.0.0.1:{served.ports['payment']}"])
@@ -40,9 +40,7 @@ async def test_votes_and_acknowledgements_come_back_as_they_were_given() -> None
 
 
 @pytest.mark.parametrize("wrong", ["turned", "short", "doubled"])
-async def test_a_participant_that_answers_out_of_order_is_not_believed(
-    wrong: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_responses_in_the_wrong_order_are_refused(wrong: str, monkeypatch: pytest.MonkeyPatch) -> None:
     world = World()
     prepare, decide = world.database.prepare, world.database.decide
 
@@ -67,18 +65,18 @@ async def test_a_participant_that_answers_out_of_order_is_not_believed(
         await channel.close()
 
 
-async def test_payment_that_is_stopped_has_the_whole_time_of_a_try_to_come_back(tmp_path: Path) -> None:
-    """If its silence ended a try sooner, orders would give up several attempts a second."""
+async def test_a_call_to_a_frozen_payment_process_waits_for_the_full_timeout(tmp_path: Path) -> None:
+    """If an unresponsive participant failed a call early, orders would abandon several attempts per second."""
     address, config = payment_of_its_own(tmp_path)
     payment = await asyncio.create_subprocess_exec(sys.executable, "-m", "payment", env={**os.environ, **config})
     channel = ClusterChannel([address])
     patient, client = ParticipantClient(channel, timeout_s=60), ParticipantClient(channel, timeout_s=3)
     try:
         first, second = transactions()
-        # The first try waits for the start, too.
+        # The first call also waits for the process to start.
         assert [vote.kind for vote in await patient.prepare([first], 0)] == [VoteKind.COMMIT]
         payment.send_signal(signal.SIGSTOP)
-        # Longer than it takes until its silence is noticed, and a new connection has failed.
+        # The call must outlast both the detection of the frozen process and a failed reconnection.
         asked_at = asyncio.get_running_loop().time()
         with pytest.raises(ServiceError):
             await client.prepare([second], 0)
@@ -94,7 +92,7 @@ async def test_payment_that_is_stopped_has_the_whole_time_of_a_try_to_come_back(
 
 
 def payment_of_its_own(directory: Path) -> tuple[str, dict[str, str]]:
-    """Its address and its settings. It asks nobody."""
+    """Returns the address and settings of a payment process that sends no inquiries."""
     address = f"127.0.0.1:{reserve_ports(1)[0]}"
     host, _, port = address.partition(":")
     settings = {"BIND_HOST": host, "PORT": port, "DATA_DIR": str(directory), "PAYMENT_CARD_SUCCESS_RATE": "1"}

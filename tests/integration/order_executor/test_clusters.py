@@ -1,4 +1,4 @@
-"""Clusters of other kinds than three nodes by Raft, as processes that are killed while orders flow."""
+"""Bully and five-node Raft clusters, run as processes that are killed while orders flow."""
 
 import asyncio
 import contextlib
@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.order_executor.neighbours import addresses, end_doubts, executor_environments, neighbours
+from tests.integration.order_executor.neighbours import addresses, executor_environments, neighbours, resolve_in_doubt
 from tests.integration.order_executor.processes import executor_processes, start_executor
-from tests.integration.order_executor.test_absences import statuses_when_a_leader_is_known
+from tests.integration.order_executor.test_outages import statuses_when_a_leader_is_known
 from tests.support.waiting import eventually_async
 from tests.unit.order_executor.world import World, queued_order
 
@@ -22,7 +22,7 @@ DECLINED = 3
 
 @contextlib.asynccontextmanager
 async def orders_flowing(world: World) -> AsyncIterator[None]:
-    """Some order is always waiting; at the end all have ended, each once (World.assert_books_agree)."""
+    """Keeps the queue non-empty, and finally checks that every order completed exactly once."""
     number = 0
 
     async def put() -> None:
@@ -36,23 +36,23 @@ async def orders_flowing(world: World) -> AsyncIterator[None]:
     try:
         yield
         flow.cancel()
-        await eventually_async(lambda: world.queue.is_done, "all orders end")
+        await eventually_async(lambda: world.queue.is_done, "all orders complete")
     finally:
         flow.cancel()
 
 
 async def leader_is(environments: dict[str, dict[str, str]], node_id: str, world: World) -> None:
-    """Waits until it leads and has ended orders."""
+    """Waits until the node is the leader and has completed orders."""
     await eventually_async(
         lambda: any(result.epoch == world.queue.highest_epoch for result in world.queue.results.values()),
-        "orders end in the newest epoch",
+        "orders complete in the newest epoch",
     )
     statuses = await statuses_when_a_leader_is_known(environments)
     assert [status.node_id for status in statuses.values() if status.is_leader] == [node_id]
 
 
 async def cluster_status(nodes: list[str]) -> str:
-    """What an operator is told."""
+    """Returns the cluster status as an operator sees it."""
     command = ("-m", "bookstore", "cluster", "--nodes", ",".join(nodes), "status", "order_executor")
     process = await asyncio.create_subprocess_exec(sys.executable, *command, stdout=asyncio.subprocess.PIPE)
     output, _ = await process.communicate()
@@ -82,20 +82,20 @@ async def test_bully_the_next_highest_takes_over_and_the_old_leader_takes_over_a
                 await eventually_async(lambda: world.queue.highest_epoch > second_epoch, "the old leader polls again")
                 await leader_is(environments, fourth, world)
 
-                # Stopped, and continued when another one has taken over: it is fenced, whatever it believes.
+                # Pause the leader and resume it after another node has taken over. It must be fenced.
                 processes[fourth].send_signal(signal.SIGSTOP)
                 third_epoch = world.queue.highest_epoch
                 await eventually_async(lambda: world.queue.highest_epoch > third_epoch, "another leader polls")
                 processes[fourth].send_signal(signal.SIGCONT)
                 fourth_epoch = world.queue.highest_epoch
                 await eventually_async(lambda: world.queue.highest_epoch > fourth_epoch, "the highest leads again")
-            await end_doubts(world, addresses(environments))
-    world.assert_books_agree()
+            await resolve_in_doubt(world, addresses(environments))
+    world.assert_consistent()
     epoch = served.database_machine.executors.epoch
     assert (epoch.node_id, epoch.number >= 5) == (fourth, True)
 
 
-async def test_five_nodes_bear_the_loss_of_two(tmp_path: Path) -> None:
+async def test_five_nodes_tolerate_the_loss_of_two(tmp_path: Path) -> None:
     world = World(declined=[DECLINED])
     async with neighbours(world) as served:
         environments = executor_environments(served, str(tmp_path), count=5)
@@ -116,6 +116,6 @@ async def test_five_nodes_bear_the_loss_of_two(tmp_path: Path) -> None:
                     await eventually_async(
                         lambda epoch=epoch: world.queue.highest_epoch > epoch, "another leader polls"
                     )
-            await end_doubts(world, addresses(environments))
+            await resolve_in_doubt(world, addresses(environments))
             assert sum(process.returncode is None for process in processes.values()) == 3
-    world.assert_books_agree()
+    world.assert_consistent()

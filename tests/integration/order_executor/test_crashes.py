@@ -1,7 +1,7 @@
-"""The coordinator dies at every row of the crash table; the next leader brings all to the same end.
+"""The coordinator crashes at each crash point, and the next leader brings all participants to the same outcome.
 
-Three executors over a real Raft log, and the queue and the participants over real sockets. Once as tasks of one
-process, which is quick, and once as processes that die by SIGKILL.
+Three executors share a real Raft log, and reach the queue and the participants over real sockets. Each case runs once
+in a single process, which is fast, and once with processes that are killed by SIGKILL.
 """
 
 import asyncio
@@ -16,7 +16,7 @@ import pytest
 from order_executor.config import ExecutorConfig
 from order_executor.node import ExecutorNode
 from tests.integration.order_executor.crash_points import CrashPoint, Trap, install
-from tests.integration.order_executor.neighbours import addresses, end_doubts, executor_environments, neighbours
+from tests.integration.order_executor.neighbours import addresses, executor_environments, neighbours, resolve_in_doubt
 from tests.integration.order_executor.processes import executor_processes
 from tests.support.etcd import ENGINES, endpoints_for
 from tests.support.waiting import eventually_async
@@ -25,7 +25,7 @@ from utils.clocks.history import DATABASE, PAYMENT
 from utils.config import from_environment
 
 ORDERS = 8
-# Where one participant is told before the other, both orders are tried.
+# Where the crash falls between two participants, test with each of them first.
 ROWS = [
     (point, first)
     for point, first in itertools.product(CrashPoint, (DATABASE, PAYMENT))
@@ -34,21 +34,21 @@ ROWS = [
 
 
 def world_with_orders() -> World:
-    """Some will be approved, one declined, and one finds too few copies: COMMITs and REJECTs meet the same crash."""
+    """Includes approved, declined and out-of-stock orders, so that both COMMIT and REJECT meet the crash."""
     world = World({"Book A": 100, "Book B": 1}, declined=[3])
     world.queue.put(*(queued_order(number, number) for number in range(1, ORDERS)))
     world.queue.put(queued_order(ORDERS, 2, "Book B"))
     return world
 
 
-def assert_all_ended_as_they_should(world: World) -> None:
-    world.assert_books_agree()
+def assert_expected_outcomes(world: World) -> None:
+    world.assert_consistent()
     approved = {order_id for order_id, result in world.queue.results.items() if result.approved}
     assert approved == {order_id(number) for number in range(1, ORDERS) if number != 3}
 
 
 class TaskTrap(Trap):
-    """Ends the tasks of a node: nothing more of it reaches anybody."""
+    """Simulates a crash by cancelling the node's tasks, so that it sends nothing more."""
 
     def __init__(self, point: CrashPoint, first: str) -> None:
         super().__init__(point, first)
@@ -89,7 +89,7 @@ def leader(nodes: dict[ExecutorNode, asyncio.Task[None]]) -> ExecutorNode | None
 
 @pytest.mark.parametrize("election", ["bully", *ENGINES])
 @pytest.mark.parametrize(("point", "first"), ROWS)
-async def test_the_next_leader_ends_what_a_dead_one_began(
+async def test_the_next_leader_completes_the_orders_of_a_crashed_one(
     point: CrashPoint, first: str, election: str, tmp_path: Path
 ) -> None:
     world = world_with_orders()
@@ -106,20 +106,20 @@ async def test_the_next_leader_ends_what_a_dead_one_began(
             assert unfinished > 0 or point is CrashPoint.COMPLETED
             nodes[dead].cancel()
             await asyncio.wait((nodes[dead],))
-            await eventually_async(lambda: world.queue.is_done, "all orders end")
+            await eventually_async(lambda: world.queue.is_done, "all orders complete")
             await eventually_async(
                 lambda: (
                     (successor := leader(nodes)) is not None and successor.election.decisions.finished_count == ORDERS
                 ),
                 "all are recorded as finished",
             )
-            await end_doubts(world, addresses(environments))
-    assert_all_ended_as_they_should(world)
+            await resolve_in_doubt(world, addresses(environments))
+    assert_expected_outcomes(world)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("point", "first"), ROWS)
-async def test_a_leader_that_is_killed_is_replaced_by_one_that_ends_its_orders(
+async def test_a_killed_leader_is_replaced_by_one_that_completes_its_orders(
     point: CrashPoint, first: str, tmp_path: Path
 ) -> None:
     world = world_with_orders()
@@ -128,9 +128,9 @@ async def test_a_leader_that_is_killed_is_replaced_by_one_that_ends_its_orders(
         environments = executor_environments(served, str(tmp_path))
         command = ("tests.integration.order_executor.crashing_executor", point, first, "SIGKILL", str(marker))
         async with executor_processes(environments, tmp_path, command) as processes:
-            await eventually_async(lambda: world.queue.is_done and marker.exists(), "all orders end")
+            await eventually_async(lambda: world.queue.is_done and marker.exists(), "all orders complete")
             dead = marker.read_text()
             assert await processes[dead].wait() == -signal.SIGKILL
-            await end_doubts(world, addresses(environments))
+            await resolve_in_doubt(world, addresses(environments))
             assert [node_id for node_id, process in processes.items() if process.returncode is not None] == [dead]
-    assert_all_ended_as_they_should(world)
+    assert_expected_outcomes(world)

@@ -1,4 +1,4 @@
-"""What the executor relies on, of each kind of election (order_executor.ports.Election)."""
+"""The contract of order_executor.ports.Election, tested against each kind of election."""
 
 import asyncio
 import contextlib
@@ -30,7 +30,7 @@ def others_than(cluster: ElectionCluster, member: Member) -> list[str]:
     return [node_id for node_id in cluster.node_ids if node_id != member.node_id]
 
 
-async def test_one_node_leads_and_all_know_who_and_where(cluster: ElectionCluster) -> None:
+async def test_one_node_leads_and_all_nodes_know_its_id_and_address(cluster: ElectionCluster) -> None:
     leader = await cluster.ready()
     addresses = {member.election.status.leader_address for member in cluster.members.values()}
     assert len(addresses) == 1
@@ -54,7 +54,7 @@ async def test_only_the_leader_records_and_only_in_its_epoch(cluster: ElectionCl
     assert leader.election.decisions.decision(commit(1).order_id) == reject(1, epoch)
 
 
-async def test_the_next_leader_knows_every_decision_and_what_is_not_finished(cluster: ElectionCluster) -> None:
+async def test_the_next_leader_has_every_decision_and_knows_which_are_unacknowledged(cluster: ElectionCluster) -> None:
     leader = await cluster.ready()
     epoch = epoch_of(leader.election)
     decisions = [commit(number, epoch) if number % 2 else reject(number, epoch) for number in range(7)]
@@ -67,18 +67,18 @@ async def test_the_next_leader_knows_every_decision_and_what_is_not_finished(clu
     assert [known.decision(decision.order_id) for decision in decisions] == decisions
     assert known.unfinished() == decisions[:2] + decisions[5:]
     assert known.finished_count == 3
-    # And what it finds is an order's decision for ever.
+    # The decisions that the new leader finds are final.
     later = epoch_of(following.election)
     assert list(await following.election.record([RecordDecision(reject(1, later))], epoch=later)) == [decisions[1]]
 
 
-async def test_what_is_finished_and_published_is_forgotten_by_all(cluster: ElectionCluster) -> None:
+async def test_all_nodes_garbage_collect_decisions_below_the_watermark(cluster: ElectionCluster) -> None:
     leader = await cluster.ready()
     epoch = epoch_of(leader.election)
     await leader.election.record([RecordDecision(commit(number, epoch)) for number in (1, 2, 3)], epoch=epoch)
     await leader.election.record([RecordFinished(commit(number).order_id) for number in (1, 3)], epoch=epoch)
     await leader.election.record([PublishFinished(4)], epoch=epoch)
-    # The second is not finished.
+    # The second order is not fully acknowledged, so the watermark stops there.
     assert leader.election.decisions.finished_below == 2
     await cluster.crash(leader)
     following = await cluster.ready()
@@ -87,12 +87,12 @@ async def test_what_is_finished_and_published_is_forgotten_by_all(cluster: Elect
     assert following.election.decisions.decision(commit(1).order_id) is None
     assert following.election.decisions.unfinished() == [commit(2, epoch)]
     assert following.election.decisions.finished_count == 2
-    # Nothing brings it back.
+    # A garbage-collected order cannot be decided again.
     assert list(await following.election.record([RecordDecision(commit(1, later))], epoch=later)) == [None]
     assert following.election.decisions.decision(commit(1).order_id) is None
 
 
-async def test_epochs_grow_also_for_a_node_that_comes_back(cluster: ElectionCluster) -> None:
+async def test_epochs_increase_even_when_a_restarted_node_leads(cluster: ElectionCluster) -> None:
     epochs = []
     for _ in range(3):
         leader = await cluster.ready()
@@ -103,14 +103,14 @@ async def test_epochs_grow_also_for_a_node_that_comes_back(cluster: ElectionClus
         await cluster.start(leader.node_id)
         await eventually_async(
             lambda back=leader.node_id: cluster.members[back].election.status.leader_id is not None,
-            "it is back",
+            "the node has recovered",
         )
     assert epochs == sorted(epochs)
-    assert len(set(epochs)) >= 4  # under Raft the one that comes back follows
+    assert len(set(epochs)) >= 4  # with Raft, the restarted node rejoins as a follower
 
 
-async def test_of_two_leaders_of_a_split_only_one_records(cluster: ElectionCluster) -> None:
-    """The old leader may believe for as long as it likes; what it decides has no effect."""
+async def test_only_one_of_two_partitioned_leaders_records(cluster: ElectionCluster) -> None:
+    """The old leader may still believe that it leads, but its decisions have no effect."""
     leader = await cluster.ready()
     old = epoch_of(leader.election)
     others = others_than(cluster, leader)
@@ -144,7 +144,7 @@ async def test_a_leader_hands_over_and_its_epoch_is_over(cluster: ElectionCluste
         await leader.election.record([RecordDecision(commit(2, epoch))], epoch=epoch)
 
 
-async def test_nobody_to_hand_over_to_is_said(cluster: ElectionCluster) -> None:
+async def test_a_handover_without_a_successor_fails(cluster: ElectionCluster) -> None:
     leader = await cluster.ready()
     for member in list(cluster.members.values()):
         if member is not leader:
@@ -153,7 +153,7 @@ async def test_nobody_to_hand_over_to_is_said(cluster: ElectionCluster) -> None:
         await leader.election.hand_over()
 
 
-async def test_a_change_is_told_to_whoever_waited_before_it(cluster: ElectionCluster) -> None:
+async def test_a_change_wakes_callers_that_were_already_waiting(cluster: ElectionCluster) -> None:
     leader = await cluster.ready()
     follower = next(member for member in cluster.members.values() if member is not leader)
     waiting = asyncio.create_task(follower.election.changed())

@@ -1,4 +1,4 @@
-"""Leaders that wake up late, participants that come and go, everything started again, and who answers questions."""
+"""Executors under outages: paused leaders, unavailable participants, a full restart, and calls to followers."""
 
 import asyncio
 import contextlib
@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.order_executor.crash_points import CrashPoint
-from tests.integration.order_executor.neighbours import addresses, end_doubts, executor_environments, neighbours
+from tests.integration.order_executor.neighbours import addresses, executor_environments, neighbours, resolve_in_doubt
 from tests.integration.order_executor.processes import executor_processes
 from tests.support.waiting import eventually_async
 from tests.unit.order_executor.world import World, order_id, queued_order
@@ -41,7 +41,7 @@ async def status_of(address: str) -> Status:
 
 
 async def statuses_when_a_leader_is_known(environments: dict[str, dict[str, str]]) -> dict[str, Status]:
-    """By address."""
+    """Returns each node's status, by address."""
 
     async def agreed() -> dict[str, Status] | None:
         with contextlib.suppress(Unavailable):
@@ -66,8 +66,10 @@ async def statuses_when_a_leader_is_known(environments: dict[str, dict[str, str]
         CrashPoint.ALL_TOLD,
     ],
 )
-async def test_what_a_leader_does_that_wakes_up_late_has_no_effect(point: CrashPoint, tmp_path: Path) -> None:
-    """It is stopped at a point, replaced, and goes on from there when its successor has ended all of its orders."""
+async def test_a_paused_leader_that_resumes_after_its_successor_has_no_effect(
+    point: CrashPoint, tmp_path: Path
+) -> None:
+    """The leader is paused at a crash point, and resumes after its successor has completed all its orders."""
     world = World({"Book A": 100}, declined=[2])
     world.queue.put(*(queued_order(number) for number in range(6)))
     marker = tmp_path / "caught"
@@ -75,40 +77,42 @@ async def test_what_a_leader_does_that_wakes_up_late_has_no_effect(point: CrashP
         environments = executor_environments(served, str(tmp_path))
         command = ("tests.integration.order_executor.crashing_executor", point, DATABASE, "SIGSTOP", str(marker))
         async with executor_processes(environments, tmp_path, command) as processes:
-            await eventually_async(lambda: world.queue.is_done and marker.exists(), "others end the orders")
+            await eventually_async(
+                lambda: world.queue.is_done and marker.exists(), "another leader completes the orders"
+            )
             epoch = world.queue.highest_epoch
             assert epoch > 1
             processes[marker.read_text()].send_signal(signal.SIGCONT)
             await statuses_when_a_leader_is_known(environments)
             world.queue.put(*(queued_order(number) for number in range(6, 12)))
-            await eventually_async(lambda: world.queue.is_done, "the orders after it end, too")
-            await end_doubts(world, addresses(environments))
-    world.assert_books_agree()
+            await eventually_async(lambda: world.queue.is_done, "later orders complete too")
+            await resolve_in_doubt(world, addresses(environments))
+    world.assert_consistent()
     approved = {order_id for order_id, result in world.queue.results.items() if result.approved}
     assert approved == {order_id(number) for number in range(12) if number != 2}
 
 
 @pytest.mark.slow
-async def test_decisions_survive_the_death_of_all_executors(tmp_path: Path) -> None:
+async def test_decisions_survive_a_crash_of_all_executors(tmp_path: Path) -> None:
     world = World(declined=[1])
     world.queue.put(queued_order(0), queued_order(1))
 
     async with neighbours(world) as served:
         environments = executor_environments(served, str(tmp_path))
         async with executor_processes(environments, tmp_path) as processes:
-            world.payment.is_away = True
-            await eventually_async(lambda: len(world.database.heard) > 0, "an attempt is under way")
-            # Back for the vote, and away for the decision.
+            world.payment.is_down = True
+            await eventually_async(lambda: len(world.database.received) > 0, "an attempt is under way")
+            # Payment recovers in time to vote, but fails again before the decision.
             await served.stop("queue")
             decided = asyncio.Event()
 
             async def no_decision(method: str, _messages: object) -> None:
-                world.payment.is_away = method == "decide"
+                world.payment.is_down = method == "decide"
                 if method == "decide":
                     decided.set()
 
             world.payment.on_arrival = no_decision
-            world.payment.is_away = False
+            world.payment.is_down = False
             await asyncio.wait_for(decided.wait(), 20)
             for process in processes.values():
                 process.kill()
@@ -116,44 +120,44 @@ async def test_decisions_survive_the_death_of_all_executors(tmp_path: Path) -> N
                 await process.wait()
         assert world.queue.results == {}
         world.payment.on_arrival = None
-        world.payment.is_away = False
+        world.payment.is_down = False
         await served.start("queue")
         async with executor_processes(environments, tmp_path):
-            await eventually_async(lambda: world.queue.is_done, "what was decided is done")
-            await end_doubts(world, addresses(environments))
-    world.assert_books_agree()
+            await eventually_async(lambda: world.queue.is_done, "the decided orders complete")
+            await resolve_in_doubt(world, addresses(environments))
+    world.assert_consistent()
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["queue", "database", "payment"])
-async def test_a_neighbour_goes_away_and_comes_back_at_its_address(name: str, tmp_path: Path) -> None:
+async def test_orders_resume_when_a_dependency_recovers_at_the_same_address(name: str, tmp_path: Path) -> None:
     world = World()
     async with neighbours(world) as served:
         environments = executor_environments(served, str(tmp_path))
         async with executor_processes(environments, tmp_path):
             world.queue.put(queued_order(0))
-            await eventually_async(lambda: world.queue.is_done, "the first order ends")
+            await eventually_async(lambda: world.queue.is_done, "the first order completes")
             await served.stop(name)
             world.queue.put(*(queued_order(number) for number in range(1, 20)))
             await asyncio.sleep(OUTAGE_S)
             assert len(world.queue.results) == 1
-            back_at = asyncio.get_running_loop().time()
+            recovered_at = asyncio.get_running_loop().time()
             await served.start(name)
-            await eventually_async(lambda: world.queue.is_done, "the others end")
-            # An order ends at least every 3 s, whoever was away.
-            assert asyncio.get_running_loop().time() - back_at < 3
-            await end_doubts(world, addresses(environments))
-    world.assert_books_agree()
+            await eventually_async(lambda: world.queue.is_done, "the others complete")
+            # An order must complete within 3 s of the recovery, whichever service was down.
+            assert asyncio.get_running_loop().time() - recovered_at < 3
+            await resolve_in_doubt(world, addresses(environments))
+    world.assert_consistent()
 
 
 @pytest.mark.slow
-async def test_questions_are_answered_by_who_may(tmp_path: Path) -> None:
+async def test_only_the_leader_resolves_inquiries_and_every_node_reports_its_status(tmp_path: Path) -> None:
     world = World()
     world.queue.put(*(queued_order(number) for number in range(3)))
     async with neighbours(world) as served:
         environments = executor_environments(served, str(tmp_path))
         async with executor_processes(environments, tmp_path):
-            await eventually_async(lambda: world.queue.is_done, "all orders end")
+            await eventually_async(lambda: world.queue.is_done, "all orders complete")
             statuses = await statuses_when_a_leader_is_known(environments)
             leader = next(address for address, status in statuses.items() if status.is_leader)
             assert statuses[leader].epoch == world.queue.highest_epoch

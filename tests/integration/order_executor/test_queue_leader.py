@@ -1,4 +1,4 @@
-"""A real executor at a real queue, whose leader is killed while the outcome of a decision is not known."""
+"""A real executor and a real queue, whose leader is killed while a decision's outcome is unknown."""
 
 import asyncio
 import contextlib
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.slow
 
 @contextlib.asynccontextmanager
 async def executor_at(queue: QueueProcesses, world: World) -> AsyncIterator[Setup]:
-    """Nothing that it records is known to be committed, until the test says so."""
+    """Runs an executor whose proposals have unknown outcomes until the test commits them."""
     channel = ClusterChannel(tuple(queue.addresses.values()))
     setup = Setup(world, queue=OrderQueueClient(channel, "order_executor_1"))
     setup.node.fates.extend(["late"] * 1_000)
@@ -36,14 +36,14 @@ async def test_the_same_executor_polls_the_next_leader_and_does_not_take_the_ord
     declined: frozenset[str], tmp_path: Path
 ) -> None:
     world = World()
-    world.till.declined = declined
+    world.ledger.declined = declined
     async with queue_processes(tmp_path) as queue:
         await queue.client.enqueue(1)
         async with executor_at(queue, world) as setup:
             await eventually_async(lambda: setup.node.proposals, "a decision is proposed", TIMEOUT_S)
             await queue.kill(await queue.leader())
             await queue.client.enqueue(2)
-            # Whoever leads now has heard of the order in hand, and hands out the other one only.
+            # The queue's new leader learns which order is in flight, and hands out only the other one.
             await eventually_async(
                 lambda: any(asked.order_id == order_id(2) for asked in attempts(world)),
                 "the second order is prepared",
@@ -52,12 +52,12 @@ async def test_the_same_executor_polls_the_next_leader_and_does_not_take_the_ord
             assert (await queue.client.get(1)).state == pb.OrderRecord.STATE_PENDING
             setup.node.fates.clear()
             setup.node.commit_late()
-            ended = await asyncio.gather(*(queue.client.get(number, 20_000) for number in (1, 2)))
+            completed = await asyncio.gather(*(queue.client.get(number, 20_000) for number in (1, 2)))
     first = pb.OrderRecord.STATE_REJECTED if declined else pb.OrderRecord.STATE_APPROVED
-    assert [record.state for record in ended] == [first, pb.OrderRecord.STATE_APPROVED]
+    assert [record.state for record in completed] == [first, pb.OrderRecord.STATE_APPROVED]
     assert [asked for asked in attempts(world) if asked.order_id == order_id(1)] == [Attempt(order_id(1), 1, 1)]
-    assert world.till.captured.keys() == {order_id(1), order_id(2)} - declined
+    assert world.ledger.captured.keys() == {order_id(1), order_id(2)} - declined
 
 
 def attempts(world: World) -> list[Attempt]:
-    return [message.attempt for message in world.payment.heard if isinstance(message, Transaction)]
+    return [message.attempt for message in world.payment.received if isinstance(message, Transaction)]

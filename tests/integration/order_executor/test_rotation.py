@@ -1,4 +1,4 @@
-"""Leadership handed on between real executors while orders flow: by rotation, and by a leader that is asked to stop."""
+"""Leadership transfer between real executors while orders flow, by rotation and on shutdown."""
 
 import asyncio
 from pathlib import Path
@@ -8,7 +8,7 @@ import pytest
 from order_executor import leader_epoch
 from order_executor.config import ExecutorConfig
 from order_executor.node import ExecutorNode
-from tests.integration.order_executor.neighbours import addresses, end_doubts, executor_environments, neighbours
+from tests.integration.order_executor.neighbours import addresses, executor_environments, neighbours, resolve_in_doubt
 from tests.integration.order_executor.test_crashes import executors, leader
 from tests.support.waiting import eventually_async
 from tests.unit.order_executor.world import World, queued_order
@@ -17,25 +17,25 @@ from utils.config import from_environment
 ORDERS = 30
 
 
-async def test_leadership_goes_round_while_orders_flow(
+async def test_leadership_rotates_while_orders_flow(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    # A slow order puts the rotation off, and on a busy machine any order may be slow.
+    # A slow order postpones the rotation, and on a busy machine any order may be slow.
     monkeypatch.setattr(leader_epoch, "DRAIN_TIMEOUT_S", 30.0)
     world = World(declined=[3])
     world.queue.put(*(queued_order(number) for number in range(ORDERS)))
     async with neighbours(world) as served:
         environments = executor_environments(served, str(tmp_path), LEADERSHIP_ROTATION="every:1")
         async with executors(environments) as nodes:
-            await eventually_async(lambda: world.queue.is_done, "all orders end")
-            await end_doubts(world, addresses(environments))
+            await eventually_async(lambda: world.queue.is_done, "all orders complete")
+            await resolve_in_doubt(world, addresses(environments))
             assert all(not task.done() for task in nodes.values())
-    world.assert_books_agree()
+    world.assert_consistent()
     epochs = [result.epoch for result in world.queue.results.values()]
     assert len(epochs) == ORDERS
     assert epochs == sorted(epochs)
-    # On a busy machine a node may take over too late, and the leader goes on with another order. Mostly none does, and
-    # then handing over needs no timeout.
+    # On a busy machine a transfer can time out, and the leader then takes another order. Most transfers must succeed
+    # without an election timeout.
     assert len(set(epochs)) > ORDERS // 2
     assert capsys.readouterr().out.count("why='the leader hands over to it'") > ORDERS // 2
 
@@ -58,12 +58,12 @@ async def test_a_leader_that_is_asked_to_stop_hands_over_without_a_timeout(tmp_p
         epoch = first.election.status.epoch
         nodes[first][1].set()
         await nodes[first][0]
-        # While it lived it was heard: only what it asked for itself can have started another epoch before it ended.
+        # The leader kept sending heartbeats until it exited, so only its own transfer can have started the new epoch.
         assert first.election.status.epoch > epoch
         world.queue.put(*(queued_order(number) for number in range(ORDERS, 2 * ORDERS)))
-        await eventually_async(lambda: world.queue.is_done, "all orders end")
-        await end_doubts(world, addresses(environments))
+        await eventually_async(lambda: world.queue.is_done, "all orders complete")
+        await resolve_in_doubt(world, addresses(environments))
         for task, stopping in nodes.values():
             stopping.set()
             await task
-    world.assert_books_agree()
+    world.assert_consistent()

@@ -1,4 +1,4 @@
-"""Payment as a process of its own, and an executor that knows what a test tells it."""
+"""Runs payment as a separate process, and provides an executor double with scripted decisions."""
 
 import asyncio
 import contextlib
@@ -31,7 +31,7 @@ TIMEOUT_S = 10.0
 
 
 class PaymentProcess:
-    """`python -m payment` on a port of its own; the same data at each start."""
+    """Runs `python -m payment` on its own port, keeping its data across restarts."""
 
     def __init__(self, directory: Path, **settings: str) -> None:
         (self.port,) = reserve_ports(1)
@@ -56,13 +56,13 @@ class PaymentProcess:
             )
 
     async def kill(self) -> None:
-        """As kill -9 does."""
+        """Kills the process with SIGKILL."""
         assert self._process is not None
         self._process.kill()
         await self._process.wait()
 
     async def stop(self) -> int:
-        """By SIGTERM; returns the status."""
+        """Sends SIGTERM and returns the exit status."""
         assert self._process is not None
         self._process.terminate()
         return await self._process.wait()
@@ -73,19 +73,19 @@ class PaymentProcess:
         await self._channel.close()
 
     async def prepare(self, *transactions: Transaction) -> list[Vote]:
-        """Asks until somebody answers."""
+        """Retries until the process responds."""
         request = pb.PrepareRequest(transactions=[convert.transaction_to_proto(item) for item in transactions])
         response = await self._call_with_retries(self._participant.Prepare, request)
         return [convert.vote_from_proto(message) for message in response.votes]
 
     async def decide(self, *decisions: Decision) -> list[Acknowledgement]:
-        """Tells until somebody answers."""
+        """Retries until the process responds."""
         request = pb.DecideRequest(decisions=[convert.decision_to_proto(item) for item in decisions])
         response = await self._call_with_retries(self._participant.Decide, request)
         return [convert.acknowledgement_from_proto(message) for message in response.acknowledgements]
 
     async def compensate(self, compensation: Compensation) -> Compensated:
-        """Asks until somebody answers."""
+        """Retries until the process responds."""
         request = convert.compensation_to_proto(compensation)
         response = await self._call_with_retries(self._participant.Compensate, request)
         return Compensated(response.refund_code, tuple(response.story))
@@ -113,7 +113,7 @@ async def payment_process(directory: Path, **settings: str) -> AsyncIterator[Pay
 
 
 class ExecutorDouble(two_phase_commit_pb2_grpc.CoordinatorServiceServicer):
-    """The leader of the executors, as a participant in doubt sees it."""
+    """Stands in for the executors' leader when a participant in doubt calls Resolve."""
 
     def __init__(self) -> None:
         self.known: dict[Attempt, ResolutionKind] = {}
@@ -130,7 +130,7 @@ class ExecutorDouble(two_phase_commit_pb2_grpc.CoordinatorServiceServicer):
 
 @contextlib.asynccontextmanager
 async def executor_double() -> AsyncIterator[tuple[ExecutorDouble, str]]:
-    """And its address."""
+    """Yields the double and its address."""
     executor = ExecutorDouble()
     server = RpcServer("127.0.0.1:0", node_id="order_executor_1")
     two_phase_commit_pb2_grpc.add_CoordinatorServiceServicer_to_server(executor, server)

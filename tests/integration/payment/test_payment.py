@@ -1,4 +1,4 @@
-"""Payment as it is deployed: a process that is asked, told, killed and started again."""
+"""The payment service as a real process, including SIGKILL and restart."""
 
 import asyncio
 from pathlib import Path
@@ -11,7 +11,7 @@ from tests.integration.payment.payment_process import (
     executor_double,
     payment_process,
 )
-from tests.unit.two_phase_commit_participant.words import abort, attempt, commit, compensation, order_id, transaction
+from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit, compensation, order_id, transaction
 from utils.pb import payment_pb2 as pb
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound
 from utils.two_phase_commit.messages import Acknowledgement, ResolutionKind, VoteKind
@@ -29,7 +29,7 @@ async def captures(process: PaymentProcess) -> list[tuple[str, int, str]]:
 
 async def test_a_vote_survives_kill_9_and_so_do_captures(tmp_path: Path) -> None:
     orders = [transaction(attempt(order=order), amount_cents=100 * order) for order in range(1, 21)]
-    # Whether an order is declined is drawn again by nobody after the restart: its luck is turned round meanwhile.
+    # The success rate changes across the restart, which proves that votes are read from disk and not drawn again.
     async with payment_process(tmp_path, PAYMENT_CARD_SUCCESS_RATE="0.5") as process:
         votes = await process.prepare(*orders)
         kinds = [vote.kind for vote in votes]
@@ -52,7 +52,7 @@ async def test_a_vote_survives_kill_9_and_so_do_captures(tmp_path: Path) -> None
         assert {order: cents for order, cents, _ in await captures(again)} == charged
 
 
-async def test_killed_while_it_votes_it_has_said_nothing_that_it_does_not_keep(tmp_path: Path) -> None:
+async def test_every_vote_sent_before_a_kill_is_durable(tmp_path: Path) -> None:
     async with payment_process(tmp_path) as process:
         await process.prepare(transaction(attempt(order=1)))
         asked = [asyncio.create_task(process.prepare(transaction(attempt(order=order)))) for order in range(2, 200)]
@@ -61,7 +61,7 @@ async def test_killed_while_it_votes_it_has_said_nothing_that_it_does_not_keep(t
         told = [votes.result()[0].attempt for votes in asked if votes.done()]
         assert told
         await process.start()
-        # The rest ask on, and are answered after the restart.
+        # The remaining requests are retried, and succeed after the restart.
         await asyncio.gather(*asked)
         assert all(item.done for item in await process.decide(*(commit(of) for of in told)))
 
@@ -74,7 +74,7 @@ async def test_in_doubt_it_asks_for_its_exact_attempt(tmp_path: Path) -> None:
         executor.known = {attempt(3, order=1): ResolutionKind.COMMITTED, attempt(order=2): ResolutionKind.ABORTED}
         await process.prepare(*(transaction(of) for of in (attempt(3, order=1), attempt(order=2), attempt(order=3))))
         async with asyncio.timeout(TIMEOUT_S):
-            # Asked a second time about the third: the other two are settled, or it would ask about them, too.
+            # The second inquiry names only the third attempt, which shows that the other two are resolved.
             asked = [await executor.asked.get() for _ in range(4)]
         assert set(asked[:3]) == {attempt(3, order=1), attempt(order=2), attempt(order=3)}
         assert asked[3] == attempt(order=3)
@@ -83,7 +83,7 @@ async def test_in_doubt_it_asks_for_its_exact_attempt(tmp_path: Path) -> None:
         assert await state(process, 3) == pb.GetPaymentResponse.STATE_AUTHORISED
 
 
-async def test_its_answers_are_those_of_the_protocol(tmp_path: Path) -> None:
+async def test_its_responses_follow_the_protocol(tmp_path: Path) -> None:
     async with payment_process(tmp_path) as process:
         await process.prepare(transaction(attempt(), amount_cents=4_999))
         response = await process.payments.GetPayment(pb.GetPaymentRequest(order_id=order_id(1)), timeout=TIMEOUT_S)
@@ -103,7 +103,7 @@ async def test_its_answers_are_those_of_the_protocol(tmp_path: Path) -> None:
         with pytest.raises(InvalidArgument):
             await process.prepare()
         assert await process.stop() == 0
-        assert '"alarm: a decision contradicts what this participant knows"' in await process.log()
+        assert '"alarm: a decision contradicts this participant\'s record"' in await process.log()
 
 
 async def test_a_refund_survives_kill_9(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Bully cores on a network that a test controls: what is sent is delivered, late, or lost."""
+"""Bully cores on a simulated network that can deliver, delay or drop each message."""
 
 import random
 from collections import deque
@@ -7,12 +7,12 @@ from collections.abc import Iterable
 from order_executor.bully.core import BullyCore, Message, Role, Timing
 
 TIMING = Timing(leader_silence=6, answer=3, takeover=6, repeat=6, fenced=12)
-# Ticks after which everything that waits for something has given it up, a few times over.
+# Enough ticks for every timeout to expire several times.
 LONG = 60
 
 
-class Island:
-    """Nodes by id; those in `down` hear and say nothing, and messages do not cross between `groups`."""
+class Network:
+    """Nodes in `down` neither send nor receive, and messages do not cross between the partitions in `groups`."""
 
     def __init__(self, node_ids: Iterable[str], seed: int = 0) -> None:
         self._node_ids = tuple(node_ids)
@@ -20,7 +20,7 @@ class Island:
         self.nodes: dict[str, BullyCore] = {}
         self.down: set[str] = set(self._node_ids)
         self.groups: list[set[str]] = [set(self._node_ids)]
-        # Of each message.
+        # The probability that a message is lost.
         self.loss = 0.0
         self.late = 0.0
         self.sent: list[Message] = []
@@ -29,7 +29,7 @@ class Island:
             self.start(node_id)
 
     def start(self, node_id: str) -> None:
-        """Also one that was down: it remembers nothing."""
+        """Starts or restarts a node with empty state."""
         self.down.discard(node_id)
         self.nodes[node_id] = BullyCore(node_id, self._node_ids, TIMING)
         self.deliver(self.nodes[node_id].start())
@@ -43,7 +43,7 @@ class Island:
                     self.deliver(self.nodes[node_id].tick())
 
     def deliver(self, messages: list[Message], *, again: bool = False) -> None:
-        """And what they lead to, and so on: that must end."""
+        """Delivers the messages and all replies that they cause. Fails if the exchange does not terminate."""
         queue = deque(messages)
         for _ in range(10_000):
             if not queue:
@@ -56,7 +56,7 @@ class Island:
                 self._late.append(message)
                 continue
             queue += self.nodes[message.recipient].step(message)
-        raise AssertionError("messages beget messages without end")
+        raise AssertionError("the exchange of messages does not terminate")
 
     def leaders(self) -> set[str]:
         return {

@@ -1,11 +1,11 @@
-"""Garcia-Molina's Bully, by its sentences and then under everything that a network does."""
+"""Garcia-Molina's Bully algorithm: one test per rule, and then randomised network faults."""
 
 import random
 
 import pytest
 
 from order_executor.bully.core import BullyCore, Kind, Message, Role, rank
-from tests.unit.bully.island import LONG, TIMING, Island
+from tests.unit.bully.network import LONG, TIMING, Network
 
 NODES = tuple(f"order_executor_{number}" for number in range(1, 5))
 ONE, TWO, THREE, FOUR = NODES
@@ -29,13 +29,13 @@ def test_a_follower_pings_its_leader_and_calls_an_election_when_it_is_silent_or_
     assert [message.kind for message in node.step(Message(FOUR, THREE, Kind.PONG, leads=False))] == [Kind.ELECTION]
 
 
-def test_the_highest_node_leads_at_once_and_tells_all() -> None:
+def test_the_highest_node_leads_immediately_and_announces_it() -> None:
     node = BullyCore(FOUR, NODES, TIMING)
     assert node.start() == [Message(FOUR, other, Kind.COORDINATOR) for other in (ONE, TWO, THREE)]
     assert (node.role, node.leader_id, node.reign) == (Role.LEADER, FOUR, 1)
 
 
-def test_a_node_that_nobody_answers_leads() -> None:
+def test_a_candidate_without_an_answer_becomes_the_leader() -> None:
     node = BullyCore(TWO, NODES, TIMING)
     node.start()
     told = [message for _ in range(TIMING.answer) for message in node.tick()]
@@ -43,7 +43,7 @@ def test_a_node_that_nobody_answers_leads() -> None:
     assert node.role is Role.LEADER
 
 
-def test_a_node_that_is_answered_waits_and_asks_again_if_nobody_takes_over() -> None:
+def test_an_answered_candidate_restarts_the_election_if_no_node_takes_over() -> None:
     node = BullyCore(TWO, NODES, TIMING)
     node.start()
     node.step(Message(THREE, TWO, Kind.ANSWER))
@@ -51,7 +51,7 @@ def test_a_node_that_is_answered_waits_and_asks_again_if_nobody_takes_over() -> 
     assert [message.kind for message in node.tick()] == [Kind.ELECTION] * 2
 
 
-def test_a_node_that_is_asked_answers_and_asks_in_its_turn() -> None:
+def test_a_follower_answers_an_election_and_starts_its_own() -> None:
     node = BullyCore(THREE, NODES, TIMING)
     node.start()
     node.step(Message(FOUR, THREE, Kind.COORDINATOR))
@@ -59,11 +59,11 @@ def test_a_node_that_is_asked_answers_and_asks_in_its_turn() -> None:
         Message(THREE, ONE, Kind.ANSWER),
         Message(THREE, FOUR, Kind.ELECTION),
     ]
-    # It is asked again while it asks: once is enough.
+    # A second ELECTION during the node's own election does not start another one.
     assert node.step(Message(TWO, THREE, Kind.ELECTION)) == [Message(THREE, TWO, Kind.ANSWER)]
 
 
-def test_a_leader_that_is_asked_says_that_it_leads_and_its_reign_goes_on() -> None:
+def test_a_leader_answers_an_election_by_announcing_itself_in_the_same_reign() -> None:
     node = BullyCore(FOUR, NODES, TIMING)
     node.start()
     assert node.step(Message(ONE, FOUR, Kind.ELECTION)) == [
@@ -83,65 +83,65 @@ def test_a_fenced_leader_pauses_before_it_tries_again() -> None:
     assert node.reign == 2
 
 
-def test_a_leader_that_resigns_is_replaced_without_a_wait_for_its_silence() -> None:
-    island = Island(NODES)
-    island.run()
-    island.deliver(island.nodes[FOUR].resign())
-    island.run(TIMING.answer + 1)
-    assert island.leaders() == {THREE}
-    # It sees who has taken over, and leads no more.
-    assert island.followed(NODES) == {THREE}
-    island.down = {ONE, TWO, THREE}
-    island.run()
-    assert island.leaders() == set()
+def test_a_leader_that_resigns_is_replaced_without_a_timeout() -> None:
+    network = Network(NODES)
+    network.run()
+    network.deliver(network.nodes[FOUR].resign())
+    network.run(TIMING.answer + 1)
+    assert network.leaders() == {THREE}
+    # The resigned node follows its successor and never leads again.
+    assert network.followed(NODES) == {THREE}
+    network.down = {ONE, TWO, THREE}
+    network.run()
+    assert network.leaders() == set()
 
 
 def test_a_quiet_cluster_has_no_elections() -> None:
-    island = Island(NODES)
-    island.run()
-    island.sent.clear()
-    island.run(1_000)
-    assert {message.kind for message in island.sent} == {Kind.PING, Kind.PONG, Kind.COORDINATOR}
-    assert [node.reign for node in island.nodes.values()] == [0, 0, 0, 1]
+    network = Network(NODES)
+    network.run()
+    network.sent.clear()
+    network.run(1_000)
+    assert {message.kind for message in network.sent} == {Kind.PING, Kind.PONG, Kind.COORDINATOR}
+    assert [node.reign for node in network.nodes.values()] == [0, 0, 0, 1]
 
 
 @pytest.mark.parametrize("seed", range(200))
-def test_whatever_happens_the_highest_node_leads_alone_once_the_network_is_well(seed: int) -> None:
-    """Crashes, restarts, splits, fences, and messages that are lost or late, from a seed."""
+def test_the_highest_node_is_the_only_leader_once_the_network_heals(seed: int) -> None:
+    """Injects seeded crashes, restarts, partitions, fencing, and lost or late messages."""
     chance = random.Random(seed)
     nodes = tuple(f"order_executor_{number}" for number in range(1, chance.choice((2, 3, 4, 5)) + 1))
-    island = Island(nodes, seed)
+    network = Network(nodes, seed)
     elections = 0
     for _ in range(40):
-        island.loss, island.late = chance.choice(((0, 0), (0.3, 0.3), (0, 0.8), (0.9, 0.1)))
+        network.loss, network.late = chance.choice(((0, 0), (0.3, 0.3), (0, 0.8), (0.9, 0.1)))
         match chance.randrange(6):
             case 0:
-                island.down.add(chance.choice(nodes))
+                network.down.add(chance.choice(nodes))
             case 1:
-                island.start(chance.choice(nodes))
+                network.start(chance.choice(nodes))
             case 2:
                 side = set(chance.sample(nodes, chance.randrange(len(nodes))))
-                island.groups = [side, set(nodes) - side]
+                network.groups = [side, set(nodes) - side]
             case 3:
-                island.deliver(island.nodes[chance.choice(nodes)].fenced())
+                network.deliver(network.nodes[chance.choice(nodes)].fenced())
             case 4:
-                island.groups = [set(nodes)]
+                network.groups = [set(nodes)]
             case 5:
-                # One that was stopped goes on from where it was.
-                island.down.discard(chance.choice(nodes))
-        island.run(chance.randrange(20))
-        elections += sum(message.kind is Kind.ELECTION for message in island.sent)
-        island.sent.clear()
-    island.loss = island.late = 0
-    island.groups = [set(nodes)]
-    up = set(nodes) - island.down
+                # A paused node resumes with its old state.
+                network.down.discard(chance.choice(nodes))
+        network.run(chance.randrange(20))
+        elections += sum(message.kind is Kind.ELECTION for message in network.sent)
+        network.sent.clear()
+    network.loss = network.late = 0
+    network.groups = [set(nodes)]
+    up = set(nodes) - network.down
     if not up:
-        island.start(nodes[0])
+        network.start(nodes[0])
         up = {nodes[0]}
-    # All that is late arrives first, and then nothing is late any more.
-    island.run(2 * LONG)
+    # Deliver all delayed messages first, and then delay no more.
+    network.run(2 * LONG)
     highest = max(up, key=rank)
-    assert island.leaders() == {highest}
-    assert island.followed(up) == {highest}
-    # A run without an election proves nothing.
+    assert network.leaders() == {highest}
+    assert network.followed(up) == {highest}
+    # Check that the run caused at least one election.
     assert elections > 0

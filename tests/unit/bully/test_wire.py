@@ -1,4 +1,4 @@
-"""Bully's messages come from whom they name, as the certificate of the caller says. A node that ends sends none."""
+"""A Bully message's sender must match the caller's certificate, and a stopping node sends no messages."""
 
 import asyncio
 
@@ -25,24 +25,26 @@ def servicer(received: list[Message]) -> BullyServicer:
     return BullyServicer("order_executor_1", PEERS, lambda message, _epoch: received.append(message))
 
 
-async def test_a_node_speaks_for_itself(servicer: BullyServicer, received: list[Message]) -> None:
+async def test_a_message_whose_sender_matches_the_certificate_is_accepted(
+    servicer: BullyServicer, received: list[Message]
+) -> None:
     await servicer.Tell(LEADS, CallContext(0, Identity("order_executor", "order_executor_3")))
     assert received == [Message("order_executor_3", "order_executor_1", Kind.COORDINATOR, leads=False)]
 
 
-async def test_a_node_that_speaks_for_another_is_not_heard(servicer: BullyServicer, received: list[Message]) -> None:
+async def test_a_message_that_names_another_sender_is_refused(servicer: BullyServicer, received: list[Message]) -> None:
     with pytest.raises(PermissionDenied, match="order_executor_2 cannot speak for 'order_executor_3'"):
         await servicer.Tell(LEADS, CallContext(0, Identity("order_executor", "order_executor_2")))
     assert received == []
 
 
-async def test_in_clear_text_a_name_is_all_there_is(servicer: BullyServicer, received: list[Message]) -> None:
+async def test_without_tls_the_named_sender_is_trusted(servicer: BullyServicer, received: list[Message]) -> None:
     await servicer.Tell(LEADS, CallContext(0))
     assert len(received) == 1
 
 
-async def test_a_node_that_is_asked_while_it_ends_does_not_try_to_answer() -> None:
-    """It would leave a traceback in the log, because its channels are closed."""
+async def test_a_stopping_node_does_not_try_to_reply() -> None:
+    """Replying on its closed channels would leave a traceback in the log."""
     messenger = Messenger("order_executor_1", PEERS, timeout_s=1)
     await messenger.close()
     before = asyncio.all_tasks()

@@ -1,4 +1,4 @@
-"""Events of a story tick the clock, and survive packing."""
+"""Appending an event ticks the clock, and events survive packing."""
 
 from hypothesis import given, strategies as st
 
@@ -40,11 +40,13 @@ def test_an_event_of_a_usual_order_takes_some_forty_bytes() -> None:
 
 
 @given(st.lists(clocks, max_size=5), clocks)
-def test_an_event_knows_all_that_was_heard_before_it_and_itself(heard: list[VectorClock], last: VectorClock) -> None:
-    story: EventHistory = ()
-    for clock in heard:
-        story = append_event(story, "host", "event", clock)
-    before = last_clock(story)
-    after = last_clock(append_event(story, "host", "event", last))
+def test_the_clock_of_an_event_covers_itself_and_all_received_clocks(
+    received: list[VectorClock], last: VectorClock
+) -> None:
+    history: EventHistory = ()
+    for clock in received:
+        history = append_event(history, "host", "event", clock)
+    before = last_clock(history)
+    after = last_clock(append_event(history, "host", "event", last))
     assert after == before.merge(last).tick("host")
-    assert after["host"] == len(heard) + 1
+    assert after["host"] == len(received) + 1

@@ -45,7 +45,7 @@ def test_tick_counts_one_event_of_one_process(clock: VectorClock, process: str) 
 
 @given(st.lists(st.tuples(processes, st.none() | st.integers(0, 30)), max_size=30))
 def test_clocks_order_events_exactly_as_their_causes_do(history: list[tuple[str, int | None]]) -> None:
-    """Each event ticks its process, after receiving from an earlier event or from nobody."""
+    """Each event ticks its process, optionally after merging the clock of an earlier event."""
     now = dict.fromkeys(PROCESSES, VectorClock())
     past: dict[str, set[int]] = {process: set() for process in PROCESSES}
     events: list[tuple[VectorClock, set[int]]] = []
@@ -71,5 +71,5 @@ def test_entries_cannot_be_changed_from_outside() -> None:
 
 
 def test_negative_count_is_refused() -> None:
-    with pytest.raises(ValueError, match="below zero"):
+    with pytest.raises(ValueError, match="negative"):
         VectorClock({"a": -1})

@@ -1,4 +1,4 @@
-"""Clocks and stories from other services are checked before they enter a log."""
+"""Clocks and event histories from other services are validated before they enter a log."""
 
 import msgspec
 import pytest
@@ -18,7 +18,7 @@ def packed(*fields: object) -> bytes:
     return msgspec.msgpack.encode(fields)
 
 
-def test_a_good_story_and_a_good_clock_pass_as_they_are() -> None:
+def test_a_valid_history_and_a_valid_clock_pass_unchanged() -> None:
     assert packed_history_from_proto([GOOD, GOOD]) == (GOOD, GOOD)
     clock = packed_clock_from_proto(ClockMessage(entries={"payment": 2, "order_executor_9": 1}))
     again = packed_clock_to_proto(clock)
@@ -28,7 +28,7 @@ def test_a_good_story_and_a_good_clock_pass_as_they_are() -> None:
 
 
 @pytest.mark.parametrize(
-    "story",
+    "history",
     [
         [GOOD] * 65,
         [b""],
@@ -44,9 +44,9 @@ def test_a_good_story_and_a_good_clock_pass_as_they_are() -> None:
     ],
     ids=["many", "empty", "bytes", "host", "known host", "negative", "zero", "uncounted", "large", "lines", "long"],
 )
-def test_a_bad_story_is_refused(story: list[bytes]) -> None:
+def test_a_bad_history_is_refused(history: list[bytes]) -> None:
     with pytest.raises(InvalidArgument):
-        packed_history_from_proto(story)
+        packed_history_from_proto(history)
 
 
 @pytest.mark.parametrize(

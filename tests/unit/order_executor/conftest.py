@@ -1,4 +1,4 @@
-"""Executors and their neighbours live in virtual time."""
+"""Runs the executor tests in virtual time."""
 
 from tests.unit.order_executor.virtual_time import VirtualTimeLoop
 

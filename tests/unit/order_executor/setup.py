@@ -1,4 +1,4 @@
-"""One executor on a log with a single node, which applies at once and fails as it is told to."""
+"""One executor on a single-node log, which applies proposals immediately and fails on demand."""
 
 import asyncio
 import contextlib
@@ -29,13 +29,13 @@ class Status:
     ready: bool
 
 
-# "late": unknown at first, and committed with the next leader's no-op, or when the test says so.
+# A "late" proposal first has an unknown outcome. It commits with the next leader's no-op, or on `commit_late`.
 Fate = Literal["refused", "lost", "unknown", "late"]
 
 
 @dataclass
 class MemoryNode:
-    """A log with one node. `fates` are what becomes of the next proposals; all others are committed."""
+    """A single-node log. `fates` scripts the outcomes of the next proposals; all others are committed."""
 
     machine: DecisionLog
     term: int = 1
@@ -54,7 +54,7 @@ class MemoryNode:
         return Status("executor_1", self.term, "executor_1" if self.leads else None, None, self.index, self.ready)
 
     def become(self, *, term: int, ready: bool, leads: bool | None = None) -> None:
-        """`leads`: as `ready`, unless it is said. A leader that hands over is not ready."""
+        """`leads` defaults to `ready`. They differ during a handover, when the leader is not ready."""
         if ready:
             self.commit_late()
         self.term, self.ready, self.leads = term, ready, ready if leads is None else leads
@@ -62,7 +62,7 @@ class MemoryNode:
         change.set()
 
     def commit_late(self) -> None:
-        """What was proposed and said to be unknown is committed now."""
+        """Commits the proposals whose fate was "late"."""
         for command in self._late:
             self._apply(command)
         self._late = []
@@ -71,15 +71,15 @@ class MemoryNode:
         await self._change.wait()
 
     async def read_barrier(self, *, timeout_s: float) -> None:
-        """Nothing else is committed anywhere."""
+        """Returns immediately, because a single node is always up to date."""
 
     async def transfer_leadership(self, to: str | None = None, *, timeout_s: float) -> None:
-        """Waits for the test, which ends the term, or sets why nobody takes over."""
+        """Waits until the test ends the term or makes the transfer fail."""
         term = self.term
         self.become(term=term, ready=False, leads=True)
         self.transfers += 1
         while self.term == term:
-            # Of this moment: a change before the task runs counts, too.
+            # Bind the current event now, so that a change before the task runs is not missed.
             change = asyncio.create_task(self._change.wait())
             failing = asyncio.create_task(self.transfer_fails.wait())
             await asyncio.wait((change, failing), return_when=asyncio.FIRST_COMPLETED)
@@ -114,7 +114,7 @@ class MemoryNode:
 
 
 class Setup:
-    """One executor whose node leads term 1 unless told otherwise."""
+    """One executor, whose node is the leader of term 1 by default."""
 
     def __init__(
         self,
@@ -127,10 +127,7 @@ class Setup:
         joined: Mapping[str, ParticipantDouble] = MappingProxyType({}),
         queue: OrderQueue | None = None,
     ) -> None:
-        """`decisions`: of a second executor that has the same log. `joined`: participants beside the world's.
-
-        `queue` takes the place of the world's.
-        """
+        """Pass `decisions` to share another executor's log, `joined` to add participants, or `queue` to replace it."""
         self.world = world
         self.decisions = decisions or DecisionLog()
         self.node = MemoryNode(self.decisions, term=term)
@@ -156,8 +153,8 @@ class Setup:
             task.cancel()
             await asyncio.wait((task,))
 
-    async def all_end(self) -> None:
-        await eventually_async(lambda: self.world.queue.is_done, "all orders end")
-        await eventually_async(lambda: self.executor.orders_in_flight == 0, "nothing is left in hand")
+    async def all_complete(self) -> None:
+        await eventually_async(lambda: self.world.queue.is_done, "all orders complete")
+        await eventually_async(lambda: self.executor.orders_in_flight == 0, "no order is in flight")
         assert self.decisions.unfinished() == []
-        self.world.assert_books_agree()
+        self.world.assert_consistent()

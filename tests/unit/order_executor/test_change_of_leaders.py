@@ -1,4 +1,4 @@
-"""What a new leader takes up, what a deposed one leaves alone, and what participants in doubt are told."""
+"""Leader changes: what a new leader recovers, and how a deposed leader is fenced."""
 
 import asyncio
 from collections.abc import Sequence
@@ -16,12 +16,12 @@ from utils.two_phase_commit.decision_log import PublishFinished, RecordDecision,
 from utils.two_phase_commit.messages import Attempt, Decision, Transaction
 
 
-async def test_a_new_leader_ends_what_was_decided_while_other_orders_go_on() -> None:
+async def test_a_new_leader_delivers_earlier_decisions_while_it_takes_new_orders() -> None:
     world = World()
     setup = Setup(world, term=7)
     old = [queued_order(number) for number in range(3)]
     world.queue.put(*old)
-    # An earlier leader prepared two orders and rejected a third, and died with its decisions in the log.
+    # An earlier leader prepared two orders, rejected a third, and crashed with its decisions in the log.
     for number in (0, 1):
         attempt = Attempt(order_id(number), 6, 2)
         transaction = Transaction(attempt, number, old[number].items, old[number].amount_cents, old[number].instrument)
@@ -30,38 +30,40 @@ async def test_a_new_leader_ends_what_was_decided_while_other_orders_go_on() -> 
     commit = OrderDecision(Attempt(order_id(0), 6, 2), 0, commit=True)
     no = Reason("out_of_stock", "Sold out.")
     reject = OrderDecision(Attempt(order_id(1), 6, 2), 1, commit=False, reasons=(no,))
-    # Nobody has prepared this one: an alarm that goes on for as long as it is so.
+    # No participant has prepared this order, so delivering its commit keeps raising alarms.
     broken = OrderDecision(Attempt(order_id(2), 6, 1), 2, commit=True)
     setup.decisions.apply(1, encode([RecordDecision(decision) for decision in (commit, reject, broken)]))
     world.queue.put(queued_order(3), queued_order(4))
     async with setup.running():
-        await eventually_async(lambda: len(world.queue.results) == 4, "all but the broken one end")
+        await eventually_async(lambda: len(world.queue.results) == 4, "all but the broken one complete")
         assert world.queue.polls[0] == {order_id(0), order_id(1), order_id(2)}
         assert world.queue.results[order_id(0)].approved
         assert world.queue.results[order_id(0)].confirmation_code == "CODE-0000"
         assert world.queue.results[order_id(1)].reasons == (no,)
         assert order_id(2) not in world.queue.results
-        await eventually_async(lambda: setup.decisions.unfinished() == [broken], "what ended is recorded as finished")
+        await eventually_async(
+            lambda: setup.decisions.unfinished() == [broken], "completed orders are recorded as fully acknowledged"
+        )
 
 
 @pytest.mark.parametrize("declined", [[], [1]], ids=["COMMIT", "REJECT"])
-async def test_a_decided_order_that_is_handed_out_again_ends_as_it_was_decided(declined: list[int]) -> None:
+async def test_a_decided_order_that_is_dequeued_again_keeps_its_decision(declined: list[int]) -> None:
     world = World(declined=declined)
     world.queue.put(queued_order(1))
     setup = Setup(world)
     async with setup.running():
-        await setup.all_end()
-        first = world.queue.results.pop(order_id(1))  # a queue that has lost the result
+        await setup.all_complete()
+        first = world.queue.results.pop(order_id(1))  # simulates a queue that has lost the result
         assert first.approved is not bool(declined)
         world.queue.put(queued_order(2))
-        await setup.all_end()
+        await setup.all_complete()
     again = world.queue.results[order_id(1)]
     assert set(again.story) == set(first.story)
     assert replace(again, story=()) == replace(first, story=())
 
 
-async def test_an_order_of_a_queue_that_began_anew_is_an_alarm() -> None:
-    """Its position is one of a finished order, so all participants refuse it."""
+async def test_an_order_from_a_queue_that_lost_its_data_raises_an_alarm() -> None:
+    """The order reuses the position of a fully acknowledged one, so all participants refuse it."""
     world = World()
     setup = Setup(world)
     setup.decisions.apply(1, encode([PublishFinished(300)]))
@@ -71,11 +73,11 @@ async def test_an_order_of_a_queue_that_began_anew_is_an_alarm() -> None:
             await eventually_async(lambda: len(world.queue.handed_out) > 1, "it comes again")
     alarms = [entry for entry in logs if entry["log_level"] == "error"]
     assert {entry["order_id"] for entry in alarms} == {order_id(1)}
-    assert "the queue has lost its data" in alarms[0]["why"]
+    assert "it has lost its data" in alarms[0]["why"]
 
 
-async def test_a_deposed_leader_falls_silent_and_the_next_term_fences_it() -> None:
-    """What it had under way arrives after its successor has begun: it changes nothing."""
+async def test_a_deposed_leader_stops_sending_and_the_next_term_fences_it() -> None:
+    """The deposed leader's in-flight Prepare arrives after its successor has started, and has no effect."""
     world = World()
     world.queue.put(queued_order(1))
     setup = Setup(world)
@@ -91,24 +93,24 @@ async def test_a_deposed_leader_falls_silent_and_the_next_term_fences_it() -> No
         await eventually_async(lambda: len(late) == 1, "the first leader's Prepare is under way")
         await eventually_async(lambda: len(world.database.memory.in_doubt) == 1, "and the database has voted")
         setup.node.become(term=2, ready=False)
-        await eventually_async(lambda: setup.executor.orders_in_flight == 0, "it lets go of everything")
-        heard = len(world.database.heard)
+        await eventually_async(lambda: setup.executor.orders_in_flight == 0, "the deposed leader drops its orders")
+        received = len(world.database.received)
         await asyncio.sleep(0.2)
-        assert len(world.database.heard) == heard
+        assert len(world.database.received) == received
         world.payment.on_arrival = None
         setup.node.become(term=2, ready=True)
-        await setup.all_end()
+        await setup.all_complete()
     decision = setup.decisions.decision(order_id(1))
     assert decision is not None
     assert decision.attempt == Attempt(order_id(1), 2, 1)
     assert late[0].attempt == Attempt(order_id(1), 1, 1)
     world.payment.core.prepare(late[0].attempt, late[0].position, late[0])
     world.database.core.decide(Decision(late[0].attempt, commit=False))
-    world.assert_books_agree()
+    world.assert_consistent()
 
 
 async def test_an_epoch_that_ended_is_not_led_again() -> None:
-    """Its attempts are forgotten: their numbers must not be given twice."""
+    """The node no longer has that epoch's attempt numbers, and must not reuse them."""
     setup = Setup(World(), term=4)
     task = asyncio.create_task(setup.executor.run())
     await eventually_async(lambda: len(setup.world.queue.polls) > 0, "it leads")
@@ -116,12 +118,12 @@ async def test_an_epoch_that_ended_is_not_led_again() -> None:
     polls = len(setup.world.queue.polls)
     await asyncio.sleep(0.05)
     setup.node.become(term=4, ready=True)
-    with pytest.raises(RuntimeError, match="epoch 4 had ended here"):
+    with pytest.raises(RuntimeError, match="epoch 4 had already ended"):
         await asyncio.wait_for(task, 10)
     assert len(setup.world.queue.polls) == polls
 
 
-async def test_a_defect_ends_the_executor_instead_of_hiding() -> None:
+async def test_an_unexpected_exception_stops_the_executor() -> None:
     world = World()
     world.queue.put(queued_order(1))
     setup = Setup(world)

@@ -1,4 +1,4 @@
-"""Everything at once, from a seed: messages lost, doubled, late; leaders that change; proposals of unknown outcome."""
+"""Seeded chaos: lost, duplicated and late messages, leader changes, and proposals with unknown outcomes."""
 
 import asyncio
 import random
@@ -22,24 +22,24 @@ TERMS = 6
 
 
 class Troublemaker:
-    """Loses a third of the calls to a participant, before or after they act, and replays what it has heard before."""
+    """Drops a third of the calls to a participant, before or after they take effect, and replays earlier messages."""
 
     def __init__(self, chance: random.Random, participant: ParticipantDouble) -> None:
         self._chance = chance
         self._participant = participant
-        self._heard: list[Message] = []
+        self._received: list[Message] = []
         self.replayed = 0
         participant.on_arrival = self._arrival
-        participant.on_answer = self._answer
+        participant.on_response = self._answer
 
     async def _arrival(self, _method: str, messages: Sequence[Message]) -> None:
-        self._heard += messages
-        self._participant.is_away = self._chance.random() < 0.15
+        self._received += messages
+        self._participant.is_down = self._chance.random() < 0.15
         await asyncio.sleep(self._chance.random() * 0.02)
 
     async def _answer(self, _method: str, _messages: Sequence[Message]) -> None:
-        self._participant.is_away = self._chance.random() < 0.15
-        for message in self._chance.sample(self._heard, min(3, len(self._heard))):
+        self._participant.is_down = self._chance.random() < 0.15
+        for message in self._chance.sample(self._received, min(3, len(self._received))):
             self.replayed += 1
             if isinstance(message, Decision):
                 self._participant.core.decide(message)
@@ -47,38 +47,38 @@ class Troublemaker:
                 self._participant.core.prepare(message.attempt, message.position, message, message.clock)
 
 
-def end_doubts(executor: Executor, participant: ParticipantDouble) -> None:
-    """What a participant does with what stays prepared by a late message: it asks, and acts on the answer."""
+def resolve_in_doubt(executor: Executor, participant: ParticipantDouble) -> None:
+    """Resolves the attempts that late messages left prepared, as a participant in doubt does."""
     for attempt in participant.memory.in_doubt:
         resolution = executor.resolve(attempt)
         if resolution.kind != "undecided":
             participant.core.decide(Decision(attempt, resolution.kind == "committed", clock=resolution.clock))
 
 
-def assert_stories_hold(results: Mapping[str, OrderResult]) -> None:
-    """For each order, the clocks prove that the votes came before the decision, and the decision before its end."""
+def assert_histories_are_causal(results: Mapping[str, OrderResult]) -> None:
+    """Checks by vector clock that each order's votes happened before its decision, and that before its completion."""
     assert len(results) == ORDERS
     for result in results.values():
-        story = [unpack(event) for event in result.story]
-        parse(shiviz_log(story, lambda event: event.name))
-        [decided] = [event for event in story if event.name.endswith("decided")]
-        attempt = [event for event in story if (event.epoch, event.number) == (decided.epoch, decided.number)]
+        history = [unpack(event) for event in result.story]
+        parse(shiviz_log(history, lambda event: event.name))
+        [decided] = [event for event in history if event.name.endswith("decided")]
+        attempt = [event for event in history if (event.epoch, event.number) == (decided.epoch, decided.number)]
         ends = [event for event in attempt if event.name in ("committed", "aborted")]
         assert all(decided.clock.happened_before(event.clock) for event in ends)
-        # A rejection does not need everybody's vote.
+        # A rejection does not need every participant's vote.
         votes = [
             event for event in attempt if event.name == "declined" or (result.approved and event.name == "prepared")
         ]
-        heard = [event for event in votes if event.clock.happened_before(decided.clock)]
-        # A participant that answered "busy" can decline a duplicate of the Prepare, whose answer nobody reads.
+        received = [event for event in votes if event.clock.happened_before(decided.clock)]
+        # A participant that responded "busy" can decline a duplicate of the Prepare, whose response is ignored.
         was_busy = {event.host for event in attempt if event.name == "busy"}
-        assert all(event.name == "declined" and event.host in was_busy for event in votes if event not in heard)
-        assert heard or not votes
+        assert all(event.name == "declined" and event.host in was_busy for event in votes if event not in received)
+        assert received or not votes
         assert not result.approved or (len(votes), len(ends)) == (2, 2)
 
 
 @pytest.mark.parametrize("seed", range(8))
-async def test_all_end_on_the_same_decision_whatever_is_lost_doubled_or_late(seed: int) -> None:
+async def test_all_agree_on_the_decision_despite_lost_duplicated_and_late_messages(seed: int) -> None:
     chance = random.Random(seed)
     world = World({"Book A": 25, "Book B": 1_000}, declined=chance.sample(range(ORDERS), 6))
     setup = Setup(world, in_flight_max=16)
@@ -97,7 +97,7 @@ async def test_all_end_on_the_same_decision_whatever_is_lost_doubled_or_late(see
     unfinished = 0
     try:
         for term in range(2, TERMS + 1):
-            # In turn: a decision is under way, or an order that only one participant has voted on.
+            # Alternate between deposing the leader while a decision is being delivered and while only one vote is in.
             moment = (lambda: bool(decisions.unfinished())) if term % 2 else half_prepared
             await eventually_async(
                 lambda moment=moment: moment() or world.queue.is_done, "something is under way", is_brief=True
@@ -106,17 +106,17 @@ async def test_all_end_on_the_same_decision_whatever_is_lost_doubled_or_late(see
             await eventually_async(lambda: executor.orders_in_flight == 0, "the deposed leader lets go")
             unfinished += len(decisions.unfinished())
             node.become(term=term, ready=True)
-        await eventually_async(lambda: world.queue.is_done and not decisions.unfinished(), "all orders end")
-        end_doubts(executor, world.database)
-        end_doubts(executor, world.payment)
-        world.assert_books_agree()
-        assert_stories_hold(world.queue.results)
+        await eventually_async(lambda: world.queue.is_done and not decisions.unfinished(), "all orders complete")
+        resolve_in_doubt(executor, world.database)
+        resolve_in_doubt(executor, world.payment)
+        world.assert_consistent()
+        assert_histories_are_causal(world.queue.results)
     finally:
         task.cancel()
         await asyncio.wait((task,))
     assert task.cancelled()
-    # A run without trouble proves nothing.
+    # Check that the run injected enough faults to be meaningful.
     assert sum(one.replayed for one in trouble) > ORDERS / 4
-    attempts = {message.attempt for message in world.database.heard if isinstance(message, Transaction)}
+    attempts = {message.attempt for message in world.database.received if isinstance(message, Transaction)}
     assert len(attempts) > ORDERS
     assert unfinished > 0

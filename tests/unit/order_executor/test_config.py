@@ -1,4 +1,4 @@
-"""Settings of an executor, and the pauses between its tries."""
+"""The executor's settings and retry backoff."""
 
 import pytest
 
@@ -53,7 +53,7 @@ def test_a_wrong_variable_is_named(name: str, value: str) -> None:
         from_environment(ExecutorConfig, {**ENVIRONMENT, name: value})
 
 
-def test_election_is_its_other_name() -> None:
+def test_election_is_an_alias_of_executor_election() -> None:
     other = {**ENVIRONMENT, "ELECTION": "etcd", "ETCD_ENDPOINTS": "127.0.0.1:2379"}
     assert from_environment(ExecutorConfig, other).election == "etcd"
     assert from_environment(ExecutorConfig, {**other, "EXECUTOR_ELECTION": "bully"}).election == "bully"
@@ -61,20 +61,20 @@ def test_election_is_its_other_name() -> None:
         from_environment(ExecutorConfig, {**other, "ELECTION": "oldest"})
 
 
-def test_the_highest_node_leads_or_each_in_its_turn_but_not_both() -> None:
+def test_bully_cannot_be_combined_with_rotation() -> None:
     both = {**ENVIRONMENT, "EXECUTOR_ELECTION": "bully", "LEADERSHIP_ROTATION": "every:1"}
     with pytest.raises(ConfigError, match="LEADERSHIP_ROTATION needs EXECUTOR_ELECTION=raft or etcd"):
         from_environment(ExecutorConfig, both)
 
 
-def test_participants_may_join_and_the_first_two_are_always_there() -> None:
+def test_participants_can_be_added_beside_database_and_payment() -> None:
     joined = {**ENVIRONMENT, "PARTICIPANTS": "points=127.0.0.1:15081"}
     assert from_environment(ExecutorConfig, joined).participants == {"points": "127.0.0.1:15081"}
     with pytest.raises(ConfigError, match="PARTICIPANTS"):
         from_environment(ExecutorConfig, {**ENVIRONMENT, "PARTICIPANTS": "payment=127.0.0.1:15081"})
 
 
-def test_nothing_waits_so_long_that_no_order_ends_within_three_seconds() -> None:
+def test_the_backoff_lets_an_order_complete_within_three_seconds() -> None:
     for tries in (1, 2, 10, 1_000_000):
         pauses = {backoff_s(tries, PAUSE_S_MAX) for _ in range(50)}
         assert len(pauses) > 1

@@ -1,4 +1,4 @@
-"""An executor between its neighbours: many orders at once, and every way in which a neighbour can be in the way."""
+"""A leading executor with many concurrent orders, and with a slow or unavailable queue or participant."""
 
 import asyncio
 from collections.abc import Sequence
@@ -18,60 +18,60 @@ async def test_orders_share_calls_and_proposals() -> None:
     world.queue.put(*(queued_order(number) for number in range(64)))
     setup = Setup(world)
     async with setup.running():
-        await setup.all_end()
-    # One Prepare and one Commit for each order would be 128 calls of each, and 128 proposals.
+        await setup.all_complete()
+    # Without batching, there would be 128 calls to each participant and 128 proposals.
     assert world.database.calls < 32
     assert world.payment.calls < 32
     assert len(setup.node.proposals) < 32
 
 
-async def test_undecided_orders_are_bounded_and_held_ones_are_named() -> None:
+async def test_undecided_orders_are_bounded_and_each_poll_lists_the_held_ones() -> None:
     world = World()
-    world.payment.is_away = True
+    world.payment.is_down = True
     world.queue.put(*(queued_order(number) for number in range(50)))
     setup = Setup(world, in_flight_max=8)
     async with setup.running():
         await eventually_async(lambda: len(world.queue.handed_out) == 8, "as many as it may hold")
         await asyncio.sleep(0.1)
         assert len(world.queue.handed_out) == 8
-        world.payment.is_away = False
-        await setup.all_end()
+        world.payment.is_down = False
+        await setup.all_complete()
     assert len(world.queue.handed_out) == len(set(world.queue.handed_out)) == 50
 
 
-async def test_an_order_in_hand_that_comes_again_is_not_taken_twice() -> None:
+async def test_an_order_in_flight_that_is_dequeued_again_is_not_started_twice() -> None:
     world = World()
-    world.payment.is_away = True
+    world.payment.is_down = True
     world.queue.put(queued_order(1))
-    world.queue.forgets_claims = True
+    world.queue.loses_claims = True
     setup = Setup(world)
     async with setup.running():
         await eventually_async(
             lambda: world.queue.handed_out.count(order_id(1)) > 3, "it is handed out again and again"
         )
         assert setup.executor.orders_in_flight == 1
-        prepared = [message.attempt for message in world.database.heard if isinstance(message, Transaction)]
+        prepared = [message.attempt for message in world.database.received if isinstance(message, Transaction)]
         assert len(prepared) == len(set(prepared))
-        world.payment.is_away = False
-        await setup.all_end()
+        world.payment.is_down = False
+        await setup.all_complete()
 
 
-async def test_a_participant_that_is_away_delays_and_never_rejects() -> None:
+async def test_an_unavailable_participant_delays_orders_but_never_rejects_them() -> None:
     world = World()
-    world.payment.is_away = True
+    world.payment.is_down = True
     world.queue.put(queued_order(1))
     setup = Setup(world)
     async with setup.running():
         await eventually_async(lambda: world.payment.calls > 5, "payment was tried again and again")
         assert world.queue.results == {}
-        await eventually_async(lambda: world.database.memory.in_doubt == (), "a given-up attempt gives its copies back")
-        world.payment.is_away = False
-        await setup.all_end()
+        await eventually_async(lambda: world.database.memory.in_doubt == (), "an abandoned attempt releases its copies")
+        world.payment.is_down = False
+        await setup.all_complete()
     assert world.queue.results[order_id(1)].approved
 
 
-async def test_orders_wait_for_nobody_else() -> None:
-    """One order's call never comes back, and one order cannot be understood: the others end."""
+async def test_a_stuck_order_does_not_block_other_orders() -> None:
+    """One order's call hangs and another order is malformed, but the remaining orders complete."""
     world = World()
     setup = Setup(world)
     stuck, poisoned = order_id(1), order_id(2)
@@ -87,32 +87,34 @@ async def test_orders_wait_for_nobody_else() -> None:
         await eventually_async(lambda: world.database.calls == 1, "the stuck call is under way")
         world.queue.put(*(queued_order(number) for number in range(2, 60)))
         others = {order_id(number) for number in range(3, 60)}
-        await eventually_async(lambda: world.queue.results.keys() == others, "all but the two end")
+        await eventually_async(lambda: world.queue.results.keys() == others, "all but the two complete")
         world.payment.poison = frozenset()
-        await eventually_async(lambda: poisoned in world.queue.results, "what is understood later ends later")
+        await eventually_async(
+            lambda: poisoned in world.queue.results, "the malformed order completes once it is accepted"
+        )
         assert stuck not in world.queue.results
 
 
-async def test_a_queue_that_is_away_is_told_when_it_is_back() -> None:
+async def test_an_unavailable_queue_gets_the_results_after_it_recovers() -> None:
     world = World()
     world.queue.put(*(queued_order(number) for number in range(5)))
     setup = Setup(world)
 
-    async def go_away(_results: object) -> None:
-        world.queue.is_away = True
+    async def go_down(_results: object) -> None:
+        world.queue.is_down = True
 
-    world.queue.on_complete = go_away
+    world.queue.on_complete = go_down
     async with setup.running():
-        await eventually_async(lambda: len(world.till.captured) == 5, "all are captured")
+        await eventually_async(lambda: len(world.ledger.captured) == 5, "all are captured")
         assert world.queue.results == {}
         assert len(setup.decisions.unfinished()) == 5
         world.queue.on_complete = None
-        world.queue.is_away = False
-        await setup.all_end()
+        world.queue.is_down = False
+        await setup.all_complete()
 
 
 async def test_the_last_copy_goes_to_whoever_can_pay() -> None:
-    """While its fate is open others are told to try again, and nobody is rejected for it."""
+    """While the order that holds the copy is undecided, its competitors retry instead of being rejected."""
     world = World({"Book A": 1}, declined=[1])
     setup = Setup(world)
     declining = asyncio.Event()
@@ -124,41 +126,41 @@ async def test_the_last_copy_goes_to_whoever_can_pay() -> None:
     world.payment.on_arrival = hold
     world.queue.put(queued_order(1))
     async with setup.running():
-        await eventually_async(lambda: world.shelf.reserved.keys() == {order_id(1)}, "the last copy is reserved")
+        await eventually_async(lambda: world.inventory.reserved.keys() == {order_id(1)}, "the last copy is reserved")
         world.queue.put(queued_order(2))
         await eventually_async(
             lambda: any(
                 message.attempt.order_id == order_id(2) and message.attempt.number > 2
-                for message in world.database.heard
+                for message in world.database.received
             ),
             "the competitor tries again and again",
         )
-        assert world.shelf.reserved.keys() == {order_id(1)}
+        assert world.inventory.reserved.keys() == {order_id(1)}
         assert world.queue.results == {}
         declining.set()
-        await setup.all_end()
+        await setup.all_complete()
     assert [reason.code for reason in world.queue.results[order_id(1)].reasons] == ["payment_declined"]
     assert world.queue.results[order_id(2)].approved
 
 
-async def test_what_is_finished_is_forgotten_everywhere(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_fully_acknowledged_orders_are_garbage_collected_everywhere(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(leader_epoch, "PUBLISH_POSITIONS", 10)
     world = World({"Book A": 30, "Book B": 1_000}, declined=[5, 25])
     world.queue.put(*(queued_order(number, title="Book A" if number < 40 else "Book B") for number in range(100)))
     setup = Setup(world)
     async with setup.running():
-        await setup.all_end()
-        # Participants hear of it with the next order.
-        await eventually_async(lambda: setup.decisions.finished_below > 90, "what is finished is published")
+        await setup.all_complete()
+        # Participants receive the new watermark with the next Prepare.
+        await eventually_async(lambda: setup.decisions.finished_below > 90, "the watermark advances")
         world.queue.put(queued_order(100, title="Book B"))
-        await setup.all_end()
+        await setup.all_complete()
     assert setup.decisions.finished_count == 101
     assert len(world.database.memory.by_order_id) < 12
     assert len(world.payment.memory.by_order_id) < 12
     assert setup.decisions.decision(order_id(50)) is None
 
 
-async def test_a_deposed_leader_that_asks_about_a_finished_order_raises_no_alarm(
+async def test_a_deposed_leader_that_prepares_a_fully_acknowledged_order_raises_no_alarm(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     world = World()
@@ -167,7 +169,7 @@ async def test_a_deposed_leader_that_asks_about_a_finished_order_raises_no_alarm
     deposed = asyncio.Event()
 
     async def finished_by_others(method: str, messages: Sequence[Message]) -> None:
-        """While our Prepare is on its way, the next leader ends the order, and publishes that."""
+        """While our Prepare is in flight, the next leader completes the order and advances the watermark."""
         if method == "prepare":
             world.database.memory.finish_below(5)
             world.payment.memory.finish_below(5)

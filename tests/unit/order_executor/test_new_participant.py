@@ -1,4 +1,4 @@
-"""A participant joins a bookstore that has orders already, and another one leaves it."""
+"""Adding a participant to a bookstore that already has orders, and removing one."""
 
 import asyncio
 from collections.abc import Sequence
@@ -7,9 +7,9 @@ from tests.support.waiting import eventually_async
 from tests.unit.order_executor.setup import Setup
 from tests.unit.order_executor.world import (
     PRICE_CENTS,
+    Ledger,
     Message,
     ParticipantDouble,
-    Till,
     World,
     order_id,
     queued_order,
@@ -21,7 +21,7 @@ from utils.two_phase_commit.decision_log import RecordDecision, encode
 from utils.two_phase_commit.messages import Attempt, Transaction
 
 
-class Points(Till):
+class Points(Ledger):
     """Customers earn points, and get a code for them."""
 
     def commit(self, attempt: Attempt, work: Transaction) -> str:
@@ -29,7 +29,7 @@ class Points(Till):
 
 
 def decided_before(world: World, setup: Setup, *participants: str) -> None:
-    """Order 1 was prepared by the database and payment, and its commit is in the log. Nobody has heard of it."""
+    """Prepares order 1 at the database and payment, and records its commit without delivering it."""
     order, attempt = queued_order(1), Attempt(order_id(1), 6, 1)
     world.queue.put(order)
     transaction = Transaction(attempt, 1, order.items, order.amount_cents, order.instrument)
@@ -39,35 +39,35 @@ def decided_before(world: World, setup: Setup, *participants: str) -> None:
     setup.decisions.apply(1, encode([RecordDecision(decision)]))
 
 
-async def test_an_order_that_was_committed_before_a_participant_joined_ends_without_it() -> None:
+async def test_an_order_committed_before_a_participant_joined_completes_without_it() -> None:
     world, points = World(), ParticipantDouble(Points())
     setup = Setup(world, term=7, joined={"points": points})
     decided_before(world, setup, "database", "payment")
     async with setup.running():
-        await setup.all_end()
-    assert points.heard == []
+        await setup.all_complete()
+    assert points.received == []
 
 
 async def test_a_new_participant_takes_part_and_the_code_of_the_payment_stays() -> None:
     world, points = World(), ParticipantDouble(Points())
-    payment_is_told = asyncio.Event()
+    payment_has_decision = asyncio.Event()
 
     async def last(method: str, _messages: Sequence[Message]) -> None:
-        """Points acknowledges after payment."""
+        """Makes the points participant acknowledge after payment."""
         if method == "decide":
-            await payment_is_told.wait()
+            await payment_has_decision.wait()
 
     async def first(method: str, _messages: Sequence[Message]) -> None:
         if method == "decide":
-            asyncio.get_running_loop().call_later(0.05, payment_is_told.set)
+            asyncio.get_running_loop().call_later(0.05, payment_has_decision.set)
 
-    points.on_answer, world.payment.on_answer = last, first
+    points.on_response, world.payment.on_response = last, first
     world.queue.put(queued_order(1))
     setup = Setup(world, joined={"points": points})
     async with setup.running():
-        await setup.all_end()
-    assert isinstance(points.business, Points)
-    assert points.business.captured == {order_id(1): PRICE_CENTS}
+        await setup.all_complete()
+    assert isinstance(points.resource_manager, Points)
+    assert points.resource_manager.captured == {order_id(1): PRICE_CENTS}
     assert world.queue.results[order_id(1)].confirmation_code == "CODE-0001"
 
 
@@ -76,27 +76,27 @@ async def test_an_order_waits_for_a_participant_that_is_not_configured_any_more(
     setup = Setup(world, term=7)
     decided_before(world, setup, "database", "payment", "points")
     async with setup.running():
-        await eventually_async(lambda: len(world.till.captured) == 1, "the others are told")
+        await eventually_async(lambda: len(world.ledger.captured) == 1, "the others are told")
         world.queue.put(queued_order(2))
         await eventually_async(lambda: order_id(2) in world.queue.results, "other orders go on")
         assert order_id(1) not in world.queue.results
 
 
 async def test_the_queue_takes_the_result_of_an_order_that_many_participants_tried_many_times() -> None:
-    """All of them tell their part of its story. The queue refuses a story that is too long, each time it comes."""
+    """Every participant adds to the event history, and the queue would refuse one that is too long on every retry."""
     world = World()
     joined = {name: ParticipantDouble(Points()) for name in ("points", "gifts")}
-    world.payment.is_away = True
+    world.payment.is_down = True
     world.queue.put(queued_order(1))
     setup = Setup(world, joined=joined)
     async with setup.running():
         await eventually_async(lambda: attempts(joined["gifts"]) > EVENTS_MAX, "it is tried again and again")
-        world.payment.is_away = False
-        await setup.all_end()
-    story = world.queue.results[order_id(1)].story
-    assert packed_history_from_proto(story) == story
-    assert {unpack(event).name for event in story} >= {"commit decided", "committed"}
+        world.payment.is_down = False
+        await setup.all_complete()
+    history = world.queue.results[order_id(1)].story
+    assert packed_history_from_proto(history) == history
+    assert {unpack(event).name for event in history} >= {"commit decided", "committed"}
 
 
 def attempts(participant: ParticipantDouble) -> int:
-    return max((message.attempt.number for message in participant.heard), default=0)
+    return max((message.attempt.number for message in participant.received), default=0)

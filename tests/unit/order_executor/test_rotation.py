@@ -1,4 +1,4 @@
-"""A leader that lets another one lead, by its rotation or before it stops: drained first, and silent from then on."""
+"""Leadership transfer on rotation and on shutdown: the leader drains its orders first, and then stops polling."""
 
 import asyncio
 from collections.abc import Sequence
@@ -15,7 +15,7 @@ async def hang(_method: str, _messages: Sequence[Message]) -> None:
     await asyncio.Event().wait()
 
 
-async def test_leadership_is_handed_on_after_so_many_orders_with_none_in_hand() -> None:
+async def test_leadership_is_transferred_after_n_orders_with_none_in_flight() -> None:
     world = World()
     world.queue.put(*(queued_order(number) for number in range(9)))
     setup = Setup(world, rotate_after=3)
@@ -25,12 +25,12 @@ async def test_leadership_is_handed_on_after_so_many_orders_with_none_in_hand() 
             assert setup.executor.orders_in_flight == 0
             assert len(world.queue.results) == 3 * term
             polls = len(world.queue.polls)
-            # Nobody has taken over yet, and nobody has failed to.
+            # The transfer is still pending: it has neither succeeded nor failed.
             await asyncio.sleep(0.05)
             assert len(world.queue.polls) == polls
             setup.node.become(term=term + 1, ready=False)
             setup.node.become(term=term + 1, ready=True)
-        await setup.all_end()
+        await setup.all_complete()
     epochs = {result.order_id: result.epoch for result in world.queue.results.values()}
     assert sorted(epochs.values()) == [1] * 3 + [2] * 3 + [3] * 3
 
@@ -49,11 +49,11 @@ async def test_a_drained_leader_polls_again_only_when_nobody_takes_over() -> Non
         await eventually_async(lambda: setup.node.transfers == 2, "it leads on, and tries again after the next order")
         assert world.queue.results[order_id(2)].epoch == 1
         setup.node.become(term=2, ready=False)
-    await setup.all_end()
+    await setup.all_complete()
 
 
-async def test_a_slow_order_puts_rotation_off_and_holds_nobody_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Another leader would start it from the beginning, again and again."""
+async def test_a_slow_order_postpones_rotation_and_blocks_no_other_order(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise each new leader would restart the slow order from the beginning."""
     monkeypatch.setattr(leader_epoch, "DRAIN_TIMEOUT_S", 0.1)
     world = World()
     setup = Setup(world, rotate_after=1)
@@ -68,17 +68,17 @@ async def test_a_slow_order_puts_rotation_off_and_holds_nobody_up(monkeypatch: p
     async with setup.running():
         await eventually_async(lambda: world.payment.calls == 1, "the slow order is under way")
         world.queue.put(*(queued_order(number) for number in range(2, 12)))
-        await eventually_async(lambda: len(world.queue.results) == 10, "the others end")
+        await eventually_async(lambda: len(world.queue.results) == 10, "the others complete")
         assert setup.node.transfers == 0
         answered.set()
-        await eventually_async(lambda: setup.node.transfers == 1, "leadership is handed on when it has ended")
+        await eventually_async(lambda: setup.node.transfers == 1, "leadership is transferred after the slow order")
         assert world.queue.results[order_id(1)].epoch == 1
-        prepared = [message.attempt for message in world.payment.heard if message.attempt.order_id == order_id(1)]
+        prepared = [message.attempt for message in world.payment.received if message.attempt.order_id == order_id(1)]
         assert {attempt.number for attempt in prepared} == {1}
-    await setup.all_end()
+    await setup.all_complete()
 
 
-async def test_a_leader_that_stops_ends_what_is_in_hand_and_takes_nothing_more() -> None:
+async def test_a_stopping_leader_drains_its_orders_and_takes_no_more() -> None:
     world = World()
     setup = Setup(world)
     votes = asyncio.Event()
@@ -99,7 +99,7 @@ async def test_a_leader_that_stops_ends_what_is_in_hand_and_takes_nothing_more()
         assert world.queue.results.keys() == {order_id(1)}
         setup.node.become(term=2, ready=False)
         await retiring
-        # Chosen again, though it stops.
+        # The node is elected again while it is shutting down.
         setup.node.become(term=3, ready=True)
         await asyncio.sleep(0.05)
         assert world.queue.handed_out == [order_id(1)]
@@ -128,14 +128,14 @@ async def test_a_node_that_stops_as_it_begins_to_lead_takes_no_order() -> None:
         setup.node.become(term=2, ready=False)
 
     async with setup.running(), asyncio.TaskGroup() as tasks:
-        # The epoch has begun, and none of its tasks has run yet.
+        # The epoch has begun, but none of its tasks has run yet.
         await asyncio.sleep(0)
         tasks.create_task(take_over())
         await setup.executor.retire()
     assert setup.world.queue.handed_out == []
 
 
-async def test_a_node_that_does_not_lead_stops_at_once() -> None:
+async def test_a_follower_stops_immediately() -> None:
     setup = Setup(World())
     setup.node.become(term=1, ready=False)
     async with setup.running():

@@ -1,4 +1,4 @@
-"""A leader that finds an order's decision in the log goes on with the order's trace."""
+"""A leader that finds an order's decision in the log continues the order's trace."""
 
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
@@ -27,8 +27,8 @@ async def test_the_decision_of_an_earlier_leader_is_delivered_in_the_same_trace(
     world.queue.put(order)
     for participant in (world.database, world.payment):
         participant.core.prepare(attempt, 0, Transaction(attempt, 0, order.items, order.amount_cents, order.instrument))
-    story = append_event((), ORDER_EXECUTOR, "commit decided", clock, epoch=6, number=2)
-    setup.decisions.apply(1, encode([RecordDecision(OrderDecision(attempt, 0, commit=True, story=story))]))
+    history = append_event((), ORDER_EXECUTOR, "commit decided", clock, epoch=6, number=2)
+    setup.decisions.apply(1, encode([RecordDecision(OrderDecision(attempt, 0, commit=True, story=history))]))
     tracing.use(SdkTracer(provider))
     try:
         async with setup.running():

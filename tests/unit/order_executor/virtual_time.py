@@ -1,4 +1,4 @@
-"""An event loop in which nobody waits: when there is nothing to do, it is at once as late as the next thing is due."""
+"""An event loop with virtual time: when it is idle, its clock jumps to the next scheduled callback."""
 
 import asyncio
 import selectors
@@ -12,13 +12,13 @@ class _Clock(selectors.DefaultSelector):
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
         ready = super().select(0)
         if not ready:
-            assert timeout is not None, "everybody waits for somebody else"
+            assert timeout is not None, "deadlock: no task can run"
             self.now += max(timeout, 0)
         return ready
 
 
 class VirtualTimeLoop(asyncio.SelectorEventLoop):
-    """For tests whose neighbours are all in it: it does not wait for threads, processes or sockets."""
+    """Only for tests that run entirely in this loop, because it does not wait for threads, processes or sockets."""
 
     def __init__(self) -> None:
         self._clock = _Clock()

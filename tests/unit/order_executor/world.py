@@ -1,4 +1,4 @@
-"""What surrounds an executor, in one process: a queue, and participants with real cores."""
+"""In-process doubles for an executor's dependencies: a queue, and participants with real cores."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
@@ -40,8 +40,8 @@ def queued_order(number: int, quantity: int = 1, title: str = "Book A") -> Queue
     )
 
 
-class Shelf:
-    """The database's business: copies are reserved, sold or given back."""
+class Inventory:
+    """A resource manager for the database, which reserves, sells and releases copies."""
 
     def __init__(self, stock: dict[str, int]) -> None:
         self.stock = stock
@@ -81,8 +81,8 @@ class Shelf:
         return Compensated()
 
 
-class Till:
-    """Payment's business: amounts are held, captured or voided; some customers' are declined."""
+class Ledger:
+    """A resource manager for payment, which authorises, captures and voids amounts, and declines chosen orders."""
 
     def __init__(self, declined: frozenset[str] = frozenset()) -> None:
         self.declined = declined
@@ -112,19 +112,19 @@ class Till:
 
 
 class ParticipantDouble:
-    """A real participant core whose journal is this object: it survives its `away`, and what listeners do."""
+    """A real participant core with in-memory records, which survive simulated outages and listener errors."""
 
-    def __init__(self, business: Shelf | Till) -> None:
-        self.business = business
+    def __init__(self, resource_manager: Inventory | Ledger) -> None:
+        self.resource_manager = resource_manager
         self.memory = MemoryRecords[Transaction]({}, 0)
-        self.core = ParticipantCore(business, self.memory, host=type(business).__name__)
-        self.is_away = False
+        self.core = ParticipantCore(resource_manager, self.memory, host=type(resource_manager).__name__)
+        self.is_down = False
         self.calls = 0
-        self.heard: list[Message] = []
-        # Called with "prepare" or "decide" and what came: before it is acted on, and before the answer leaves.
+        self.received: list[Message] = []
+        # Hooks that get the method name and its messages, before processing and before the response respectively.
         self.on_arrival: Listener | None = None
-        self.on_answer: Listener | None = None
-        # Likewise, with the order's id.
+        self.on_response: Listener | None = None
+        # The same two hooks for compensations, which get the order id.
         self.on_compensation: Callable[[str], Awaitable[None]] | None = None
         self.on_compensated: Callable[[str], Awaitable[None]] | None = None
         self.poison: frozenset[str] = frozenset()
@@ -151,9 +151,9 @@ class ParticipantDouble:
         await asyncio.sleep(0.001)
         if self.on_compensation is not None:
             await self.on_compensation(compensation.order_id)
-        if self.is_away:
-            raise Unavailable("away")
-        compensated = self.business.compensate(compensation.order_id)
+        if self.is_down:
+            raise Unavailable("the database is down")
+        compensated = self.resource_manager.compensate(compensation.order_id)
         if self.on_compensated is not None:
             await self.on_compensated(compensation.order_id)
         return compensated
@@ -166,19 +166,19 @@ class ParticipantDouble:
         await asyncio.sleep(0.001)
         if self.on_arrival is not None:
             await self.on_arrival(method, messages)
-        if self.is_away:
-            raise Unavailable("away")
-        self.heard += messages
+        if self.is_down:
+            raise Unavailable("the database is down")
+        self.received += messages
 
     async def _answer(self, method: str, messages: Sequence[Message]) -> None:
-        if self.on_answer is not None:
-            await self.on_answer(method, messages)
-        if self.is_away:
-            raise Unavailable("went away before it answered")
+        if self.on_response is not None:
+            await self.on_response(method, messages)
+        if self.is_down:
+            raise Unavailable("went down before it responded")
 
 
 class QueueDouble:
-    """Hands out by quantity, then arrival; a poll's held orders are the claims; the first result wins."""
+    """Hands out orders by quantity, then by arrival. Each poll redefines the claims, and the first result wins."""
 
     def __init__(self) -> None:
         self.orders: dict[str, ClaimedOrder] = {}
@@ -187,11 +187,11 @@ class QueueDouble:
         self.polls: list[frozenset[str]] = []
         self.handed_out: list[str] = []
         self.highest_epoch = 0
-        self.is_away = False
-        self.forgets_claims = False
+        self.is_down = False
+        self.loses_claims = False
         self.on_complete: Callable[[Sequence[OrderResult]], Awaitable[None]] | None = None
         self.on_complete_refund: Callable[[str], Awaitable[None]] | None = None
-        # The code of each that is done.
+        # The refund code by order id, or None while the refund is pending.
         self.refunds: dict[str, str | None] = {}
         self.lost_copies: set[str] = set()
         self._arrived = asyncio.Event()
@@ -208,15 +208,15 @@ class QueueDouble:
 
     async def dequeue(self, epoch: int, held_order_ids: Sequence[str], max_orders: int, wait_s: float) -> Claimed:
         await asyncio.sleep(0.001)
-        if self.is_away:
-            raise Unavailable("away")
+        if self.is_down:
+            raise Unavailable("the database is down")
         if epoch < self.highest_epoch:
             raise FailedPrecondition("this epoch is over")
         assert max_orders > 0
         self.highest_epoch = epoch
         claims = frozenset(held_order_ids)
         self.polls.append(claims)
-        if self.forgets_claims:
+        if self.loses_claims:
             claims = frozenset()
         self._arrived.clear()
         free = self._free(claims)
@@ -239,8 +239,8 @@ class QueueDouble:
         if self.on_complete is not None:
             await self.on_complete(results)
         await asyncio.sleep(0.001)
-        if self.is_away:
-            raise Unavailable("away")
+        if self.is_down:
+            raise Unavailable("the database is down")
         for result in results:
             first = self.results.setdefault(result.order_id, result)
             if (first.approved, first.confirmation_code, first.reasons) != (
@@ -259,8 +259,8 @@ class QueueDouble:
         self, held_order_ids: Sequence[str], max_refunds: int, wait_s: float
     ) -> list[UnfinishedRefund]:
         await asyncio.sleep(0.001)
-        if self.is_away:
-            raise Unavailable("away")
+        if self.is_down:
+            raise Unavailable("the database is down")
         self._requested.clear()
         if not (found := self._unfinished_refunds(held_order_ids)):
             try:
@@ -271,12 +271,12 @@ class QueueDouble:
             found = self._unfinished_refunds(held_order_ids)
         return found[:max_refunds]
 
-    async def complete_refund(self, order_id: str, refund_code: str, story: EventHistory) -> None:
+    async def complete_refund(self, order_id: str, refund_code: str, history: EventHistory) -> None:
         if self.on_complete_refund is not None:
             await self.on_complete_refund(order_id)
         await asyncio.sleep(0.001)
-        if self.is_away:
-            raise Unavailable("away")
+        if self.is_down:
+            raise Unavailable("the database is down")
         assert self.refunds[order_id] in (None, refund_code)
         self.refunds[order_id] = refund_code
 
@@ -300,32 +300,34 @@ class QueueDouble:
 
 
 class World:
-    """The queue and the participants, and what must hold of them."""
+    """The queue and the participants, with a check that they are consistent."""
 
     def __init__(self, stock: dict[str, int] | None = None, declined: Sequence[int] = ()) -> None:
         self.initial_stock = dict(stock or {"Book A": 1_000})
-        self.shelf = Shelf(dict(self.initial_stock))
-        self.till = Till(frozenset(order_id(number) for number in declined))
-        self.database = ParticipantDouble(self.shelf)
-        self.payment = ParticipantDouble(self.till)
+        self.inventory = Inventory(dict(self.initial_stock))
+        self.ledger = Ledger(frozenset(order_id(number) for number in declined))
+        self.database = ParticipantDouble(self.inventory)
+        self.payment = ParticipantDouble(self.ledger)
         self.queue = QueueDouble()
 
-    def assert_books_agree(self) -> None:
-        """All orders have ended, and everybody knows the same ends: promises 2, 3 and 4."""
+    def assert_consistent(self) -> None:
+        """Checks that all orders have completed, and that the queue and all participants agree on their outcomes."""
         assert self.queue.is_done
         assert self.queue.conflicts == []
-        assert self.shelf.reserved == {}
-        assert self.till.held == {}
+        assert self.inventory.reserved == {}
+        assert self.ledger.held == {}
         approved = {order_id for order_id, result in self.queue.results.items() if result.approved}
-        assert self.shelf.sold.keys() == approved
-        assert self.till.captured == {order_id: self.queue.orders[order_id].order.amount_cents for order_id in approved}
-        assert self.till.refunded == {order_id for order_id, code in self.queue.refunds.items() if code is not None}
-        assert self.shelf.restocked == self.till.refunded - self.queue.lost_copies
+        assert self.inventory.sold.keys() == approved
+        assert self.ledger.captured == {
+            order_id: self.queue.orders[order_id].order.amount_cents for order_id in approved
+        }
+        assert self.ledger.refunded == {order_id for order_id, code in self.queue.refunds.items() if code is not None}
+        assert self.inventory.restocked == self.ledger.refunded - self.queue.lost_copies
         for title, initial in self.initial_stock.items():
-            gone = self.shelf.sold.keys() - self.shelf.restocked
-            sold = sum(self.shelf.sold[order_id].get(title, 0) for order_id in gone)
-            assert self.shelf.stock[title] == initial - sold
-            assert self.shelf.stock[title] >= 0
+            gone = self.inventory.sold.keys() - self.inventory.restocked
+            sold = sum(self.inventory.sold[order_id].get(title, 0) for order_id in gone)
+            assert self.inventory.stock[title] == initial - sold
+            assert self.inventory.stock[title] >= 0
         for result in self.queue.results.values():
             assert bool(result.confirmation_code) is result.approved
             assert bool(result.reasons) is not result.approved

@@ -1,4 +1,4 @@
-"""SimulatedGateway, authorisation, capture, refund; and what older journals hold."""
+"""The simulated gateway, authorisation, capture, refunds, and the migration of older journals."""
 
 import sqlite3
 from pathlib import Path
@@ -9,7 +9,7 @@ import pytest
 from payment.payments import SCHEMA, Charge, Payment, PaymentState
 from payment.simulated_gateway import SimulatedGateway
 from tests.support.payment import PaymentCore
-from tests.unit.two_phase_commit_participant.words import (
+from tests.unit.two_phase_commit_participant.builders import (
     CARD,
     abort,
     attempt,
@@ -30,17 +30,17 @@ GOOD_TEST_CARD = PaymentInstrument(PaymentMethod.CARD, "test-approved", "1111")
 BAD_TEST_CARD = PaymentInstrument(PaymentMethod.CARD, "test-declined", "0002")
 
 
-def authorised(luck: SimulatedGateway, instrument: PaymentInstrument, orders: int = 200) -> list[bool]:
-    return [luck.why_declined(order_id(order), instrument) is None for order in range(orders)]
+def authorised(gateway: SimulatedGateway, instrument: PaymentInstrument, orders: int = 200) -> list[bool]:
+    return [gateway.why_declined(order_id(order), instrument) is None for order in range(orders)]
 
 
 @pytest.mark.parametrize(("instrument", "rate"), [(CARD, 0.95), (BANK, 0.90)])
-def test_luck_authorises_its_share_of_the_orders(instrument: PaymentInstrument, rate: float) -> None:
+def test_the_gateway_authorises_orders_at_the_configured_rate(instrument: PaymentInstrument, rate: float) -> None:
     share = sum(authorised(SimulatedGateway("bookstore", None, 0.90), instrument, 4_000)) / 4_000
     assert share == pytest.approx(rate, abs=0.015)
 
 
-def test_test_cards_need_no_luck_unless_a_rate_is_set() -> None:
+def test_test_cards_have_fixed_outcomes_unless_a_rate_is_set() -> None:
     usual = SimulatedGateway("bookstore", None, 0.90)
     assert all(authorised(usual, GOOD_TEST_CARD))
     assert not any(authorised(usual, BAD_TEST_CARD))
@@ -48,7 +48,7 @@ def test_test_cards_need_no_luck_unless_a_rate_is_set() -> None:
     assert all(authorised(ALWAYS, BAD_TEST_CARD))
 
 
-def test_luck_depends_on_seed_and_order_only() -> None:
+def test_the_outcome_depends_only_on_the_seed_and_the_order() -> None:
     assert authorised(SimulatedGateway("a", 0.5, 0.5), CARD) == authorised(SimulatedGateway("a", 0.5, 0.5), CARD)
     assert authorised(SimulatedGateway("a", 0.5, 0.5), CARD) != authorised(SimulatedGateway("b", 0.5, 0.5), CARD)
     assert all(authorised(SimulatedGateway("a", 1.0, 0.0), CARD))
@@ -61,7 +61,7 @@ def test_a_confirmation_code_belongs_to_one_attempt_of_one_seed() -> None:
     assert len(codes) == 2 * len(attempts)
 
 
-def test_a_new_attempt_has_the_same_luck() -> None:
+def test_a_new_attempt_has_the_same_outcome() -> None:
     core = PaymentCore(SimulatedGateway("bookstore", 0.5, 0.5))
     for order in range(50):
         kinds = {
@@ -106,7 +106,7 @@ def test_commit_captures_the_amount_once() -> None:
     assert core.payments.get(order_id(1)) == Payment(attempt(), PaymentState.CAPTURED, charge, first.confirmation_code)
 
 
-def test_what_was_captured_is_refunded_once_and_then_always_answered_alike() -> None:
+def test_refunding_a_captured_payment_is_idempotent() -> None:
     core = PaymentCore(ALWAYS)
     core.prepare(transaction(attempt()))
     acknowledgement = core.decide(commit(attempt()))
@@ -114,7 +114,7 @@ def test_what_was_captured_is_refunded_once_and_then_always_answered_alike() -> 
     changes = core.journal.database.total_changes
     assert core.compensate(compensation()) == first
     assert core.journal.database.total_changes == changes, "refunded twice"
-    # The commit stands, and is answered as ever.
+    # The commit still stands, and a duplicate gets the same acknowledgement.
     assert core.decide(commit(attempt())) == acknowledgement
     payment = core.payments.get(order_id(1))
     assert payment is not None
@@ -123,7 +123,7 @@ def test_what_was_captured_is_refunded_once_and_then_always_answered_alike() -> 
     assert first.refund_code
 
 
-def test_what_was_not_captured_is_not_refunded() -> None:
+def test_an_uncaptured_payment_is_not_refunded() -> None:
     core = PaymentCore(ALWAYS)
     for order in (1, 2):
         core.prepare(transaction(attempt(order=order)))
@@ -137,7 +137,7 @@ def test_what_was_not_captured_is_not_refunded() -> None:
     assert core.state(order_id(1)) is PaymentState.CAPTURED
 
 
-def test_captures_come_in_pages_and_holds_are_not_among_them() -> None:
+def test_captures_are_paginated_and_exclude_authorisations() -> None:
     core = PaymentCore(ALWAYS)
     for order in range(1, 8):
         core.prepare(transaction(attempt(order=order)))
@@ -150,8 +150,8 @@ def test_captures_come_in_pages_and_holds_are_not_among_them() -> None:
 
 
 @pytest.mark.parametrize("version", [1, 2, 3])
-def test_an_older_journal_is_taken_over_and_then_holds_refunds(version: int, tmp_path: Path) -> None:
-    """Orders that are held, captured and finished long ago."""
+def test_an_older_journal_is_migrated_and_then_supports_refunds(version: int, tmp_path: Path) -> None:
+    """The old journal has an authorised order, a captured one, and a garbage-collection watermark."""
     path = tmp_path / "payment.sqlite"
     old = sqlite3.connect(path, isolation_level=None)
     old.executescript(SCHEMA[0])

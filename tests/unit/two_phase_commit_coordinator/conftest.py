@@ -1,13 +1,13 @@
-"""Gives each test of the coordinator a hand whose order has just been started."""
+"""Gives each coordinator test a driver whose order has just been started."""
 
 import pytest
 
-from tests.unit.two_phase_commit_coordinator.hand import DB, PAYMENT, Hand, attempt
+from tests.unit.two_phase_commit_coordinator.driver import DB, PAYMENT, Driver, attempt
 from utils.two_phase_commit.actions import SendPrepare
 
 
 @pytest.fixture
-def hand() -> Hand:
-    hand = Hand()
-    assert hand.coordinator.start() == [SendPrepare(DB, attempt()), SendPrepare(PAYMENT, attempt())]
-    return hand
+def driver() -> Driver:
+    driver = Driver()
+    assert driver.coordinator.start() == [SendPrepare(DB, attempt()), SendPrepare(PAYMENT, attempt())]
+    return driver

@@ -1,4 +1,4 @@
-"""A coordinator in a test's hand, with the words that its tests are made of."""
+"""A test driver for a coordinator, and builders for its messages."""
 
 from utils.domain.order import Reason
 from utils.two_phase_commit.actions import Action, OrderDecision, SendDecision
@@ -25,7 +25,7 @@ def rejected(number: int = 1, epoch: int = EPOCH, *reasons: Reason) -> OrderDeci
     return OrderDecision(attempt(number, epoch), POSITION, commit=False, reasons=reasons or (NO_STOCK,))
 
 
-class Hand:
+class Driver:
     """A coordinator and the log that it reads."""
 
     def __init__(self, known: OrderDecision | None = None, participants: tuple[str, ...] = (DB, PAYMENT)) -> None:
@@ -43,12 +43,16 @@ class Hand:
     def refuse(self, participant: str, other: Attempt | None, kind: VoteKind = VoteKind.REFUSED) -> list[Action]:
         return self.coordinator.voted(participant, Vote(self.coordinator.attempt, kind, other_attempt=other))
 
-    def acknowledge(self, participant: str, told: Decision, code: str = "", *, done: bool = True) -> list[Action]:
-        return self.coordinator.acknowledged(SendDecision(participant, told), Acknowledgement(told.attempt, done, code))
+    def acknowledge(
+        self, participant: str, decision_message: Decision, code: str = "", *, done: bool = True
+    ) -> list[Action]:
+        return self.coordinator.acknowledged(
+            SendDecision(participant, decision_message), Acknowledgement(decision_message.attempt, done, code)
+        )
 
 
-def to_commit(hand: Hand) -> Decision:
-    hand.vote(DB, VoteKind.COMMIT)
-    hand.vote(PAYMENT, VoteKind.COMMIT)
-    hand.coordinator.recorded(committed())
+def to_commit(driver: Driver) -> Decision:
+    driver.vote(DB, VoteKind.COMMIT)
+    driver.vote(PAYMENT, VoteKind.COMMIT)
+    driver.coordinator.recorded(committed())
     return Decision(attempt(), commit=True)

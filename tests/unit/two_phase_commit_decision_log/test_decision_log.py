@@ -1,4 +1,4 @@
-"""The replicated decisions: the first one wins for ever, and what a participant in doubt is told of them."""
+"""The decision log: the first decision is final, and inquiries from participants in doubt are resolved from it."""
 
 import pytest
 
@@ -36,7 +36,7 @@ def log() -> DecisionLog:
     return DecisionLog()
 
 
-def test_the_first_decision_wins_and_answers_later_proposals(log: DecisionLog) -> None:
+def test_the_first_decision_wins_and_is_returned_to_later_proposals(log: DecisionLog) -> None:
     assert apply(log, RecordDecision(commit(1))) == [commit(1)]
     assert apply(log, RecordDecision(reject(1, 4))) == [commit(1)]
     assert apply(log, RecordDecision(commit(1, 4, 2))) == [commit(1)]
@@ -45,7 +45,7 @@ def test_the_first_decision_wins_and_answers_later_proposals(log: DecisionLog) -
     assert log.decision(order_id(3)) is None
 
 
-def test_a_decision_outlives_its_finish(log: DecisionLog) -> None:
+def test_a_decision_is_kept_after_it_is_fully_acknowledged(log: DecisionLog) -> None:
     apply(log, RecordDecision(commit(1)), RecordDecision(reject(2)), RecordFinished(order_id(1)))
     assert log.unfinished() == [reject(2)]
     assert log.finished_count == 1
@@ -65,14 +65,14 @@ def test_finishing_again_or_without_a_decision_changes_nothing(log: DecisionLog)
     assert log.snapshot() == after != before
 
 
-def test_what_is_finished_below_a_position_is_forgotten_and_stays_finished(log: DecisionLog) -> None:
+def test_decisions_below_the_watermark_are_evicted_and_cannot_be_recorded_again(log: DecisionLog) -> None:
     # Order n is at position n.
     for number in (1, 2, 3):
         apply(log, RecordDecision(commit(number)))
     apply(log, RecordFinished(order_id(1)), RecordFinished(order_id(3)))
     assert log.all_finished_below(9) == 2
     assert apply(log, PublishFinished(9)) == [None]
-    # Order 2 is not finished, and holds back what comes after it.
+    # Order 2 is not fully acknowledged, so the watermark cannot pass it.
     assert log.finished_below == 2
     assert [log.decision(order_id(number)) for number in (1, 2, 3)] == [None, commit(2), commit(3)]
     assert apply(log, RecordDecision(reject(1)), RecordFinished(order_id(1))) == [None, None]
@@ -97,7 +97,7 @@ def test_a_snapshot_is_the_whole_state(log: DecisionLog) -> None:
 EPOCH = 5
 
 
-def test_an_attempt_of_our_own_is_undecided_until_it_is_given_up(log: DecisionLog) -> None:
+def test_an_attempt_of_the_current_epoch_is_undecided_until_it_is_abandoned(log: DecisionLog) -> None:
     attempt = Attempt(order_id(1), EPOCH, 1)
-    assert resolve(attempt, epoch=EPOCH, log=log, was_given_up=False).kind is ResolutionKind.UNDECIDED
-    assert resolve(attempt, epoch=EPOCH, log=log, was_given_up=True).kind is ResolutionKind.ABORTED
+    assert resolve(attempt, epoch=EPOCH, log=log, was_abandoned=False).kind is ResolutionKind.UNDECIDED
+    assert resolve(attempt, epoch=EPOCH, log=log, was_abandoned=True).kind is ResolutionKind.ABORTED

@@ -1,4 +1,4 @@
-"""An epoch is raised by one, and what an older one decides after that is not recorded."""
+"""The fenced log: once the epoch is raised, decisions from older epochs are not recorded."""
 
 import pytest
 
@@ -12,24 +12,24 @@ def log() -> FencedLog:
     return FencedLog()
 
 
-def test_a_raise_that_comes_again_changes_nothing(log: FencedLog) -> None:
-    """The answer to the first was lost, or the first came late: the incarnation tells whose the epoch is."""
+def test_a_repeated_raise_changes_nothing(log: FencedLog) -> None:
+    """After a lost response or a late request, the incarnation shows which node holds the epoch."""
     first = log.raise_epoch(0, "a", "a1", above=0)
     assert log.raise_epoch(0, "a", "a1", above=0) == first
-    # The same node, started again: it does not take the old epoch for its own.
+    # The same node after a restart must not mistake the old epoch for its own.
     assert log.raise_epoch(0, "a", "a2", above=0).incarnation == "a1"
     second = log.raise_epoch(1, "a", "a2", above=0)
     assert second == Epoch(2, "a", "a2")
     assert log.raise_epoch(0, "a", "a1", above=0) == second
 
 
-def test_an_epoch_is_above_what_is_known_from_elsewhere(log: FencedLog) -> None:
+def test_a_raised_epoch_exceeds_the_given_lower_bound(log: FencedLog) -> None:
     assert log.raise_epoch(0, "a", "a1", above=9).number == 10
     assert log.raise_epoch(10, "b", "b1", above=9).number == 11
 
 
 @pytest.mark.parametrize("wrong", [NO_EPOCH, Epoch(1, "a", "a2"), Epoch(1, "b", "a1"), Epoch(2, "a", "a1")])
-def test_an_epoch_that_only_looks_alike_records_nothing(log: FencedLog, wrong: Epoch) -> None:
+def test_an_epoch_that_differs_in_any_field_records_nothing(log: FencedLog, wrong: Epoch) -> None:
     log.raise_epoch(0, "a", "a1", above=0)
     assert log.record(wrong, [RecordDecision(commit(1, 1))]) == log.epoch
     assert log.decisions.remembered_count == 0

@@ -1,4 +1,4 @@
-"""A business that says what it is told to say, and remembers what it was asked to do."""
+"""A resource manager that returns scripted votes and records its calls."""
 
 from utils.domain.order import Reason
 from utils.two_phase_commit.messages import Attempt, Vote, VoteKind
@@ -11,7 +11,7 @@ BUSY = HoldResult(VoteKind.BUSY)
 
 
 class FakeResourceManager:
-    """Fails when something is held, committed or released that may not be."""
+    """Fails an assertion on any hold, commit or release that the protocol forbids."""
 
     def __init__(self) -> None:
         self.verdict = YES
@@ -38,12 +38,12 @@ class FakeResourceManager:
 
 
 class Node(ParticipantCore[str]):
-    """With a business and records of its own."""
+    """A participant core with its own resource manager and records."""
 
     def __init__(self) -> None:
-        self.business = FakeResourceManager()
+        self.resource_manager = FakeResourceManager()
         self.memory = MemoryRecords[str]({}, 0)
-        super().__init__(self.business, self.memory, host="database")
+        super().__init__(self.resource_manager, self.memory, host="database")
 
     def ask(self, of: Attempt) -> Vote:
         return self.prepare(of, 10, "work")

@@ -1,4 +1,4 @@
-"""A participant as somebody would add it to the bookstore: customers earn a point for each euro."""
+"""An example of an additional participant: customers earn one loyalty point per euro."""
 
 import sqlite3
 
@@ -20,7 +20,7 @@ class Earned(msgspec.Struct, frozen=True):
 
 
 class Points:
-    """A StoredResourceManager (utils.two_phase_commit.io.journal)."""
+    """Implements utils.two_phase_commit.io.journal.StoredResourceManager."""
 
     def __init__(self, database: sqlite3.Connection) -> None:
         self._database = database
@@ -37,7 +37,7 @@ class Points:
         return ""
 
     def release(self, attempt: Attempt, work: Earned) -> None:
-        """Nothing was held."""
+        """Does nothing, because `hold` reserves nothing."""
 
     def compensate(self, compensation: Compensation) -> Compensated:
         self._database.execute("DELETE FROM points WHERE order_id = ?", (compensation.order_id,))

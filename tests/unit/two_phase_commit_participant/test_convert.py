@@ -1,11 +1,11 @@
-"""Every word of two-phase commit survives the wire, and what is malformed is refused there."""
+"""Every two-phase commit message survives a protobuf round trip, and malformed messages are refused."""
 
 from collections.abc import Callable
 from typing import Any
 
 import pytest
 
-from tests.unit.two_phase_commit_participant.words import attempt, compensation, order_id, transaction
+from tests.unit.two_phase_commit_participant.builders import attempt, compensation, order_id, transaction
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, TITLE_LENGTH_MAX, Reason
 from utils.pb import two_phase_commit_pb2 as pb
@@ -57,7 +57,7 @@ WORDS: list[tuple[Any, Callable[[Any], Any], Callable[[Any], Any]]] = [
 
 
 @pytest.mark.parametrize(("word", "to_proto", "from_proto"), WORDS)
-def test_a_word_comes_back_as_it_was(
+def test_a_message_survives_a_round_trip(
     word: Any, to_proto: Callable[[Any], Any], from_proto: Callable[[Any], Any]
 ) -> None:
     message = to_proto(word)
@@ -122,7 +122,7 @@ def test_a_malformed_compensation_is_refused(spoil: Callable[[pb.CompensateReque
         convert.compensation_from_proto(message)
 
 
-def test_a_decision_at_no_position_of_any_log_is_refused() -> None:
+def test_a_decision_with_an_out_of_range_position_is_refused() -> None:
     with pytest.raises(InvalidArgument):
         convert.decision_from_proto(pb.Decision(attempt=convert.attempt_to_proto(attempt()), position=2**63))
 

@@ -1,10 +1,10 @@
-"""A participant's events: one for each change of what it remembers of an order, whatever comes twice or late."""
+"""A participant records one event per change to an order's record, despite duplicate and late messages."""
 
 import msgspec
 from hypothesis import given, settings, strategies as st
 
+from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit
 from tests.unit.two_phase_commit_participant.fake_resource_manager import BUSY, NO, YES, Node
-from tests.unit.two_phase_commit_participant.words import abort, attempt, commit
 from utils.clocks.history import EVENTS_MAX, HistoryEvent, last_clock, pack_clock, unpack, unpack_clock
 from utils.clocks.vector_clock import VectorClock
 from utils.two_phase_commit.messages import Attempt, Decision
@@ -13,7 +13,7 @@ ASKED = pack_clock(VectorClock({"order_executor": 1}))
 DECIDED = pack_clock(VectorClock({"order_executor": 2, "payment": 1}))
 
 
-def story(node: Node) -> list[HistoryEvent]:
+def events(node: Node) -> list[HistoryEvent]:
     return [unpack(event) for event in node.memory.by_order_id[attempt().order_id].story]
 
 
@@ -24,34 +24,34 @@ def decide(node: Node, decision: Decision, clock: bytes = DECIDED) -> VectorCloc
     return last_clock(acknowledgement.story)
 
 
-def test_a_vote_and_a_commit_are_events_that_know_why() -> None:
+def test_a_vote_and_a_commit_are_events_whose_clocks_cover_their_causes() -> None:
     node = Node()
     vote = node.prepare(attempt(), 10, "work", ASKED)
     assert unpack_clock(vote.clock) == VectorClock({"order_executor": 1, "database": 1})
     told = decide(node, commit(attempt()))
     assert told == VectorClock({"order_executor": 2, "payment": 1, "database": 2})
-    assert [(event.name, event.epoch, event.number) for event in story(node)] == [
+    assert [(event.name, event.epoch, event.number) for event in events(node)] == [
         ("prepared", 1, 1),
         ("committed", 1, 1),
     ]
-    assert story(node)[-1].clock == told
+    assert events(node)[-1].clock == told
 
 
-def test_an_order_without_a_clock_has_no_story() -> None:
+def test_an_order_without_a_clock_has_no_history() -> None:
     node = Node()
     assert node.prepare(attempt(), 10, "work").clock == b""
     assert node.decide(commit(attempt())).story == ()
-    assert story(node) == []
+    assert events(node) == []
 
 
-def test_an_order_that_is_tried_for_hours_keeps_its_latest_events_and_counts_on() -> None:
+def test_an_order_that_is_retried_for_hours_keeps_its_latest_events_and_its_count() -> None:
     node = Node()
-    business = node.business
-    business.verdict = BUSY
+    resource_manager = node.resource_manager
+    resource_manager.verdict = BUSY
     for number in range(1, EVENTS_MAX + 10):
         node.prepare(attempt(number), 10, "work", ASKED)
-    assert [event.number for event in story(node)] == list(range(10, EVENTS_MAX + 10))
-    assert [event.clock["database"] for event in story(node)] == list(range(10, EVENTS_MAX + 10))
+    assert [event.number for event in events(node)] == list(range(10, EVENTS_MAX + 10))
+    assert [event.clock["database"] for event in events(node)] == list(range(10, EVENTS_MAX + 10))
 
 
 attempts = st.builds(attempt, st.integers(1, 2), epoch=st.integers(1, 2))
@@ -62,12 +62,12 @@ messages = st.tuples(st.sampled_from(["prepare", "commit", "abort"]), attempts, 
 @given(st.lists(messages, max_size=15))
 def test_the_clock_counts_the_changes_and_nothing_else(history: list[tuple[str, Attempt, object]]) -> None:
     node = Node()
-    business = node.business
+    resource_manager = node.resource_manager
     changes = 0
     for what, of, verdict in history:
         before = node.memory.get(of.order_id)
         if what == "prepare":
-            business.verdict = next(known for known in (YES, NO, BUSY) if known is verdict)
+            resource_manager.verdict = next(known for known in (YES, NO, BUSY) if known is verdict)
             node.prepare(of, 10, "work", ASKED)
         else:
             decide(node, commit(of) if what == "commit" else abort(of))

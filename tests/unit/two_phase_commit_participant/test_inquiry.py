@@ -1,4 +1,4 @@
-"""A participant in doubt asks about its exact attempts, and carries out what it hears."""
+"""A participant in doubt asks about its exact attempts, and applies the decisions that it receives."""
 
 import asyncio
 import contextlib
@@ -7,7 +7,7 @@ from typing import Any, cast
 
 import pytest
 
-from tests.unit.two_phase_commit_participant.words import abort, attempt, commit
+from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit
 from utils.pb import two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import NotLeader, Unavailable
@@ -21,7 +21,7 @@ IN_DOUBT_S = 0.1
 
 
 class Coordinator(two_phase_commit_pb2_grpc.CoordinatorServiceServicer):
-    """Knows what it is told; everything else is undecided."""
+    """Returns scripted resolutions, and "undecided" for all other attempts."""
 
     def __init__(self) -> None:
         self.known: dict[Attempt, ResolutionKind] = {}
@@ -38,8 +38,8 @@ class Coordinator(two_phase_commit_pb2_grpc.CoordinatorServiceServicer):
         return pb.ResolveResponse(resolutions=[resolution_to_proto(resolution) for resolution in resolutions])
 
 
-class Doubter:
-    """A participant that carries decisions out at once."""
+class InDoubtParticipant:
+    """A participant that applies decisions immediately."""
 
     def __init__(self, *in_doubt: Attempt) -> None:
         self.doubts = list(in_doubt)
@@ -73,8 +73,8 @@ async def coordinator() -> AsyncIterator[tuple[Coordinator, ClusterChannel]]:
 
 
 @contextlib.asynccontextmanager
-async def asking(doubter: Doubter, channel: ClusterChannel) -> AsyncIterator[None]:
-    inquiry = InDoubtInquiry(channel, cast("LocalParticipant", doubter), in_doubt_s=IN_DOUBT_S)
+async def asking(participant: InDoubtParticipant, channel: ClusterChannel) -> AsyncIterator[None]:
+    inquiry = InDoubtInquiry(channel, cast("LocalParticipant", participant), in_doubt_s=IN_DOUBT_S)
     task = asyncio.create_task(inquiry.run())
     try:
         async with asyncio.timeout(20):
@@ -85,38 +85,38 @@ async def asking(doubter: Doubter, channel: ClusterChannel) -> AsyncIterator[Non
         await asyncio.wait((task,))
 
 
-async def test_it_carries_out_what_it_hears_and_asks_again_about_the_rest(
+async def test_it_applies_resolved_decisions_and_asks_again_about_the_rest(
     coordinator: tuple[Coordinator, ClusterChannel],
 ) -> None:
     servicer, channel = coordinator
     servicer.known = {attempt(order=1): ResolutionKind.COMMITTED}
-    doubter = Doubter(attempt(order=1), attempt(order=2))
+    participant = InDoubtParticipant(attempt(order=1), attempt(order=2))
     started_at = asyncio.get_running_loop().time()
-    async with asking(doubter, channel):
+    async with asking(participant, channel):
         assert await servicer.asked.get() == [attempt(order=1), attempt(order=2)]
         assert asyncio.get_running_loop().time() - started_at >= IN_DOUBT_S
-        await doubter.progress.wait()
-        assert doubter.decided == [commit(attempt(order=1))]
+        await participant.progress.wait()
+        assert participant.decided == [commit(attempt(order=1))]
         servicer.known = {attempt(order=2): ResolutionKind.ABORTED}
-        doubter.progress.clear()
-        await doubter.progress.wait()
-    assert doubter.decided[1:] == [abort(attempt(order=2))]
+        participant.progress.clear()
+        await participant.progress.wait()
+    assert participant.decided[1:] == [abort(attempt(order=2))]
 
 
-@pytest.mark.parametrize("error", [Unavailable("away"), NotLeader("a follower")])
-async def test_it_goes_on_asking_while_nobody_can_answer(
+@pytest.mark.parametrize("error", [Unavailable("the database is down"), NotLeader("a follower")])
+async def test_it_keeps_asking_while_the_coordinator_is_unavailable(
     coordinator: tuple[Coordinator, ClusterChannel], error: Exception
 ) -> None:
     servicer, channel = coordinator
     servicer.error = error
     servicer.known = {attempt(): ResolutionKind.COMMITTED}
-    doubter = Doubter(attempt())
-    async with asking(doubter, channel):
+    participant = InDoubtParticipant(attempt())
+    async with asking(participant, channel):
         await servicer.asked.get()
-        assert doubter.decided == []
+        assert participant.decided == []
         servicer.error = None
-        await doubter.progress.wait()
-    assert doubter.decided == [commit(attempt())]
+        await participant.progress.wait()
+    assert participant.decided == [commit(attempt())]
 
 
 async def test_a_decision_that_cannot_be_carried_out_is_asked_for_again(
@@ -124,9 +124,9 @@ async def test_a_decision_that_cannot_be_carried_out_is_asked_for_again(
 ) -> None:
     servicer, channel = coordinator
     servicer.known = {attempt(): ResolutionKind.COMMITTED}
-    doubter = Doubter(attempt())
-    doubter.errors = [Unavailable("no majority")]
-    async with asking(doubter, channel):
-        await doubter.progress.wait()
-    assert doubter.decided == [commit(attempt())]
+    participant = InDoubtParticipant(attempt())
+    participant.errors = [Unavailable("no majority")]
+    async with asking(participant, channel):
+        await participant.progress.wait()
+    assert participant.decided == [commit(attempt())]
     assert servicer.asked.qsize() >= 2

@@ -1,4 +1,4 @@
-"""A participant with a journal: no answer leaves before it is on the disk, and no disk makes it lie."""
+"""A journalled participant responds only with durable state, and disk faults never cause a false response."""
 
 import asyncio
 import contextlib
@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.waiting import eventually_async
+from tests.unit.two_phase_commit_participant.builders import attempt, commit, compensation, order_id, transaction
 from tests.unit.two_phase_commit_participant.points import SCHEMA, Earned, Points
-from tests.unit.two_phase_commit_participant.words import attempt, commit, compensation, order_id, transaction
 from utils.formats import FormatTooNewError
 from utils.raft.io.failure import DISK_FAILED
 from utils.rpc.errors import ResourceExhausted
@@ -72,14 +72,14 @@ def prepare(participant: JournalledParticipant[Earned], *orders: int) -> asyncio
     return asyncio.create_task(participant.prepare(transactions, 0))
 
 
-async def test_a_vote_leaves_only_once_it_is_on_the_disk(journal: HeldJournal) -> None:
+async def test_a_vote_is_sent_only_once_it_is_durable(journal: HeldJournal) -> None:
     async with running(journal) as participant:
         journal.gate.clear()
         vote = prepare(participant, 1)
         assert await journal.is_writing()
-        # Nor does anybody else hear of it.
+        # A concurrent read must not see the vote before it is durable either.
         read = asyncio.create_task(participant.in_doubt())
-        await eventually_async(lambda: participant._questions._waiting, "the read queues behind the write")
+        await eventually_async(lambda: participant._requests._waiting, "the read queues behind the write")
         assert not vote.done()
         assert not read.done()
         journal.gate.set()
@@ -87,19 +87,19 @@ async def test_a_vote_leaves_only_once_it_is_on_the_disk(journal: HeldJournal) -
         assert await read == [attempt()]
 
 
-async def test_what_comes_during_a_write_is_written_together(journal: HeldJournal) -> None:
+async def test_requests_that_arrive_during_a_write_share_the_next_transaction(journal: HeldJournal) -> None:
     async with running(journal) as participant:
         journal.gate.clear()
         first = prepare(participant, 1)
         assert await journal.is_writing()
         others = [prepare(participant, order) for order in range(2, 30)]
-        await eventually_async(lambda: len(participant._questions._waiting) == len(others), "all of them queue")
+        await eventually_async(lambda: len(participant._requests._waiting) == len(others), "all of them queue")
         journal.gate.set()
         await asyncio.gather(first, *others)
         assert journal.commits == 2
 
 
-async def test_a_restart_knows_what_was_answered(journal: HeldJournal, path: Path) -> None:
+async def test_responses_survive_a_restart(journal: HeldJournal, path: Path) -> None:
     async with running(journal) as participant:
         votes = await prepare(participant, 1, 2)
         done = await participant.decide([commit(attempt(order=1))])
@@ -110,13 +110,13 @@ async def test_a_restart_knows_what_was_answered(journal: HeldJournal, path: Pat
         assert await participant.decide([commit(attempt(order=1))]) == done
         assert (await participant.prepare([transaction(attempt(order=2))], 0))[0].kind is VoteKind.REFUSED
         assert votes[1].kind is VoteKind.COMMIT
-        # A point for each euro of order 1, once.
+        # Order 1 earned one point per euro, exactly once.
         assert await participant.ask(lambda: Points(again.database).balance("")) == 25
         await participant.compensate(compensation(order=1))
         assert await participant.ask(lambda: Points(again.database).balance("")) == 0
 
 
-async def test_a_full_disk_refuses_and_promises_nothing(journal: HeldJournal) -> None:
+async def test_a_full_disk_fails_the_request_without_a_vote(journal: HeldJournal) -> None:
     async with running(journal) as participant:
         await prepare(participant, 1)
         pages = journal.database.execute("PRAGMA page_count").fetchone()[0]
@@ -128,13 +128,13 @@ async def test_a_full_disk_refuses_and_promises_nothing(journal: HeldJournal) ->
         assert [vote.kind for vote in await prepare(participant, 2)] == [VoteKind.COMMIT]
 
 
-async def test_a_failing_disk_ends_the_process_before_it_answers(
+async def test_a_disk_failure_exits_the_process_before_it_responds(
     journal: HeldJournal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    ended: asyncio.Queue[int] = asyncio.Queue()
+    exits: asyncio.Queue[int] = asyncio.Queue()
 
     def end(status: int, _what: str, _error: Exception) -> None:
-        ended.put_nowait(status)
+        exits.put_nowait(status)
         raise asyncio.CancelledError
 
     monkeypatch.setattr(journal_module, "end_process", end)
@@ -142,12 +142,12 @@ async def test_a_failing_disk_ends_the_process_before_it_answers(
         journal.error = sqlite3.OperationalError("disk I/O error")
         journal.error.sqlite_errorcode = sqlite3.SQLITE_IOERR
         vote = prepare(participant, 1)
-        assert await asyncio.wait_for(ended.get(), 20) == DISK_FAILED
+        assert await asyncio.wait_for(exits.get(), 20) == DISK_FAILED
         assert not vote.done()
         vote.cancel()
 
 
-async def test_a_caller_that_gives_up_harms_nobody_else(journal: HeldJournal) -> None:
+async def test_a_cancelled_caller_does_not_affect_other_callers(journal: HeldJournal) -> None:
     async with running(journal) as participant:
         journal.gate.clear()
         impatient = prepare(participant, 1)
@@ -177,7 +177,7 @@ def write(journal: Journal, *orders: int) -> None:
             records.put(Record(attempt(order=order), Phase.PREPARED, order, Earned("x" * 100, 1)))
 
 
-def test_a_torn_last_write_is_as_if_it_had_never_been(journal: Journal, path: Path) -> None:
+def test_a_torn_last_write_is_discarded(journal: Journal, path: Path) -> None:
     write(journal, 1)
     wal = path.with_name(path.name + "-wal")
     before = wal.stat().st_size
