@@ -1,8 +1,7 @@
 """One order's vector clock at one leader, and the event history that is stored with the order's decision.
 
 All executors count as one host in an event history, but a leader does not know which attempts its predecessors began.
-Each leader therefore starts its counter at a multiple of its epoch, so counts are never reused and later epochs count
-higher.
+Each leader therefore starts its counter at a multiple of its epoch, so counts always increase across epochs.
 """
 
 import msgspec

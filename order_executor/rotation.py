@@ -16,10 +16,7 @@ def rotate_after(setting: str) -> int | None:
 
 
 class Rotation:
-    """Counts the orders of one epoch.
-
-    A slow order postpones the rotation until it completes, because the next leader would only restart it.
-    """
+    """Counts an epoch's orders. A slow order postpones the rotation, because the next leader would only restart it."""
 
     def __init__(self, after: int | None) -> None:
         self._after = after

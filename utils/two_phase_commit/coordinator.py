@@ -249,9 +249,7 @@ class Coordinator:
 
     def _send_decisions(self, tries: int) -> list[Action]:
         assert self.decision is not None
-        return [
-            SendDecision(participant, self._decision_message(), tries) for participant in self.decision.participants
-        ]
+        return [SendDecision(name, self._decision_message(), tries) for name in self.decision.participants]
 
     def _alarm(self, what: str) -> Alarm:
         return Alarm(self.order_id, what)

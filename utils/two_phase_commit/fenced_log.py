@@ -14,10 +14,7 @@ from utils.two_phase_commit.decision_log import Command, DecisionLog
 
 
 class Epoch(msgspec.Struct, frozen=True):
-    """A fencing token.
-
-    `incarnation` is unique per election win, so a node cannot mistake its old epoch for a new one.
-    """
+    """A fencing token. `incarnation` is unique per election win, so a node never mistakes an old epoch for its own."""
 
     number: int
     node_id: str
@@ -47,10 +44,7 @@ class FencedLog:
         return self.epoch
 
     def record(self, epoch: Epoch, commands: Sequence[Command]) -> tuple[OrderDecision | None, ...] | Epoch:
-        """Returns the order's decision for each command.
-
-        If `epoch` is stale, records nothing and returns the current epoch.
-        """
+        """Returns each command's decision. If `epoch` is stale, records nothing and returns the current epoch."""
         if epoch != self.epoch:
             return self.epoch
         return tuple(self.decisions.record(command) for command in commands)

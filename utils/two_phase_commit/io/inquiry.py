@@ -19,10 +19,7 @@ ATTEMPTS_MAX = 256
 
 
 class InDoubtInquiry:
-    """Asks about each attempt that has been in doubt for `in_doubt_s` seconds, and repeats at that interval.
-
-    The local clock determines only when to ask. A timeout never decides a transaction.
-    """
+    """Asks about each attempt in doubt every `in_doubt_s` seconds. The timer never decides a transaction itself."""
 
     def __init__(self, executors: ClusterChannel, participant: LocalParticipant, *, in_doubt_s: float) -> None:
         self._stub = two_phase_commit_pb2_grpc.CoordinatorServiceStub(executors)  # type: ignore[arg-type]

@@ -56,8 +56,7 @@ class Journal:
     ) -> None:
         """`schema` has one migration script per format version. `functions` are the SQL functions that they call.
 
-        Raises JournalDamagedError, FormatTooNewError, or sqlite3.OperationalError if another process has locked the
-        file.
+        Raises JournalDamagedError, FormatTooNewError, or sqlite3.OperationalError if the file is locked.
         """
         path.parent.mkdir(parents=True, exist_ok=True)
         self.database = sqlite3.connect(path, isolation_level=None, check_same_thread=False, timeout=0)
@@ -152,10 +151,7 @@ StoredBusiness = StoredResourceManager
 
 
 class JournalledParticipant(Generic[Work]):
-    """A LocalParticipant (participant_service.py) that is backed by a journal.
-
-    It uses group commit: requests that arrive while one transaction is being written share the next transaction.
-    """
+    """A LocalParticipant with a journal. Requests that arrive during a write share the next one (group commit)."""
 
     def __init__(
         self, journal: Journal, business: StoredResourceManager[Work], record: type[Record[Work]], *, host: str
