@@ -1,4 +1,4 @@
-"""What all tests share: one running bookstore for those that leave it whole, and who plays what beside whom."""
+"""Shared fixtures, and the order and grouping of tests for parallel runs."""
 
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -12,24 +12,23 @@ from tests.e2e.shop_http import shop_http
 from tests.support.speed import PATIENCE
 from utils.portability import allow_open_files
 
-# Some tests open more connections than the 256 files that macOS allows at first.
+# Some tests open more connections than macOS's default limit of 256 open files.
 allow_open_files(4_096)
 
-# SimulatedGateway has no place in a test: cards are always authorised, bank transfers always declined.
+# Makes the simulated payment gateway deterministic: it authorises every card and declines every bank transfer.
 LUCK = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_BANK_SUCCESS_RATE": "0"}
 
 
-# How long an example takes says something of the machine, and nothing of the code.
-# Every run tries the same examples. `pytest --hypothesis-profile=random` tries new ones.
+# Hypothesis deadlines are off because they would measure the machine, not the code. Every run tries the same examples.
+# `pytest --hypothesis-profile=random` tries new ones.
 settings.register_profile("random", deadline=None, derandomize=False)
 settings.register_profile("any machine", deadline=None, derandomize=True)
 settings.load_profile("any machine")
 
-# These publish ports that are the same everywhere, so one of them runs at a time.
+# These tests bind fixed ports, so they must not run concurrently.
 FIXED_PORTS = ("tests/e2e/test_readme.py", "tests/containers", "tests/deploy/test_swarm.py")
 PORTS, BOOKSTORE, IMAGES = "fixed ports", "the bookstore", "tests/deploy/test_images.py"
-# What takes long begins first. Containers come last, because they and the tests beside them would be too slow to keep
-# promises about time.
+# Slow groups start first. Container tests run last, because their load would break timing assertions in other tests.
 RANKS = {IMAGES: 0, BOOKSTORE: 1, PORTS: 3}
 RANK_OF_OTHERS = 2
 _RUNNING = pytest.StashKey[ExitStack]()
@@ -37,9 +36,9 @@ _RUNNING = pytest.StashKey[ExitStack]()
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
-    """Where several workers play, one of them plays all tests that share something.
+    """Assigns tests that share a resource to the same xdist worker, and scales timeouts to the machine's speed.
 
-    This wraps the hook because xdist reads the groups in the same hook, and would read them before they are set.
+    This is a hook wrapper because xdist reads the groups in the same hook, so they must be set first.
     """
     items.sort(key=lambda item: RANKS.get(_group(item), RANK_OF_OTHERS))
     for item in items:
@@ -57,7 +56,7 @@ def _group(item: pytest.Item) -> str:
 
 
 def _shares_the_bookstore(item: pytest.Item | None) -> bool:
-    """Some files have a `system` with settings of their own."""
+    """Returns False for a test whose file overrides the `system` fixture."""
     if not isinstance(item, pytest.Function) or "system" not in item.fixturenames:
         return False
     return item._fixtureinfo.name2fixturedefs["system"][-1].baseid == "tests"
@@ -65,7 +64,7 @@ def _shares_the_bookstore(item: pytest.Item | None) -> bool:
 
 @pytest.fixture(scope="session")
 def system(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[RunningSystem]:
-    """A bookstore as `make up` starts it. A test may kill its processes, and leaves it able to sell."""
+    """A bookstore as `make up` starts it. A test may kill its processes but must leave it able to take orders."""
     with ExitStack() as running:
         request.config.stash[_RUNNING] = running
         yield running.enter_context(RunningSystem(tmp_path_factory.mktemp("bookstore"), LUCK))
@@ -73,13 +72,13 @@ def system(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequ
 
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> None:
-    """The bookstore stops after the last test that shares it: even without customers it keeps a machine busy."""
+    """Stops the shared bookstore after its last test, because it uses CPU even when idle."""
     if _shares_the_bookstore(item) and not _shares_the_bookstore(nextitem):
         item.config.stash[_RUNNING].close()
 
 
 @pytest.fixture
 def http(system: RunningSystem) -> Iterator[httpx.Client]:
-    """The REST interface. At its end the vector clocks of all orders are checked."""
+    """A client of the REST API. On teardown it checks the vector clocks of all accepted orders."""
     with shop_http(system) as client:
         yield client

@@ -1,4 +1,4 @@
-"""The compose file that people use, run under a project name of the tests' own."""
+"""Runs the production Compose file under a separate project name for tests."""
 
 import json
 import os
@@ -20,19 +20,19 @@ from utils.rpc.transport import CLEAR_TEXT, MutualTls, use_credentials
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 ORCHESTRATOR_URL = "http://127.0.0.1:8081"
-# On a slow machine that is busy with other tests, all images together take half an hour.
+# Building all images can take half an hour on a slow, busy machine.
 BUILD_TIMEOUT_S = 3_000
 READY_TIMEOUT_S = 240
 UPGRADE_TIMEOUT_S = 1_500
-# Disks that can be filled without filling the machine's.
+# The second file limits the size of the volumes, so that a test can fill them without filling the host's disk.
 FILES = ("docker-compose.yaml", "docker/small-volumes.yaml")
-# The classic builder is what every engine has; luck has no place in a test.
-# The usual gRPC ports are ephemeral ones, which any connection may have taken, so they are moved to 160xx.
+# BuildKit is off because not every Docker engine has it. The default gRPC ports are in the ephemeral range, where any
+# connection may take them, so the tests use 160xx.
 SETTINGS = {"DOCKER_BUILDKIT": "0", "GRPC_PORT_PREFIX": "160", **LUCK}
 
 
 class Compose:
-    """`docker compose`, or `docker-compose` where that is what there is, with `options`."""
+    """Runs `docker compose` with `options`, or `docker-compose` if the plugin is not installed."""
 
     page_url = "http://127.0.0.1:8080"
 
@@ -44,7 +44,7 @@ class Compose:
         self._command += options
         self.project = f"bookstore-test-{os.getpid()}"
         self.figures: list[str] = []
-        # The files with which an operator calls: what TLS_DIR is to name.
+        # The directory with the operator's TLS files, used as TLS_DIR.
         self.operator: Path | None = None
 
     def __enter__(self) -> Self:
@@ -81,7 +81,7 @@ class Compose:
         self("build", timeout_s=BUILD_TIMEOUT_S)
 
     def start(self) -> None:
-        """Builds the images, starts the system, waits until it is ready, and notes what that took."""
+        """Builds the images, starts the system, waits until it is ready, and records times and sizes in `figures`."""
         began = time.monotonic()
         self.build()
         built = time.monotonic()
@@ -96,7 +96,7 @@ class Compose:
         ]
 
     def upgrade(self, *services: str, settings: Mapping[str, str] | None = None) -> subprocess.CompletedProcess[str]:
-        """As docs/containers.md says, from the same images."""
+        """Runs the rolling upgrade of docs/containers.md, without changing the images."""
         of_project = {"COMPOSE_PROJECT_NAME": self.project, "COMPOSE_FILE": ":".join(FILES)}
         return subprocess.run(
             ["docker/rolling-upgrade.sh", *services],
@@ -109,9 +109,9 @@ class Compose:
         )
 
     def remove_everything(self) -> None:
-        """Containers and volumes are gone afterwards; a network goes if the engine lets it.
+        """Removes the containers and volumes, and the networks if possible.
 
-        The engine sometimes keeps the endpoint of a container that was restarted and is gone, and then the network too.
+        Docker sometimes leaks the endpoint of a restarted container, and then cannot remove its network.
         """
         self("stop", "--timeout", "10")
         self("rm", "--force", "-v")
@@ -125,24 +125,21 @@ class Compose:
         subprocess.run(["docker", "network", "prune", "--force", *of_project], capture_output=True, check=False)
 
     def symptoms(self) -> str:
-        """What tells a sick machine from a sick system, after a failure."""
+        """Returns host pressure, container states and recent logs, to tell an overloaded host from a bug."""
         pressures = [f"{path.name}: {path.read_text()}" for path in sorted(Path("/proc/pressure").glob("*"))]
         return "\n".join([*pressures, self("ps", "--all"), self("logs", "--timestamps", "--tail", "30")])
 
     def container(self, service: str) -> str:
-        """The id of its container, whether it runs or not."""
+        """Returns the id of the service's container, running or not."""
         return self("ps", "--all", "--quiet", service).strip()
 
     def inspect(self) -> dict[str, dict[str, Any]]:
-        """What the engine knows of each service's container, whether it runs or not."""
+        """Returns the `docker inspect` output of each service's container, running or not."""
         described = json.loads(docker("inspect", *self("ps", "--all", "--quiet").split()))
         return {container["Config"]["Labels"]["com.docker.compose.service"]: container for container in described}
 
     def _become_operator(self) -> None:
-        """Whatever this process calls from now on, it calls as operator, at whatever address a container has.
-
-        So do the commands that it starts.
-        """
+        """Makes this process and its children use the operator's certificate, for containers at any address."""
         self.operator = Path(tempfile.mkdtemp(prefix="bookstore-operator-"))
         docker("cp", f"{self.container('authority')}:/granted/operator/.", str(self.operator))
         os.environ["TLS_DIR"] = str(self.operator)
@@ -162,14 +159,14 @@ def docker_is_there() -> bool:
 
 
 def docker(*arguments: str) -> str:
-    """What it printed. Generous in time: an engine with much to do takes long."""
+    """Runs a Docker command and returns its stdout. The timeout is long because a busy engine is slow."""
     outcome = subprocess.run(["docker", *arguments], capture_output=True, text=True, timeout=300, check=False)
     assert outcome.returncode == 0, f"docker {' '.join(arguments)}:\n{outcome.stderr[-3000:]}"
     return outcome.stdout
 
 
 def docker_logs(container: str, *options: str) -> list[str]:
-    """Every line of its standard error that the engine still has: there our processes log."""
+    """Returns the container's retained stderr lines. The services log to stderr."""
     command = ["docker", "logs", *options, container]
     return subprocess.run(command, capture_output=True, text=True, timeout=300, check=True).stderr.splitlines()
 
@@ -188,7 +185,7 @@ def _images() -> list[str]:
 
 
 def _mib(text: str) -> float:
-    """As `docker stats` writes it, "75.2MiB"."""
+    """Converts a size from `docker stats`, such as "75.2MiB", to MiB."""
     units = {"GiB": 1024.0, "MiB": 1.0, "KiB": 1 / 1024, "B": 1 / 1024**2}
     unit = next(unit for unit in units if text.endswith(unit))
     return float(text.removesuffix(unit)) * units[unit]

@@ -1,4 +1,4 @@
-"""One system in containers for all tests of this folder. What it took is printed at the end."""
+"""The tests in this folder share one Compose project. Its startup time and sizes are printed after the run."""
 
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -28,7 +28,7 @@ def compose(request: pytest.FixtureRequest) -> Iterator[Compose]:
 
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> None:
-    """The containers end with the last test of this folder: no other system runs beside them."""
+    """Removes the containers after the last test in this folder, so that they never run beside another system."""
     if nextitem is None or _HERE not in nextitem.path.parents:
         item.config.stash.get(_RUNNING, ExitStack()).close()
 

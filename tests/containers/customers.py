@@ -1,4 +1,4 @@
-"""Customers of the bookstore in containers, through the port that is for the world."""
+"""Simulated customers that order through the public port of the containerised bookstore."""
 
 import subprocess
 import sys
@@ -21,7 +21,7 @@ PLENTY = 1_000_000
 DB_NODES = "127.0.0.1:16066,127.0.0.1:16067,127.0.0.1:16068"
 ANSWER_TIMEOUT_S = 60
 ORDERS_TIMEOUT_S = 240
-# One for all: each client of httpx reads all certificates of the machine, which costs more than an order.
+# The client is shared because creating one loads all system certificates, which takes longer than an order.
 _HTTP = httpx.Client(trust_env=False)
 
 
@@ -37,7 +37,7 @@ def stock(title: str) -> int:
 
 
 def bookstore(*arguments: str) -> str:
-    """`python -m bookstore`, from the host."""
+    """Runs `python -m bookstore` on the host and returns its stdout."""
     command = [sys.executable, "-m", "bookstore", *arguments]
     outcome = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=300, check=False)
     assert outcome.returncode == 0, outcome.stdout + outcome.stderr
@@ -45,19 +45,19 @@ def bookstore(*arguments: str) -> str:
 
 
 class Customers:
-    """Order one copy after another, each until it is approved."""
+    """Customers that repeatedly order one copy and expect every order to be approved."""
 
     def __init__(self, title: str) -> None:
         self._title = title
         self._closing = threading.Event()
         self.order_ids: list[str] = []
-        # What they were told when they were told to come back.
+        # The bodies of the 503 responses that were retried.
         self.refused: list[str] = []
         self._failed = False
         self._changed = threading.Condition()
 
     def wait_for(self, orders: int) -> None:
-        """Until so many more have ended, or one has failed. Raises TimeoutError."""
+        """Waits until `orders` more orders have completed, or one has failed. Raises TimeoutError."""
         with self._changed:
             enough = len(self.order_ids) + orders
             if not self._changed.wait_for(lambda: self._failed or len(self.order_ids) >= enough, ORDERS_TIMEOUT_S):
@@ -67,7 +67,7 @@ class Customers:
         self._closing.set()
 
     def order(self) -> None:
-        """Until `close`. Raises AssertionError for an answer that is no approval."""
+        """Places orders until `close` is called. Raises AssertionError if one is not approved."""
         try:
             while not self._closing.wait(THINK_S):
                 self._order_once()
@@ -89,7 +89,7 @@ class Customers:
 
 @contextmanager
 def customers(title: str) -> Iterator[Customers]:
-    """So many order meanwhile, from a shelf that does not sell out; what failed for one of them fails here."""
+    """Stocks `title` amply and orders it in background threads during the block. Re-raises their failures."""
     bookstore("db", "--nodes", DB_NODES, "set", f"stock:{title}", str(PLENTY))
     ordering = Customers(title)
     with ThreadPoolExecutor(CLIENTS) as threads:
@@ -104,10 +104,9 @@ def customers(title: str) -> Iterator[Customers]:
 
 
 def _answered(key: str, title: str, refused: list[str]) -> Any:
-    """As a customer who repeats the same request while nobody listens, or when he is told to come back: nothing was
-    ordered then, and what he was told is added to `refused`.
+    """Posts an order and returns the response body. Retries after connection errors and 503 responses.
 
-    Raises AssertionError for any other answer, TimeoutError when he has waited for too long.
+    Appends each 503 body to `refused`. Raises AssertionError for any other error status, or TimeoutError.
     """
     waiting = threading.Event()
     give_up_at = time.monotonic() + ORDERS_TIMEOUT_S

@@ -1,4 +1,4 @@
-"""Containers, harmed through the engine that runs them, and from beside them in their own network."""
+"""Injects faults into containers, through Docker or from a sidecar in their network namespace."""
 
 import json
 import re
@@ -28,20 +28,20 @@ _PORTS = {
     **dict.fromkeys(CLUSTERS["db_node"], 50052),
     PAYMENT: 50053,
 }
-# Where nobody listens: the address of a container that has none now.
+# A closed port, used as the address of a container that currently has no IP address.
 _NOWHERE = "127.0.0.1:9"
 _TOOLS = "bookstore-chaos"
 _SOME_FOLLOW = re.compile(r"leads (\d+) of (?!\1)\d+ nodes")
 
 
 class Containers:
-    """Machines: those of a compose project that runs."""
+    """Implements the chaos tests' `Machines` for a running Compose project."""
 
     def __init__(self, compose: Compose) -> None:
         self._compose = compose
         names = (*_PORTS, ORCHESTRATOR, POSTGRES, *VERIFICATION_SERVICES)
         running = compose.inspect()
-        # A container keeps its id for as long as it is not made anew.
+        # The ids can be cached, because they change only when a container is recreated.
         self._ids = {name: str(running[name]["Id"]) for name in names}
         self._holder = str(running["chaos"]["Id"])
         password = docker("exec", self._ids[POSTGRES], "cat", "/run/secrets/postgres_password")
@@ -119,7 +119,7 @@ class Containers:
             self._beside(node, "bad-network.sh", "begin")
         try:
             time.sleep(duration_s)
-            # It lasts until it has been bad.
+            # Keep the fault active until it has dropped at least one packet.
             eventually(lambda: any(map(self._has_lost, nodes)), f"a packet to {nodes} is lost", LOSS_TIMEOUT_S)
         finally:
             for node in nodes:
@@ -139,14 +139,14 @@ class Containers:
         disks = [f"/full/{node}" for node in nodes]
         try:
             for disk in disks:
-                # Not at once, where its node deletes a file meanwhile.
+                # Retry, because the node may free space by deleting a file.
                 eventually(partial(self._is_filled, disk), f"{disk} is full")
             time.sleep(duration_s)
         finally:
             self._in_holder("rm -f " + " ".join(f"{disk}/filling" for disk in disks))
 
     def _is_filled(self, disk: str) -> bool:
-        # It ends with an error: that there is no space left.
+        # `cat` always fails with ENOSPC, hence the `|| true`.
         self._in_holder(f"cat /dev/zero >>{disk}/filling 2>/dev/null || true")
         return self._in_holder(f"df --output=avail {disk}").split() == ["Avail", "0"]
 
@@ -169,7 +169,7 @@ class Containers:
         return docker("exec", self._holder, "sh", "-c", command)
 
     def _beside(self, node: str, *command: str) -> str:
-        """Runs it in the network of a container, with the one right that the container itself does not have."""
+        """Runs `command` in a sidecar that shares the node's network namespace and has NET_ADMIN."""
         network = f"container:{self._ids[node]}"
         rights = ("--cap-drop", "ALL", "--cap-add", "NET_ADMIN")
         return docker("run", "--rm", "--network", network, *rights, _TOOLS, *command)
@@ -178,7 +178,7 @@ class Containers:
         return list(self._addresses(node))
 
     def _host(self, node: str) -> str:
-        """Its address in some network; empty when it is in none."""
+        """Returns one of the node's IP addresses, or "" if it has none."""
         return next(filter(None, self._addresses(node).values()), "")
 
     def _addresses(self, node: str) -> dict[str, str]:
@@ -186,7 +186,7 @@ class Containers:
 
 
 def _pause(container: str) -> bool:
-    """False if the engine gave up, as it does while a process of the container cannot be interrupted."""
+    """Returns False if Docker cannot freeze the container, which happens during uninterruptible sleep."""
     try:
         docker("pause", container)
     except AssertionError as error:
@@ -198,12 +198,12 @@ def _pause(container: str) -> bool:
 
 @contextmanager
 def _squatters(left: list[tuple[str, str]]) -> Iterator[None]:
-    """Containers that take the addresses which have just become free: of each network, `left` has some."""
+    """Starts containers that occupy the addresses in `left`, a list of (network, address) pairs just released."""
     made: list[str] = []
     try:
         for network in {network for network, _ in left}:
             last = max(IPv4Address(address) for of_network, address in left if of_network == network)
-            # The engine gives the lowest that is free, or the next after all that it gave.
+            # Docker assigns either the lowest free address or the next one in sequence.
             while not made or IPv4Address(_addresses(made[-1]).get(network, "0.0.0.0")) < last:
                 made += docker("run", "--detach", "--network", network, _TOOLS).split()
         yield
@@ -212,7 +212,7 @@ def _squatters(left: list[tuple[str, str]]) -> Iterator[None]:
 
 
 def _addresses(container: str) -> dict[str, str]:
-    """Its address in each network; empty while it does not run."""
+    """Returns the container's IP address by network. The addresses are empty while it is stopped."""
     (described,) = _inspect(container)
     return {name: str(network["IPAddress"]) for name, network in described["NetworkSettings"]["Networks"].items()}
 
@@ -223,7 +223,7 @@ def _inspect(*containers: str) -> list[dict[str, Any]]:
 
 
 def _unready() -> list[str]:
-    """The parts that are not all there, as the orchestrator sees them."""
+    """Returns the components that the orchestrator reports as not ready or as missing a node."""
     try:
         answer = httpx.get(f"{ORCHESTRATOR_URL}/readyz", timeout=5, trust_env=False).json()
     except (httpx.HTTPError, ValueError):

@@ -1,4 +1,4 @@
-"""Each kind of fault once, on the containers that already run, and then some faults by a new seed."""
+"""Injects each kind of fault once into the running containers, then some random faults from a new seed."""
 
 import itertools
 from pathlib import Path
@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 DURATION_S = 3.0
 CALM_ORDERS = 10
 BY_SEED = 2
-# The cases are split into parts, so that each test ends well within its timeout.
+# The faults are split across several tests, so that each stays well within its timeout.
 PARTS = 3
 
 

@@ -1,4 +1,4 @@
-"""`docker compose up` ends with the same order approved, and containers that go away lose nothing."""
+"""The Compose deployment approves orders, and loses none when containers are stopped or killed."""
 
 import json
 from collections import Counter
@@ -32,7 +32,7 @@ def test_an_order_is_approved(compose: Compose) -> None:
 def test_a_shopkeeper_sells_a_new_book_and_packs_it_from_the_host(
     compose: Compose, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As docs/containers.md says."""
+    """Follows the steps in docs/containers.md."""
     docker("cp", f"{compose.container('orchestrator')}:/run/secrets/order_id_key", str(tmp_path))
     (tmp_path / "order_id_key").chmod(0o600)
     monkeypatch.setenv("ORDER_ID_KEY_FILE", str(tmp_path / "order_id_key"))
@@ -112,17 +112,17 @@ def test_a_service_that_is_stopped_under_load_ends_in_time_and_loses_nothing(com
         (stopped,) = json.loads(docker("inspect", container))
         compose("start", service)
         ordering.wait_for(2 * CLIENTS)
-    # 137 would be SIGKILL after 10 s.
+    # Exit code 137 would mean that Docker sent SIGKILL after the 10 s grace period.
     assert stopped["State"]["ExitCode"] == 0
     assert stock("The Great Gatsby") == PLENTY - len(set(ordering.order_ids))
 
 
 def test_a_stopped_orchestrator_has_answered_all_that_it_received(compose: Compose) -> None:
     orchestrator = compose.container("orchestrator")
-    # Earlier tests killed it, or had it refuse orders.
+    # Ignore older log lines: earlier tests killed the orchestrator or made it reject requests.
     began = datetime.now(UTC).isoformat()
     with customers("Harry Potter") as ordering:
-        # Ten seconds for the container; the rest is for an engine that has much to do.
+        # The container has 10 s to stop. The rest of the timeout allows for a busy Docker engine.
         compose("stop", "orchestrator", timeout_s=300)
         (stopped,) = json.loads(docker("inspect", orchestrator))
         logged = [json.loads(line) for line in docker_logs(orchestrator, "--since", began)]

@@ -1,4 +1,4 @@
-"""What every container may not do, and whom it cannot reach."""
+"""Container hardening: privileges, resource limits, secrets and network isolation."""
 
 from collections.abc import Callable
 from typing import Any
@@ -9,11 +9,11 @@ from tests.containers.compose import Compose, docker
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 
-# They run once, as root with few capabilities, with no network, and end.
+# These one-shot containers run as root, with few capabilities and no network.
 MAKE_SECRETS = ("secrets", "certificates")
-# It has no network either, and writes to each process's volume with its certificate.
+# The certificate authority has no network. It writes each service's certificate to that service's volume.
 AUTHORITY = "authority"
-# It is there for tests only.
+# The chaos container exists only for tests.
 CHAOS = "chaos"
 
 
@@ -30,7 +30,7 @@ def _may_write(container: dict[str, Any], path: str) -> bool:
     return path == "/data" or (is_authority and path.startswith("/granted/"))
 
 
-# Each is given what the engine says of a container.
+# Each rule takes the `docker inspect` output of one container.
 RULES: dict[str, Callable[[dict[str, Any]], bool]] = {
     "the root file system is read-only": lambda it: it["HostConfig"]["ReadonlyRootfs"] is True,
     "temporary files are few and in memory": lambda it: it["HostConfig"]["Tmpfs"] == {"/tmp": "size=32m"},
@@ -49,7 +49,7 @@ RULES: dict[str, Callable[[dict[str, Any]], bool]] = {
     "it is started again": lambda it: it["HostConfig"]["RestartPolicy"]["Name"] == "unless-stopped",
     "an init reaps its orphans": lambda it: it["HostConfig"]["Init"] is True,
     "it has 10 s to stop": lambda it: it["Config"]["StopTimeout"] == 10,
-    # The engine does not end a check that takes too long: under load they would pile up.
+    # Docker does not kill a health check that times out, so under load the checks would pile up.
     "its health is asked, by what ends itself": lambda it: (
         it["Config"]["Healthcheck"]["Test"][:4] == ["CMD", "timeout", "--signal=KILL", "8"]
     ),
@@ -61,7 +61,7 @@ RULES: dict[str, Callable[[dict[str, Any]], bool]] = {
 
 @pytest.fixture(scope="module")
 def containers(compose: Compose) -> dict[str, dict[str, Any]]:
-    """What the engine says of those that run, by service."""
+    """The `docker inspect` output of each long-running production container, by service."""
     running = compose.inspect()
     assert len(running) == 20
     for name in (*MAKE_SECRETS, CHAOS):
@@ -177,7 +177,7 @@ def test_each_service_reaches_only_whom_its_networks_have(
         assert reached == {service: others - {service} for service, others in REACHED.items()}
 
 
-# Of a container that has nothing of ours but the image.
+# This script runs in a container that has our image but none of our secrets.
 LOG_IN = """
 import psycopg, sys
 try:

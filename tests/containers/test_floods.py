@@ -1,4 +1,4 @@
-"""More clients than a container can serve at once: it answers those that it can, tells the others so, and stays."""
+"""Under overload, the containers serve the requests that they can, reject the rest, and do not crash."""
 
 import asyncio
 from collections import Counter
@@ -19,7 +19,7 @@ _BEGINNING = b"POST /checkout HTTP/1.1\r\nHost: shop\r\nContent-Type: applicatio
 
 
 async def slow_body() -> int:
-    """What somebody is told who never sends the rest."""
+    """Sends a request whose body never completes, and returns the response's status code."""
     url = httpx.URL(ORCHESTRATOR_URL)
     reader, writer = await asyncio.open_connection(url.host, url.port)
     try:
@@ -30,7 +30,7 @@ async def slow_body() -> int:
 
 
 async def flood(page_url: str) -> tuple[Counter[int], list[httpx.Response], httpx.Response]:
-    """What the slow ones were told, what the others were, and the page meanwhile."""
+    """Returns the status counts of the slow requests, the responses to the orders, and the page's response."""
     unbounded = httpx.Limits(max_connections=None)
     async with httpx.AsyncClient(timeout=60, limits=unbounded, trust_env=False) as http:
         slow = [asyncio.create_task(slow_body()) for _ in range(SLOW)]
@@ -46,7 +46,7 @@ def test_a_flood_of_orders_and_slow_bodies_is_outlived(compose: Compose) -> None
     assert slow == {408: SLOW}
     told = Counter(answer.status_code for answer in orders)
     assert told.keys() <= {200, 429, 503}
-    # More at once than one address may have; and those that were taken were served.
+    # The flood exceeds the concurrency limit per client address. The admitted orders must still be approved.
     assert told[429] > 0
     assert {answer.json()["status"] for answer in orders if answer.is_success} == {"Order Approved"}
     assert all("Retry-After" in answer.headers for answer in orders if not answer.is_success)

@@ -1,4 +1,4 @@
-"""Whom containers answer: a stranger on our own networks gets no word, and a service no more than its due."""
+"""Mutual TLS in containers: clients without a valid certificate are rejected, and each service is restricted."""
 
 from collections.abc import Iterator
 from functools import partial
@@ -26,7 +26,7 @@ PORTS = {
     **{f"db-node{number}": 50052 for number in (1, 2, 3)},
 }
 CHECK = "/grpc.health.v1.Health/Check"
-# Of a container that has nothing of ours but the image and our authority's certificate, which is no secret.
+# This script runs in a container that has only our image and our CA's public certificate.
 STRANGER = """
 import socket, sys
 from pathlib import Path
@@ -53,7 +53,7 @@ for address in sys.argv[2:]:
             print(address, error.code().name)
         channel.close()
 """
-# With the certificate of the container that it runs in, and a request that nobody can read.
+# This script sends a malformed request, using the certificate of the container that it runs in.
 CALL = """
 import asyncio, sys
 from utils.config import from_environment
@@ -77,7 +77,7 @@ SHOWN = "import ssl, sys; print(ssl.get_server_certificate(('localhost', int(sys
 
 @pytest.fixture(scope="module")
 def networks(compose: Compose) -> dict[str, list[str]]:
-    """Of each network, host:port of the gRPC services that are in it."""
+    """The host:port addresses of the gRPC services in each network."""
     found: dict[str, list[str]] = {}
     for service, container in compose.inspect().items():
         if service in PORTS:
@@ -153,7 +153,7 @@ def is_issued_by(authority: str, compose: Compose, service: str) -> bool:
 
 
 def issuer(compose: Compose, service: str) -> str:
-    """Of the certificate that a service shows to whoever connects next."""
+    """Returns the issuer of the certificate that the service currently presents."""
     shown = compose("exec", "-T", service, "python", "-c", SHOWN, str(PORTS[service]))
     return x509.load_pem_x509_certificate(shown.encode()).issuer.rfc4514_string()
 
@@ -167,7 +167,7 @@ def test_the_next_authority_takes_over_while_orders_go_on(compose: Compose) -> N
         ]
         (bundle,) = set(trusted)
         before, after = (it.subject.rfc4514_string() for it in x509.load_pem_x509_certificates(bundle.encode()))
-        # So do its next tests: an operator copies the newest files.
+        # Refresh the operator's TLS files, which later tests also use.
         docker("cp", f"{authority}:/granted/operator/.", str(compose.operator))
         assert {issuer(compose, service) for service in PORTS} == {before}
         ordering.wait_for(CLIENTS)

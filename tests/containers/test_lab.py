@@ -1,4 +1,4 @@
-"""The lab beside the containers: it shows them and sends customers, as an identity that may do little else."""
+"""The lab container shows the other containers and places orders, with an identity that has few permissions."""
 
 import json
 import re

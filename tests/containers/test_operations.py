@@ -1,4 +1,4 @@
-"""What an operator does to a bookstore in containers while customers order: look, hand over, replace, upgrade."""
+"""Operator tasks on live containers: status, leadership transfer, snapshots, node replacement and upgrades."""
 
 import pytest
 
@@ -8,13 +8,13 @@ from tests.containers.customers import CLIENTS, PLENTY, bookstore, checkout, cus
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 
-# As published on loopback.
+# The first node's port in each cluster, as published on the host's loopback interface.
 FIRST_PORTS = {"order_queue": 16071, "order_executor": 16061, "db_node": 16066}
 PORTS_INSIDE = {"order_queue": 50054, "order_executor": 50051, "db_node": 50052}
 
 
 def cluster(name: str, *action: str) -> str:
-    """`python -m bookstore cluster`, from the host."""
+    """Runs `python -m bookstore cluster` on the host."""
     nodes = ",".join(f"127.0.0.1:{FIRST_PORTS[name] + number}" for number in range(3))
     return bookstore("cluster", "--nodes", nodes, action[0], name, *action[1:])
 
@@ -50,7 +50,7 @@ def test_a_node_whose_disk_is_lost_is_replaced_while_customers_order(compose: Co
     lost = next(node for node in CLUSTERS[name] if node != kept_by)
     with customers("Pride and Prejudice") as ordering:
         compose("rm", "--stop", "--force", lost)
-        # Held by another container, the volume stays, and all that was in it goes.
+        # The chaos container also mounts the volume, so the test empties it instead of removing it.
         docker("exec", compose.container("chaos"), "sh", "-c", f"rm -rf /full/{lost}/*")
         join = {"RAFT_JOIN": f"{kept_by}:{PORTS_INSIDE[name]}"}
         compose("up", "--detach", "--no-deps", lost, settings=join)
@@ -60,13 +60,13 @@ def test_a_node_whose_disk_is_lost_is_replaced_while_customers_order(compose: Co
 
 
 def running(compose: Compose) -> dict[str, str]:
-    """The id of each container that runs, by service."""
+    """Returns the id of each running container, by service."""
     found = compose.inspect().items()
     return {service: container["Id"] for service, container in found if container["State"]["Running"]}
 
 
 def test_a_rolling_upgrade_fails_no_order(compose: Compose) -> None:
-    # As after an upgrade that brings a new process.
+    # Simulate an upgrade that adds a service: its certificate volume is empty and owned by root.
     new_volume = "chown root /granted/lab && rm -r /granted/lab/*"
     compose("run", "--rm", "--no-deps", "-T", "certificates", "sh", "-c", new_volume)
     before = running(compose)
@@ -80,7 +80,7 @@ def test_a_rolling_upgrade_fails_no_order(compose: Compose) -> None:
     assert before.keys() == after.keys()
     docker("exec", after["authority"], "python", "-m", "utils.identity", "show", "/granted/lab")
     assert compose.inspect()["authority"]["RestartCount"] == 0
-    # What is there for tests only, and holds the small disks.
+    # Only the chaos container is not recreated. It exists for tests and keeps the small volumes mounted.
     assert {service for service in before if before[service] == after[service]} == {"chaos"}
 
 

@@ -1,4 +1,4 @@
-"""The page in Chromium, served by nginx from its container, with the orchestrator in another."""
+"""Tests the storefront as the nginx container serves it, with Chromium and with raw HTTP."""
 
 import json
 import socket
@@ -68,7 +68,7 @@ FLOOD = 2_000
 
 
 def on_the_wire(compose: Compose, request: bytes) -> bytes:
-    """What a plain socket is answered until nginx closes it."""
+    """Sends raw bytes to nginx and returns all that it sends until it closes the connection."""
     url = httpx.URL(compose.page_url)
     return answered(url.host, url.port or 80, request, timeout_s=60)
 
@@ -92,7 +92,7 @@ def test_nginx_refuses_what_no_browser_sends(compose: Compose, request_: bytes, 
 
 
 def test_a_client_that_never_ends_its_headers_is_left(compose: Compose) -> None:
-    # Without an end of nginx's own, the socket's time ends the test with an error.
+    # If nginx does not close the connection, the socket times out and the test fails.
     assert on_the_wire(compose, b"GET / HTTP/1.1\r\nHost: shop\r\nX: y") == b""
 
 
@@ -108,7 +108,7 @@ def test_a_flood_is_told_to_come_back_and_then_it_is_served(compose: Compose) ->
 def test_a_page_that_stops_ends_what_it_has_begun(compose: Compose) -> None:
     container = compose.inspect()["frontend"]
     (network,) = container["NetworkSettings"]["Networks"].values()
-    # Not through the published port: who takes visitors there is the engine.
+    # Bypass the published port, where Docker's proxy accepts connections instead of nginx.
     address = (network["IPAddress"], 80)
 
     def takes_nobody() -> bool:
@@ -125,21 +125,21 @@ def test_a_page_that_stops_ends_what_it_has_begun(compose: Compose) -> None:
     ):
         for visitor in (late, silent):
             visitor.sendall(b"GET /style.css HTTP/1.1\r\nHost: shop\r\n")
-        # What came before this has been read.
+        # Once this request is served, nginx has also read the two partial requests.
         assert httpx.get(f"http://{address[0]}/healthz", timeout=10, trust_env=False).is_success
         stopping = threads.submit(compose, "stop", "frontend")
         try:
             eventually(takes_nobody, "the page takes no more visitors")
             late.sendall(b"\r\n")
             told = late.makefile("rb").read()
-            # The silent one does not keep it.
+            # The idle connection must not block the shutdown.
             stopping.result()
             (stopped,) = json.loads(docker("inspect", container["Id"]))
         finally:
             compose("start", "frontend")
     assert told.startswith(b"HTTP/1.1 200 ")
     assert told.endswith((PAGE / "style.css").read_bytes())
-    # 137 would be SIGKILL after 10 s.
+    # Exit code 137 would mean that Docker sent SIGKILL after the 10 s grace period.
     assert stopped["State"]["ExitCode"] == 0
     eventually(lambda: _is_open(compose), "the page is back")
 

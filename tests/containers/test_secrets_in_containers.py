@@ -1,4 +1,4 @@
-"""Cards that are sent to the bookstore in containers are looked for in whatever the containers keep."""
+"""Sends card data to the containerised bookstore, then searches all logs and volumes for it."""
 
 import json
 import subprocess
@@ -15,18 +15,18 @@ from tests.secrets.tables import tables_of
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 
-# A search that does not find an approved order here has not looked.
+# An approved order's id must be found in each of these places, which proves that the search covers them.
 PLACES_OF_AN_ORDER = (
     "the log of orchestrator", "the log of payment-service", "the log of order_queue_", "the log of order_executor_",
     "/data of order_queue_1", "/data of order_executor_1", "/data of db-node1", "/data of payment-service",
     "/data of postgres", "table public.order_records", "the answer to an order",
 )  # fmt: skip
-# Of a path that nobody serves: nothing tells what it was.
+# Requests that carry a card number in the URL. All are rejected, and the number must not be logged.
 PATHS = ("/v2/orders/{}", "/{}", "/books/search?limit=x&q={}", "/checkout?card={}")
 
 
 def kept_by(compose: Compose) -> Iterator[tuple[str, bytes]]:
-    """The log of each container and, as a tar file, its data."""
+    """Yields each container's log, and its /data directory as a tar archive."""
     for service, container in compose.inspect().items():
         yield f"the log of {service}", _told("logs", container["Id"])
         if "/data" in {mount["Destination"] for mount in container["Mounts"]}:
@@ -34,7 +34,7 @@ def kept_by(compose: Compose) -> Iterator[tuple[str, bytes]]:
 
 
 def _told(*arguments: str) -> bytes:
-    """By both of its outputs."""
+    """Runs a Docker command and returns stdout and stderr combined."""
     command = ["docker", *arguments]
     outcome = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=300, check=False)
     assert outcome.returncode == 0, f"{' '.join(command)}: {outcome.stdout[-3000:]!r}"
@@ -42,7 +42,7 @@ def _told(*arguments: str) -> bytes:
 
 
 def order_in_every_way(shop: Shopper) -> str:
-    """The id of an order that is approved."""
+    """Places approved, rejected and malformed orders. Returns the id of an approved one."""
     approved = shop.checkout("an order", shop.order("approved card"), **{"Idempotency-Key": shop.text("key")}).json()
     assert approved["status"] == "Order Approved", approved
     later = shop.checkout("an asynchronous order", shop.order("asynchronous card"), "/v2/checkout")

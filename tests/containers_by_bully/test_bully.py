@@ -1,4 +1,4 @@
-"""Four executors that elect by Bully, as docs/containers.md starts them: the highest leads; without it, the next."""
+"""Bully election among four executor containers: the highest id leads, and the next highest if that one is down."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -30,7 +30,7 @@ def compose() -> Iterator[Compose]:
 
 
 def leader() -> str:
-    """The executor that says that it leads, in the newest epoch; empty while none does."""
+    """Returns the executor that claims leadership in the highest epoch, or "" if none does."""
 
     async def ask(port: int) -> tuple[int, str]:
         channel: Any = Channel(f"127.0.0.1:{port}")

@@ -1,4 +1,4 @@
-"""The logs of all clusters in etcd, as docs/containers.md starts it: lost leaders and a restart lose no order."""
+"""Containers that keep their replicated logs in etcd lose no order when leaders are killed or all restart."""
 
 from collections.abc import Iterator
 
@@ -22,7 +22,7 @@ METRICS = r'exec 3<>/dev/tcp/127.0.0.1/2381; printf "GET /metrics HTTP/1.0\r\n\r
 def compose() -> Iterator[Compose]:
     if not docker_is_there():
         skip_without("docker", "no Docker engine answers here")
-    # `chaos` holds the small disks while all others restart.
+    # The chaos container keeps the small volumes mounted while the other containers restart.
     with Compose("--file", "docker/etcd.yaml", "--profile", "chaos") as compose:
         yield compose
 

@@ -1,4 +1,4 @@
-"""What customers know of their orders, and whether the shop's books agree with it."""
+"""Records the orders that a test places, and checks them against the shop's stock and payments."""
 
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -16,17 +16,17 @@ END_TIMEOUT_S = 60
 
 
 class CustomersLog:
-    """Orders of one copy each, from a shelf that has enough, with cards that are always authorised."""
+    """Places single-copy orders. It assumes that stock is sufficient and that cards are always authorised."""
 
     def __init__(self, system: RunningSystem) -> None:
         self._system = system
         self._stock_before = stock(system)
         self._captured_before = captures(system).keys()
-        # Title by order id.
+        # Maps each order id to the title ordered.
         self.titles: dict[str, str] = {}
 
     def order(self, http: httpx.Client, count: int) -> None:
-        """Places so many, eight at a time, and ends when all are accepted."""
+        """Places `count` orders, eight at a time, and returns when all are accepted."""
 
         def place(number: int) -> None:
             title = TITLES[number % len(TITLES)]
@@ -36,13 +36,13 @@ class CustomersLog:
             list(pool.map(place, range(count)))
 
     def pending(self, http: httpx.Client) -> list[str]:
-        """The orders that have not ended, as far as anybody can tell."""
+        """Returns the orders that are pending or whose status is unavailable."""
         with ThreadPoolExecutor(8) as pool:
             states = pool.map(lambda order_id: _state(http, order_id)["status"], self.titles)
             return [order_id for order_id, state in zip(self.titles, states, strict=True) if state == "PENDING"]
 
     def check(self, http: httpx.Client) -> None:
-        """Waits until all have ended: each is approved, took one copy and was charged, and nobody else was."""
+        """Waits for all orders, then asserts that each was approved, took one copy, and that only they were charged."""
         eventually(lambda: not self.pending(http), "every accepted order ends", END_TIMEOUT_S)
         assert {_state(http, order_id)["status"] for order_id in self.titles} == {"Order Approved"}
         stock_now = stock(self._system)
@@ -53,7 +53,7 @@ class CustomersLog:
 
 
 def _accepted(http: httpx.Client, title: str) -> str:
-    """The order's id. A customer who is told to come again repeats the request, and the key makes it one order."""
+    """Returns the id of the accepted order. Retries after 503 and 504 with the same idempotency key."""
     body, headers = order_body((title, 1)), {"Idempotency-Key": str(uuid.uuid4())}
     answers: list[httpx.Response] = []
 
@@ -71,6 +71,6 @@ def _state(http: httpx.Client, order_id: str) -> dict[str, Any]:
     try:
         response = http.get(f"/v2/orders/{order_id}")
     except httpx.TransportError:
-        return {"status": "PENDING"}  # the orchestrator is being started again
+        return {"status": "PENDING"}  # the orchestrator is restarting
     assert response.status_code in (200, 503, 504), response.text
     return response.json() if response.status_code == 200 else {"status": "PENDING"}

@@ -1,4 +1,4 @@
-"""How the end-to-end tests talk to the shop: A -> B -> D -> C -> E -> F is checked of every order that they hear of."""
+"""The HTTP client of the end-to-end tests. It checks the causal order A -> B -> D -> C -> E -> F of every order."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -17,10 +17,10 @@ TIMEOUT_S = 60.0
 
 @contextmanager
 def shop_http(system: RunningSystem) -> Iterator[httpx.Client]:
-    """At the orchestrator.
+    """Yields a client of the orchestrator.
 
-    A request raises AssertionError for an order whose clock lacks one of its events; so does the end for one whose
-    exported events do not each happen before the next.
+    A request raises AssertionError if the order's vector clock lacks an event. Leaving the block raises it if an
+    order's exported events are not in causal order.
     """
     accepted = set()
 
@@ -37,7 +37,7 @@ def shop_http(system: RunningSystem) -> Iterator[httpx.Client]:
 
 
 def exported(http: httpx.Client, order_id: str) -> list[LoggedEvent]:
-    """The order's events with their clocks, as ShiViz would draw them; waits while nobody can tell them."""
+    """Returns the order's events and clocks from the ShiViz export. Retries while the export is unavailable."""
 
     def export() -> httpx.Response | None:
         response = http.get(f"/v2/orders/{order_id}/clock", params={"format": "shiviz"})
@@ -47,7 +47,7 @@ def exported(http: httpx.Client, order_id: str) -> list[LoggedEvent]:
 
 
 def checked(response: httpx.Response) -> dict[str, Any] | None:
-    """The answer, if it tells of an accepted order. Raises AssertionError if an event is not counted."""
+    """Returns the body if it describes an accepted order. Raises AssertionError if its clock lacks an event."""
     response.read()
     if response.headers.get("Content-Type") != "application/json":
         return None
@@ -59,7 +59,7 @@ def checked(response: httpx.Response) -> dict[str, Any] | None:
 
 
 def assert_every_event_is_counted(answer: dict[str, Any]) -> None:
-    """The order's clock counts each event once. Only F may be missing: then suggestions were late and are none."""
+    """The order's clock must count each event once. Event F may be missing if no books were suggested."""
     clock = answer["clock"]
     counted = {service: clock.get(service, 0) for service in SERVICES}
     expected = {service: len(events_of(service)) for service in SERVICES}
@@ -69,7 +69,7 @@ def assert_every_event_is_counted(answer: dict[str, Any]) -> None:
 
 
 def assert_each_happened_before_the_next(exported: list[LoggedEvent]) -> None:
-    """By the vector clocks of the events themselves; without F where suggestions were late."""
+    """Checks the causal order by the events' vector clocks. Event F is missing if suggestions timed out."""
     found = {
         event: [logged for logged in exported if (logged.host, logged.text[:1]) == (OWNER[event], event)]
         for event in CAUSAL_ORDER

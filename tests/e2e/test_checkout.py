@@ -1,4 +1,4 @@
-"""An order travels through the whole system: approved, or rejected with the reason that a customer is told."""
+"""End-to-end checkout: an order is approved, or rejected with a reason for the customer."""
 
 import json
 from typing import Any
@@ -42,14 +42,14 @@ def test_order_is_approved_and_everybody_agrees_on_it(system: RunningSystem, htt
                     "SELECT state, amount_cents FROM order_records WHERE order_id = %s", (answer["orderId"],)
                 ).fetchone()
             except psycopg.errors.UndefinedTable:
-                return False  # the first record makes the table
+                return False  # the table is created with the first record
         return row is not None and (row[0].lower(), row[1]) == ("approved", 2 * price + 499)
 
     eventually(recorded, "the order's record is in PostgreSQL")
 
 
 def test_books_are_suggested_with_an_order(http: httpx.Client) -> None:
-    """An order does not wait for them for long, so on a busy machine the first ones may go without."""
+    """Suggestions have a short timeout, so on a busy machine the first orders may have none."""
     suggested: list[dict[str, str]] = []
 
     def came() -> bool:

@@ -1,4 +1,4 @@
-"""The whole system with executors that elect their leader in other ways than by default: the same promises."""
+"""The guarantees also hold when the executors use leader rotation or the Bully election."""
 
 import os
 import signal
@@ -44,11 +44,11 @@ def test_bully_the_highest_leads_is_killed_and_leads_again(tmp_path: Path) -> No
     with running(tmp_path, EXECUTOR_ELECTION="bully") as (system, http):
         log, (first, epoch) = CustomersLog(system), executor_leader(system)
         assert first == highest
-        # While payment stands still no order can end, so the kill finds them all on their way.
+        # No order can complete while payment is paused, so all are in flight when the leader fails.
         os.kill(payment := system.pid(PAYMENT), signal.SIGSTOP)
         try:
             log.order(http, ORDERS)
-            # Stopped, it is not started again by the supervisor before the others have missed it.
+            # Pause the leader first: if it were killed, the supervisor would restart it before the others noticed.
             os.kill(pid := system.pid(highest), signal.SIGSTOP)
             eventually(lambda: executor_leader(system) > (next_highest, epoch), "the next highest leads")
         finally:

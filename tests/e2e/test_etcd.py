@@ -1,4 +1,4 @@
-"""The whole system on the other engine: the logs of the database, the queue and the executors are in etcd."""
+"""End-to-end tests with the replicated logs of the database, the queue and the executors stored in etcd."""
 
 import os
 import signal
@@ -25,7 +25,6 @@ ORDERS = 80
 
 @contextmanager
 def running_members(directory: Path) -> Iterator[EtcdMembers]:
-    """They end whatever becomes of the tests."""
     members = EtcdMembers(directory)
     runtime().run(members.start_all())
     try:

@@ -1,4 +1,4 @@
-"""Orders of the real system tell their story, also one whose executor's leader is killed in the middle."""
+"""End-to-end tests of an order's event history, including a failover of the executors' leader."""
 
 import itertools
 import os
@@ -36,7 +36,7 @@ def has_ended(http: httpx.Client, order_id: str) -> bool:
 
 
 def assert_in_causal_order(events: list[LoggedEvent], *steps: list[tuple[str, str]]) -> None:
-    """Every event of a step, given by host and the beginning of its text, happened before each of the next step."""
+    """Asserts that each step's events happened before the next step's. An event is a (host, text prefix) pair."""
 
     def named(step: list[tuple[str, str]]) -> list[LoggedEvent]:
         found = [
@@ -62,7 +62,7 @@ FIRST_STEPS = (
 
 
 def acceptance(events: list[LoggedEvent]) -> list[list[tuple[str, str]]]:
-    """Suggestions are a courtesy: a busy machine accepts an order without event F."""
+    """Returns the expected steps up to "enqueued". Event F is optional, because suggestions may time out."""
     last_steps = [[("suggestions", "F")], [("order_queue", "enqueued")]]
     return [*FIRST_STEPS, *(last_steps if any(event.host == "suggestions" for event in events) else last_steps[1:])]
 
@@ -129,7 +129,7 @@ def test_an_order_whose_executor_leader_is_killed_tells_of_both_leaders(
     system: RunningSystem, http: httpx.Client
 ) -> None:
     payment = system.pid(PAYMENT)
-    # While payment stands still, the attempt stays under way with the database's vote alone.
+    # While payment is paused, the attempt stays in flight with only the database's vote.
     os.kill(payment, signal.SIGSTOP)
     try:
         order_id = http.post("/v2/checkout", json=order_body(("Clean Code", 1))).json()["orderId"]

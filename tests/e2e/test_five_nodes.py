@@ -1,4 +1,4 @@
-"""Clusters of five nodes: any two of each may be dead."""
+"""Five-node clusters tolerate the failure of two nodes each."""
 
 import os
 import signal
@@ -23,7 +23,7 @@ def five(tmp_path: Path) -> Iterator[RunningSystem]:
 
 
 def test_an_order_is_approved_while_two_nodes_of_each_cluster_are_dead(five: RunningSystem) -> None:
-    # The supervisor would start them again: while it stands still, dead is dead.
+    # Pause the supervisor, so that it does not restart the killed nodes.
     os.kill(five.state.pid, signal.SIGSTOP)
     try:
         killed = set()
@@ -39,7 +39,7 @@ def test_an_order_is_approved_while_two_nodes_of_each_cluster_are_dead(five: Run
 
             def approved() -> bool:
                 nonlocal order_id
-                # While new leaders are elected an order may be refused with 503, or be pending.
+                # During the elections an order may get a 503 response or stay pending.
                 answer = http.post("/checkout", json=order_body(("1984", 1))).json()
                 order_id = answer.get("orderId", "")
                 return bool(answer.get("status") == "Order Approved")

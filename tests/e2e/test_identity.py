@@ -1,4 +1,4 @@
-"""The whole system with MUTUAL_TLS=on: an order goes through, and whomever the table does not name is refused."""
+"""With MUTUAL_TLS=on, orders succeed and every call that the permission table does not list is denied."""
 
 import asyncio
 import itertools
@@ -30,7 +30,7 @@ pytestmark = pytest.mark.system
 METHODS = [f"/{service}/{method}" for service, methods in TABLE.items() for method in methods]
 STREAMS = ("/bookstore.v1.raft.RaftService/Deliver", "/bookstore.v1.MultiplexService/Exchange")
 WATCH = "/grpc.health.v1.Health/Watch"
-# No request at all: whoever is let in is told so, and nothing happens.
+# A malformed request: an authorised caller gets INVALID_ARGUMENT, and the call has no side effect.
 GARBAGE = b"\xff"
 OPERATOR = "operator/operator"
 CLIENTS, ORDERS_EACH = 4, 5
@@ -53,7 +53,7 @@ def http(system: RunningSystem) -> Iterator[httpx.Client]:
 
 @pytest.fixture(scope="module")
 def identities(system: RunningSystem) -> Identities:
-    """Of the system's own authority."""
+    """Issues certificates from the running system's CA."""
     return Identities(system.data_directory / "identity")
 
 
@@ -87,7 +87,7 @@ def test_each_service_may_call_what_the_table_names_and_nothing_else(
     caller = Identity.from_uri(f"spiffe://bookstore/{name}")
 
     async def answers() -> dict[tuple[str, str], bool]:
-        """Whether the call was let in, by process and method."""
+        """Returns whether each call was authorised, by process and method."""
         found: dict[tuple[str, str], bool] = {}
         for callee, address in callees.items():
             channel = Channel(address, credentials)
@@ -186,7 +186,7 @@ def test_every_certificate_and_the_authority_are_replaced_while_orders_flow(
         orders = pool.map(order, range(CLIENTS))
         for _ in identities.replace_authority():
             steps += 1
-            # Orders of the clients that go on meanwhile are not all: each step has one of its own.
+            # The background clients may finish early, so each rotation step also places its own orders.
             assert order(0) == ["Order Approved"] * ORDERS_EACH
         assert list(orders) == [["Order Approved"] * ORDERS_EACH] * CLIENTS
     assert stock(system)["Book B"] == before - (CLIENTS + steps) * ORDERS_EACH

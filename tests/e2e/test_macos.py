@@ -1,4 +1,4 @@
-"""The bookstore works without what only Linux has. tests/inside/macos.py removes that from every process."""
+"""The bookstore runs without Linux-only features. tests/inside/macos.py hides them from every process."""
 
 import os
 import signal
@@ -25,13 +25,13 @@ pytestmark = [pytest.mark.system, pytest.mark.skipif(not portability.is_linux(),
 @pytest.fixture
 def mac(tmp_path: Path) -> Iterator[RunningSystem]:
     settings = {**inside.SETTINGS, macos.VARIABLE: str(tmp_path / "events"), "PAYMENT_CARD_SUCCESS_RATE": "1"}
-    # The supervisor does not pass PYTHONPATH on, so each process gets its own.
+    # The supervisor does not forward PYTHONPATH, so it is set for each process.
     with RunningSystem(tmp_path / "data", settings, dict.fromkeys(PORTS, inside.SETTINGS)) as system:
         yield system
 
 
 def test_the_bookstore_runs_on_macos(mac: RunningSystem, tmp_path: Path) -> None:
-    """All checks share one start, which takes most of the time."""
+    """The checks share one test because starting the system takes most of the time."""
     an_order_is_approved(mac)
     every_sync_is_full_and_nobody_uses_linux(tmp_path / "events")
     the_limit_of_open_files_is_raised(mac)
@@ -47,7 +47,7 @@ def an_order_is_approved(mac: RunningSystem) -> None:
 def every_sync_is_full_and_nobody_uses_linux(events: Path) -> None:
     writers = ["supervisor", *(node for nodes in CLUSTERS.values() for node in nodes)]
     expected = {f"{writer} F_FULLFSYNC {kind}" for writer in writers for kind in ("file", "directory")}
-    # SQLite syncs the file of the journal by itself.
+    # SQLite fsyncs the journal file itself, so payment only syncs the directory.
     expected.add(f"{PAYMENT} F_FULLFSYNC directory")
     assert set(events.read_text().splitlines()) == expected
 

@@ -1,4 +1,4 @@
-"""schemathesis sends what the OpenAPI file allows, and what it forbids, to the running system."""
+"""Schemathesis fuzzes the running system with valid and invalid requests derived from the OpenAPI file."""
 
 import subprocess
 import sys

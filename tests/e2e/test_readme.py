@@ -1,4 +1,4 @@
-"""A newcomer follows the README in a fresh clone: its commands do what it says."""
+"""The README's commands work as described in a fresh clone."""
 
 import os
 import re
@@ -23,7 +23,7 @@ READY_TIMEOUT_S = 240
 
 
 def commands() -> list[str]:
-    """What the README's console blocks tell people to type."""
+    """Returns the commands in the README's console blocks."""
     blocks = re.findall(r"```console\n(.*?)```", (ROOT / "README.md").read_text(), flags=re.DOTALL)
     lines = [line for block in blocks for line in block.splitlines() if line.startswith("$ ")]
     return [line.removeprefix("$ ").partition("#")[0].strip() for line in lines]
@@ -38,7 +38,7 @@ def clone(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def running(clone: Path) -> Iterator[Path]:
-    """The clone after `make up`: a directory, and a bookstore on the ports that the README names."""
+    """Runs `make up` in the clone, on the README's ports, and yields the clone's directory."""
     if taken := ports_in_use(PORTS):
         pytest.skip(f"the README's ports are in use: {taken}")
     log = clone / "up.log"
@@ -53,7 +53,7 @@ def running(clone: Path) -> Iterator[Path]:
         eventually(is_ready, lambda: f"the shop is ready\n{log.read_text()}", READY_TIMEOUT_S)
         yield clone
     finally:
-        # As a terminal does it on Ctrl-C: make and its child both hear it.
+        # Signal the whole process group, as a terminal does on Ctrl-C.
         os.killpg(process.pid, signal.SIGINT)
         process.wait(60)
 
@@ -79,7 +79,7 @@ def test_ci_calls_the_test_command_of_the_readme() -> None:
 
 def test_make_up_opens_the_shop_and_an_order_ends(running: Path) -> None:
     assert "submit-button" in httpx.get("http://localhost:8080", trust_env=False).text
-    # A simulated bank declines one card in twenty; somebody who tries is not unlucky five times in a row.
+    # The simulated gateway declines one card in twenty, so five declines in a row are very unlikely.
     assert "Order Approved" in {order() for _ in range(5)}
 
 

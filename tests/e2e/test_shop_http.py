@@ -1,4 +1,4 @@
-"""The check that every answer of the end-to-end suite goes through can fail."""
+"""The vector clock checks in shop_http.py detect missing, duplicated and unordered events."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -38,7 +38,7 @@ def test_a_missing_or_doubled_event_is_found(answer: dict[str, Any]) -> None:
 
 
 def chain(events: Sequence[Event], *, deaf: Event | None = None) -> list[LoggedEvent]:
-    """Each event after the one before it; only `deaf` has not heard of it."""
+    """Returns the events as a causal chain. The event `unmerged` does not merge its predecessor's clock."""
     clocks = {service: VectorClock() for service in OWNER.values()}
     before = VectorClock()
     logged = []

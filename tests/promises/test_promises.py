@@ -1,4 +1,4 @@
-"""Every promise of the README, once, on a running bookstore whose machines die."""
+"""Tests each guarantee in the README against a running bookstore, with injected crashes."""
 
 import os
 import signal
@@ -35,13 +35,13 @@ from utils.rpc.transport import CLEAR_TEXT
 pytestmark = pytest.mark.system
 
 BUYERS = 50
-# `make last-copy` lets them compete for 100 books.
+# The number of titles whose last copy the buyers compete for. `make last-copy` sets it to 100.
 LAST_COPIES = int(os.environ.get("LAST_COPY_ROUNDS", "3"))
 
 
 @pytest.fixture(scope="module")
 def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningSystem]:
-    """With certificates, as in containers."""
+    """A bookstore with mutual TLS, as in the container deployment."""
     with RunningSystem(tmp_path_factory.mktemp("bookstore"), {**LUCK, "MUTUAL_TLS": "on"}) as running:
         call_as(running.state.tls_dir)
         yield running
@@ -63,7 +63,7 @@ def paused(system: RunningSystem, *names: str) -> Iterator[None]:
 
 def test_1_accepted_orders_end_once_though_every_leader_is_killed(system: RunningSystem, http: httpx.Client) -> None:
     log = CustomersLog(system)
-    # No order can end while payment stands still, so the kill finds them all on their way.
+    # No order can complete while payment is paused, so all are in flight when the leaders are killed.
     with paused(system, PAYMENT):
         log.order(http, 40)
         assert len(log.pending(http)) >= 20
@@ -160,7 +160,7 @@ def test_6_no_card_is_left_in_a_log_a_queue_or_on_a_disk(system: RunningSystem, 
     files = [path for path in system.data_directory.rglob("*") if path.is_file()]
     kept = [(str(path), path.read_bytes()) for path in files]
     kept += tables_of(database_url(system.data_directory, system.state.process(POSTGRES).port))
-    # Who finds the order in so many places has looked where a card would be.
+    # Finding the order id proves that the search covers the places where a card could leak.
     assert sum(answer["orderId"].encode() in data for _, data in kept) > 5
     marks = (card("the card's number", number), CVV)
     assert not (found := [one for place, data in kept for one in search(data, marks, place)]), report(found)
@@ -190,6 +190,6 @@ def test_the_page_sells_books(system: RunningSystem) -> None:
         assert expect_approved(page) in captures(system)
         return hook(page, "suggested-books").locator("li").first.is_visible()
 
-    # An order does not wait for late suggestions, so on a busy machine it may have none.
+    # Suggestions have a short timeout, so on a busy machine an order may have none.
     with launched_chromium() as browser:
         eventually(shows_suggestions, "an approved order comes with suggestions", timeout_s=120)

@@ -1,4 +1,4 @@
-"""Values that must not be found, and every form in which they might be."""
+"""Searches bytes for leaked secrets in many encodings. A mark is a canary value that a test has sent."""
 
 import base64
 import json
@@ -8,17 +8,17 @@ from dataclasses import dataclass
 from functools import cached_property
 from urllib.parse import quote
 
-# What people and programs write between the digits of a number.
+# Separators that may appear between the digits of a number.
 _SEPARATOR = rb"(?:[ .,_+-]|%20|\xc2\xa0|\\u00a0)?"
-# Shorter ones occur by chance among so many bytes.
+# Shorter values would match by chance in so much data.
 _LENGTH_MIN = 8
-# Numbers of so many digits are looked for as integers, too.
+# Numbers with at least this many digits are also searched for as 64-bit binary integers.
 _INTEGER_DIGITS_MIN, _INTEGER_MAX = 12, 2**64
 
 
 @dataclass(frozen=True)
 class Found:
-    """Where a mark was, and in which form."""
+    """A match: the mark, its encoding, its location and the surrounding bytes."""
 
     mark: str
     form: str
@@ -28,7 +28,7 @@ class Found:
 
 @dataclass(frozen=True)
 class Mark:
-    """A secret that a test has sent: a number of at least eight characters, or a text."""
+    """A secret of at least eight characters that a test has sent."""
 
     name: str
     value: str
@@ -38,7 +38,7 @@ class Mark:
 
     @cached_property
     def forms(self) -> dict[str, re.Pattern[bytes]]:
-        """By name. Each finds the whole value in one form, wherever it lies."""
+        """One pattern for each encoding of the value, by the encoding's name."""
         plain = self.value.encode()
         forms = {
             "plain": _spaced(self.value) if self.value.isalnum() else re.escape(plain),
@@ -62,22 +62,22 @@ class Mark:
 
 @dataclass(frozen=True)
 class ShortMark:
-    """One of few characters, as a security code: found where it stands as a word or a field of its own.
+    """A short secret, such as a CVV, that matches only as a whole word or field.
 
-    Nobody counts to a number that begins with 0: chance finds only what has another digit there.
+    Use a number with a leading zero, so that counters and ports cannot match it by chance.
     """
 
     name: str
     value: str
 
     def __post_init__(self) -> None:
-        # Three characters leave four in base64, and these occur by chance.
+        # Three characters encode to four in base64, which would match by chance.
         assert len(self.value) > 3, self.name
 
     @cached_property
     def forms(self) -> dict[str, re.Pattern[bytes]]:
         value = re.escape(self.value.encode()).replace(rb"/", rb"\\?/")
-        # As text, and as msgpack and protobuf keep it: behind its length.
+        # The value must follow a text delimiter, or a msgpack or protobuf length prefix.
         framed = rb"[\x%02x\x%02x" % (len(self.value), 0xA0 + len(self.value)) + rb"\"'=: ]"
         length, text = len(self.value), self.value.encode()
         spelled = {"JSON": json.dumps(self.value).encode(), "protobuf": bytes([length]) + text}
@@ -93,12 +93,12 @@ class ShortMark:
 
 
 def card(name: str, number: str) -> Mark:
-    """Of a card only the last four digits may be kept: the rest of it is the mark."""
+    """Returns a mark for a card number without its last four digits, which may be stored."""
     return Mark(name, number[:-4])
 
 
 def search(data: bytes, marks: Iterable[Mark | ShortMark], where: str) -> Iterator[Found]:
-    """Every mark and form that occurs in `data`, once each."""
+    """Yields the first match in `data` of each mark in each encoding."""
     for mark in marks:
         for name, form in mark.forms.items():
             if match := form.search(data):
@@ -115,9 +115,9 @@ def _spaced(value: str) -> bytes:
 
 
 def _base64_within(plain: bytes, offset: int) -> bytes:
-    """What is the same in the base64 of every text that holds `plain` at a position of this remainder by three."""
+    """Returns the base64 substring that appears whenever `plain` starts at a position equal to `offset` modulo 3."""
     encoded = base64.b64encode(bytes(offset) + plain).rstrip(b"=")
     start = (0, 2, 3)[offset]
-    # The last character also holds bits of what follows, unless the bytes end with it.
+    # Drop the last character if it also encodes bits of the following byte.
     end = len(encoded) - ((offset + len(plain)) % 3 != 0)
     return encoded[start:end]

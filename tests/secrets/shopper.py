@@ -1,4 +1,4 @@
-"""A customer whose every value is marked."""
+"""A test customer that records each sensitive value that it sends, so that leaks can be searched for."""
 
 import itertools
 import uuid
@@ -12,10 +12,10 @@ from tests.support.plain_socket import answered
 from tests.unit.orchestrator.fakes import body
 
 TIMEOUT_S = 60.0
-# American Express has four digits. No time holds these four: certificates and logs are full of times.
+# An American Express CVV has four digits. 0979 cannot occur in a time of day, so timestamps do not match it.
 CVV = ShortMark("security code", "0979")
 EXPIRY = ShortMark("expiry date", "11/39")
-# A person whom nobody else mentions. The same one for all orders, so that few marks have to be looked for.
+# These personal details appear in no other test. All orders share them, to keep the search fast.
 USER = {"name": "Ottoline Vandermeer", "contact": "ottoline.vandermeer@example.com"}
 ADDRESS = {"street": "17 Larkspurgate", "city": "Wetherfordham", "state": "Kent", "zip": "SW1A 1AA", "country": "UK"}
 WORDS = {"giftMessage": "For my dear aunt Philippa", "userComment": "Leave it with the blacksmith"}
@@ -28,7 +28,7 @@ Order = dict[str, Any]
 
 
 class Shopper:
-    """Sends marked orders and keeps every answer; each order has a card of its own."""
+    """Sends orders, each with a unique card, and records every response."""
 
     def __init__(self, orchestrator_url: str) -> None:
         self._url = httpx.URL(orchestrator_url)
@@ -50,7 +50,7 @@ class Shopper:
         return {"number": number, "expirationDate": EXPIRY.value, "cvv": CVV.value}
 
     def text(self, name: str) -> str:
-        """One that says what it is, and cannot be anything else."""
+        """Returns a unique string and registers it as a mark called `name`."""
         value = f"MARK{next(self._serials):04d}{uuid.uuid4().hex}"
         self.marks.append(Mark(name, value))
         return value
@@ -76,7 +76,7 @@ class Shopper:
         return self.send(name, "POST", path, json=order, headers=headers)
 
     def raw(self, name: str, request: bytes) -> bytes:
-        """What a plain socket is answered until the server closes it."""
+        """Sends raw bytes and returns all that the server sends until it closes the connection."""
         assert self._url.port is not None
         told = answered(self._url.host, self._url.port, request, TIMEOUT_S)
         self.answers.append((f"the answer to {name}", told))

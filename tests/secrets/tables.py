@@ -1,10 +1,10 @@
-"""What PostgreSQL has of the bookstore."""
+"""Dumps the bookstore's PostgreSQL tables for the leak search."""
 
 import psycopg
 
 
 def tables_of(dsn: str) -> list[tuple[str, bytes]]:
-    """Every row of every table as text, and what the server remembers of queries."""
+    """Returns the rows of each table as text, including the recent queries in pg_stat_activity."""
     with psycopg.connect(dsn, autocommit=True) as connection:
         names = connection.execute(
             "SELECT format('%I.%I', schemaname, tablename) FROM pg_tables"

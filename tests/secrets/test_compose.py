@@ -1,4 +1,4 @@
-"""`docker inspect` shows a container's environment to everybody who may ask the engine: secrets come as files."""
+"""Containers must receive secrets as files, because `docker inspect` reveals their environment."""
 
 import re
 from pathlib import Path
@@ -8,7 +8,7 @@ import yaml
 
 COMPOSE = Path(__file__).parents[2] / "docker-compose.yaml"
 SECRET = re.compile(r"KEY|PASSWORD|SECRET|TOKEN|DATABASE_URL|CREDENTIAL")
-# It takes the key from the user's own environment into a file, and ends.
+# The one exception: this one-shot container copies the key from the user's environment into a file.
 MAKES_SECRETS = ("secrets", "GOOGLE_API_KEY")
 SERVICES = yaml.safe_load(COMPOSE.read_text())["services"]
 

@@ -1,4 +1,4 @@
-"""The search finds what was planted, in each form and at each place; and nothing where nothing is."""
+"""The leak search finds a secret in every encoding and at every offset, without false positives."""
 
 import base64
 import json
@@ -94,7 +94,7 @@ def test_what_may_be_kept_is_not_found() -> None:
 
 def test_no_time_is_taken_for_a_security_code() -> None:
     times = (f"{hour:02}{minute:02}{second:02}" for hour in range(24) for minute in range(60) for second in range(60))
-    # As certificates and logs write it, in base64 and without.
+    # Timestamps in the format of certificates, checked both plain and in base64.
     text = "".join(f"261223{time}Z0\n" for time in times).encode()
     assert not forms_in(text, CVV)
     assert not forms_in(b"\n".join(base64.b64encode(bytes(before) + text) for before in range(3)), CVV)

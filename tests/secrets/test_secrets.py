@@ -1,4 +1,4 @@
-"""What must stay secret, sent through a whole system in every way that goes right or wrong, and then looked for."""
+"""Sends secrets through the system's success and failure paths, then searches all its output for leaks."""
 
 import contextlib
 import json
@@ -32,18 +32,18 @@ from utils.rpc.blocking import BlockingRuntime
 pytestmark = pytest.mark.system
 
 API_KEY = Mark("Google's API key", "AIzaSyMARK-key_of_the_test-0123456789")
-# Where an approved order comes by: a search that does not find its id there has not looked.
+# An approved order's id must be found in each of these places, which proves that the search covers them.
 PLACES_OF_AN_ORDER = (
     "logs/orchestrator", "logs/order_queue", "logs/payment", "order_queue_1/raft", "order_executor_1/raft",
     "db-node1/raft", "snapshot-", "payment.sqlite", "pg_wal", "table public.order_records", "the answer to an order",
     "traces",
 )  # fmt: skip
-# Secrets and private keys are kept here, and nowhere else.
+# The only directories that may contain secrets and private keys.
 KEPT_IN = ("secrets", "identity")
 
 
 def approved_and_retried(shop: Shopper) -> str:
-    """The id of an approved order."""
+    """Places and retries valid orders. Returns the id of an approved one."""
     key = shop.text("idempotency key")
     order = shop.order("approved card")
     first = shop.checkout("an order", order, **{"Idempotency-Key": key})
@@ -65,7 +65,7 @@ def tell_story(shop: Shopper, order_id: str) -> None:
 
 
 def rejected(shop: Shopper) -> None:
-    """By each event of verification, by the shelf, and by the bank."""
+    """Places orders that are rejected by each verification event, for lack of stock, and by the bank."""
     changes: dict[str, Order] = {
         "A": {"items": []},
         "an unknown book": {"items": [{"name": "No such book", "quantity": 1}]},
@@ -122,7 +122,7 @@ def malformed(shop: Shopper) -> None:
 
 
 def at_the_edge(shop: Shopper, page_url: str) -> None:
-    """Bodies that are too slow, end early or are no HTTP; numbers where an address is."""
+    """Sends slow, truncated and invalid HTTP requests, and card numbers in URLs."""
     for name, head in {
         "a slow body": "Content-Length: 100000",
         "a body of two lengths": "Content-Length: 5\r\nContent-Length: 6",
@@ -135,7 +135,7 @@ def at_the_edge(shop: Shopper, page_url: str) -> None:
         assert told.startswith(b"HTTP/1.1 4"), (name, told)
     shop.raw("no HTTP", (shop.card("card instead of a request")["number"] + "\r\n\r\n").encode())
     for path in ("/v2/orders/{}", "/v2/orders/{}/trace", "/{}", "/books/search?limit=x&q={}", "/checkout?card={}"):
-        # A path comes back in no answer, a question neither; what is searched for may go to the model's search.
+        # Neither a response nor a log may repeat the path or the query string.
         shop.send("a path", "GET", path.format(shop.card("card in a path")["number"]))
     shop.send("a page", "GET", f"{page_url}/js/{shop.card('card in the page')['number']}")
     shop.send("a search", "GET", "/books/search", params={"q": shop.card("searched card")["number"]})
@@ -143,7 +143,7 @@ def at_the_edge(shop: Shopper, page_url: str) -> None:
 
 
 def while_services_fail(shop: Shopper, system: RunningSystem) -> None:
-    """Stopped, killed and crashing services, with orders in them."""
+    """Places orders while services are paused, killed or crashing."""
     stopped = system.pid("fraud_detection")
     os.kill(stopped, signal.SIGSTOP)
     try:
@@ -178,7 +178,7 @@ def while_services_fail(shop: Shopper, system: RunningSystem) -> None:
 
 
 def everything_of(system: RunningSystem, database: list[tuple[str, bytes]]) -> Iterator[tuple[str, bytes]]:
-    """Whatever the system has left: each file but the secrets themselves, and each row."""
+    """Yields every file in the data directory except the secret files, then every database table."""
     for path in sorted(system.data_directory.rglob("*")):
         if path.is_file() and path.relative_to(system.data_directory).parts[0] not in KEPT_IN:
             yield str(path), path.read_bytes()
@@ -186,7 +186,7 @@ def everything_of(system: RunningSystem, database: list[tuple[str, bytes]]) -> I
 
 
 def secrets_of(data_directory: Path) -> list[Mark]:
-    """The system's own: of a private key, the line of the file that has nothing in common with other keys."""
+    """Returns marks for the system's own secrets. For a private key, the mark is one unique line of its PEM file."""
     kept = [path for directory in KEPT_IN for path in sorted((data_directory / directory).rglob("*")) if path.is_file()]
     secrets = [Mark(str(path), path.read_text()) for path in kept if path.parent.name == KEPT_IN[0]]
     keys = [path for path in kept if "PRIVATE KEY" in path.read_text()]
@@ -196,7 +196,7 @@ def secrets_of(data_directory: Path) -> list[Mark]:
 
 
 def logs_of(system: RunningSystem) -> Iterator[tuple[str, bytes]]:
-    """Raft's, as they are now."""
+    """Yields the current contents of all Raft files."""
     for path in sorted(system.data_directory.glob("*/raft/*")):
         with contextlib.suppress(FileNotFoundError):
             yield str(path), path.read_bytes()
@@ -204,7 +204,7 @@ def logs_of(system: RunningSystem) -> Iterator[tuple[str, bytes]]:
 
 @contextlib.contextmanager
 def model() -> Iterator[FakeGenerativeAi]:
-    """One that always answers; what it is told is told to a stranger."""
+    """A fake generative AI API that always responds. It stands for a third party, which must receive no secrets."""
     runtime = BlockingRuntime()
     fake = FakeGenerativeAi()
     fake.reply = says('{"risk": 10, "concern": "none"}')
@@ -225,7 +225,7 @@ def test_no_secret_is_left_anywhere(tmp_path: Path) -> None:
             "GOOGLE_API_BASE_URL": fake.url,
             "PAYMENT_CARD_SUCCESS_RATE": "1",
             "PAYMENT_BANK_SUCCESS_RATE": "0",
-            # So that there are snapshots, too.
+            # A low threshold makes the nodes write snapshots, so that those are searched too.
             "SNAPSHOT_ENTRIES": "50",
             "QUEUE_RECORD_INTERVAL_MS": "50",
         }
@@ -234,7 +234,7 @@ def test_no_secret_is_left_anywhere(tmp_path: Path) -> None:
             shop.marks.append(API_KEY)
             shop.marks += secrets_of(system.data_directory)
             order_id = Mark("order id", approved_and_retried(shop))
-            # Logs are cut off behind snapshots: what was in them is looked at before.
+            # Read the Raft logs now, before compaction discards their entries.
             earlier = list(logs_of(system))
             rejected(shop)
             earlier += logs_of(system)
@@ -273,9 +273,9 @@ def ids_in(told: bytes) -> set[str]:
 
 
 def assert_no_core_files(system: RunningSystem) -> None:
-    """The memory of a process that crashes holds what it was just checking."""
+    """Core dumps must be disabled, because a process's memory may contain card data."""
     if not portability.is_linux():
-        # Only Linux shows the limits of another process.
+        # Only Linux can read the resource limits of another process.
         return
     for process in system.state.processes:
         if process.pid and process.name != POSTGRES:
@@ -320,5 +320,5 @@ run_service(main)
         CVV,
         Mark("account", "DE893704004405320130"),
     ]
-    # The program itself is on no line of a traceback: it comes from the command line.
+    # The secrets in the source do not reach the traceback, because `python -c` has no source file to quote.
     assert not list(search(ended.stdout + ended.stderr, marks, "what a crash prints"))

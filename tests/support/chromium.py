@@ -1,4 +1,4 @@
-"""The page in Chromium, and the hooks by which tests of the page find what they press and read."""
+"""Launches Chromium and locates page elements by their `data-cy` hooks."""
 
 import shutil
 from collections.abc import Iterator
@@ -14,20 +14,20 @@ _PROGRAMS: Final = ("chromium", "google-chrome", "/Applications/Google Chrome.ap
 CHROMIUM: Final = next(filter(None, map(shutil.which, _PROGRAMS)), None)
 needs_chromium = needs("chromium", is_there=bool(CHROMIUM), otherwise="neither Chromium nor Chrome is installed")
 
-# For every action, and for whatever a page is expected to show. A machine that builds images meanwhile is very slow.
+# The timeout of every action and assertion. It is long because the machine may be building images concurrently.
 TIMEOUT_MS: Final = 180_000
 expect.set_options(timeout=TIMEOUT_MS)
 
 
-# Pictures are kept for people to look at.
+# Screenshots are saved for manual review.
 SCREENSHOTS: Final = Path(__file__).resolve().parent.parent.parent / "build" / "screenshots"
 
 
 @contextmanager
 def launched_chromium(*arguments: str) -> Iterator[Browser]:
-    """A browser; while it is open its event loop runs in this thread, so no other may."""
+    """Yields a browser. Playwright's event loop occupies this thread meanwhile, so no other loop can run in it."""
     with sync_playwright() as playwright:
-        # Containers have little /dev/shm, and root has no sandbox.
+        # Containers have a small /dev/shm, and Chromium's sandbox does not work as root.
         options = ["--no-sandbox", "--disable-dev-shm-usage", *arguments]
         browser = playwright.chromium.launch(executable_path=CHROMIUM, args=options, timeout=TIMEOUT_MS)
         yield browser
@@ -35,14 +35,14 @@ def launched_chromium(*arguments: str) -> Iterator[Browser]:
 
 
 def new_page(browser: Browser, **options: Any) -> Page:
-    """Opens a page in a context of its own. Each of its actions may take as long as on a busy machine."""
+    """Opens a page in a new browser context, with TIMEOUT_MS as the timeout of its actions."""
     context = browser.new_context(**options)
     context.set_default_timeout(TIMEOUT_MS)
     return context.new_page()
 
 
 def hook(page: Page, name: str) -> Locator:
-    """An element by the name that the course's browser tests know."""
+    """Locates an element by its `data-cy` attribute, as the course's browser tests do."""
     return page.locator(f"[data-cy={name}]")
 
 

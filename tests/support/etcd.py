@@ -1,4 +1,4 @@
-"""etcd, three members on loopback, and the links by which nodes reach it: all can be killed, stopped or cut."""
+"""A three-member etcd cluster on loopback. Tests can kill or pause members, and partition nodes from them."""
 
 import asyncio
 import contextlib
@@ -17,23 +17,23 @@ from tests.support.needs import needs
 from tests.support.network import Network
 from tests.support.waiting import eventually_async
 
-# Generous: reached only when something is broken.
+# This timeout is reached only when something is broken.
 WAIT_S_MAX = 30.0
 _NODE = "node"
 
 needs_etcd = needs("etcd", is_there=bool(shutil.which("etcd")), otherwise="etcd is not installed (Debian: etcd-server)")
-# For the tests of a contract that both engines keep.
+# Parameters for contract tests that run against both replication engines.
 ENGINES = ("raft", pytest.param("etcd", marks=needs_etcd))
 
 
 class EtcdMembers:
-    """Real processes, with real disks."""
+    """Three etcd processes that store their data in `directory`."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         names = ("etcd_1", "etcd_2", "etcd_3")
         ports = reserve_ports(6)
-        # Where clients reach each of them: host:port.
+        # Each member's client address, as host:port.
         self.endpoints = {name: f"127.0.0.1:{port}" for name, port in zip(names, ports[:3], strict=True)}
         self._peers = {name: f"http://127.0.0.1:{port}" for name, port in zip(names, ports[3:], strict=True)}
         self._processes: dict[str, asyncio.subprocess.Process] = {}
@@ -56,7 +56,7 @@ class EtcdMembers:
         await self.leader()
 
     async def leader(self) -> str:
-        """Waits until there is one."""
+        """Waits until a leader is elected and returns its name."""
 
         async def find() -> str | None:
             for name in self._processes:
@@ -68,7 +68,7 @@ class EtcdMembers:
         return await eventually_async(find, "etcd has a leader", WAIT_S_MAX)
 
     async def healthy(self, name: str) -> None:
-        """Waits until this member follows the leader, or leads."""
+        """Waits until the member reports a leader, which may be itself."""
 
         async def knows_leader() -> bool:
             return "leader" in await self._status(name)
@@ -76,7 +76,7 @@ class EtcdMembers:
         await eventually_async(knows_leader, f"{name} knows the leader", WAIT_S_MAX)
 
     async def _status(self, name: str) -> dict[str, Any]:
-        """Empty if it does not answer; zeros are left out."""
+        """Returns the member's status, or {} if it does not respond. etcd omits fields whose value is zero."""
         with contextlib.suppress(httpx.HTTPError):
             async with httpx.AsyncClient(trust_env=False, timeout=1) as http:
                 answer = await http.post(f"http://{self.endpoints[name]}/v3/maintenance/status", json={})
@@ -84,17 +84,17 @@ class EtcdMembers:
         return {}
 
     async def kill(self, name: str) -> None:
-        """As a power cut does."""
+        """Kills the member with SIGKILL, even if it is paused."""
         process = self._processes.pop(name)
         process.send_signal(signal.SIGCONT)
         process.kill()
         await process.wait()
 
     def pause(self, name: str) -> None:
-        """Returns when it is silent: on a busy machine it could else answer once more."""
+        """Sends SIGSTOP and waits until it takes effect, so that the member cannot send another response."""
         process = self._processes[name]
         process.send_signal(signal.SIGSTOP)
-        # Unlike os.waitid, this exists on macOS. It also returns only when all threads have stopped.
+        # Unlike os.waitid, os.waitpid exists on macOS. It returns only when all threads have stopped.
         os.waitpid(process.pid, os.WUNTRACED)
 
     def resume(self, name: str) -> None:
@@ -117,7 +117,7 @@ async def etcd_members(directory: Path) -> AsyncIterator[EtcdMembers]:
 
 @contextlib.asynccontextmanager
 async def endpoints_for(engine: str, directory: Path) -> AsyncIterator[tuple[str, ...]]:
-    """Where etcd is, which runs meanwhile, if the engine is that; else nowhere."""
+    """Runs etcd and yields its endpoints if `engine` is "etcd". Otherwise yields no endpoints."""
     if engine == "etcd":
         async with etcd_members(directory) as members:
             yield tuple(members.endpoints.values())
@@ -126,10 +126,10 @@ async def endpoints_for(engine: str, directory: Path) -> AsyncIterator[tuple[str
 
 
 class Links:
-    """One node's connections to etcd. A cut one takes bytes and delivers none; what it has taken arrives late."""
+    """One node's connections to etcd. During a partition they buffer bytes, and deliver them after it heals."""
 
     def __init__(self, targets: Mapping[str, str]) -> None:
-        """`targets`: host:port by the name of a member."""
+        """`targets` maps each member's name to its host:port."""
         self._members = tuple(targets)
         self._network = Network([_NODE], lambda: targets)
         self.endpoints: tuple[str, ...] = ()
@@ -143,7 +143,7 @@ class Links:
         self.lose_answers()
 
     def lose_answers(self) -> None:
-        """What the node asks for reaches etcd, and it does not hear so."""
+        """Starts a one-way partition: requests reach etcd, but responses do not reach the node."""
         self._network.cut(self._members, [_NODE])
 
     def heal(self) -> None:

@@ -1,4 +1,4 @@
-"""What tests/support/raft_cluster.py is, with the log in etcd: `cluster` takes the engine, and gives the same verbs."""
+"""A test cluster with the interface of tests/support/raft_cluster.py that keeps its log in etcd."""
 
 import asyncio
 import contextlib
@@ -16,7 +16,7 @@ from utils.raft.io.node import RaftNode
 from utils.raft.state_machine import StateMachine
 
 _M = TypeVar("_M", bound=StateMachine)
-# The shortest that etcd grants with its usual election timeout, so that tests need not wait for long.
+# The shortest lease that etcd grants with its default election timeout. It keeps the tests fast.
 LEASE_S = 2
 
 
@@ -25,12 +25,12 @@ class EtcdMember(Member[_M]):
 
     def _make_node(self, config: RaftConfig, machine: StateMachine) -> RaftNode:
         assert isinstance(config, EtcdConfig)
-        # What tests of both engines ask of a node, both have.
+        # The cast is safe because tests of both engines use only the methods that both node classes have.
         return cast("RaftNode", EtcdNode(config, machine))
 
 
 class EtcdCluster(RaftCluster[_M]):
-    """Its nodes hear of each other through etcd alone."""
+    """A cluster whose nodes communicate only through etcd."""
 
     def __init__(
         self,
@@ -60,7 +60,7 @@ class EtcdCluster(RaftCluster[_M]):
         return member
 
     def partition(self, *groups: Sequence[Member[_M]]) -> None:
-        """Only the largest group reaches etcd, which is on the side of a majority."""
+        """Disconnects all but the largest group from etcd, as if etcd were on the majority's side."""
         largest = max(groups, key=len)
         for group in groups:
             for member in group:
@@ -72,7 +72,7 @@ class EtcdCluster(RaftCluster[_M]):
             links.heal()
 
     def links(self, member: Member[_M]) -> Links:
-        """By which this node reaches etcd's members."""
+        """Returns the node's connections to the etcd members."""
         return self._links[member.config.node_id]
 
     async def close(self) -> None:
@@ -97,7 +97,7 @@ async def etcd_cluster(
     add_services: Callable[[Member[_M]], None] = lambda _: None,
     **settings: int,
 ) -> AsyncIterator[EtcdCluster[_M]]:
-    """Three members of etcd, and every node. `settings` replace fields of RaftConfig."""
+    """Starts three etcd members and all nodes. `settings` override fields of RaftConfig."""
     async with etcd_members(directory) as etcd:
         cluster = EtcdCluster(directory, machine_factory, node_ids, add_services, etcd)
         async with running(cluster, settings):
@@ -108,6 +108,6 @@ async def etcd_cluster(
 def cluster(
     engine: str, directory: Path, machine_factory: Callable[[], _M], **arguments: Any
 ) -> contextlib.AbstractAsyncContextManager[RaftCluster[_M]]:
-    """On `engine`: raft or etcd."""
+    """Returns a cluster that runs on `engine`, which is "raft" or "etcd"."""
     make = etcd_cluster if engine == "etcd" else raft_cluster
     return make(directory, machine_factory, **arguments)

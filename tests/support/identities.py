@@ -1,4 +1,4 @@
-"""Certificates for processes of a test: an authority of its own, and whoever it names."""
+"""A certificate authority (CA) for tests, which issues certificates on demand."""
 
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
@@ -11,7 +11,7 @@ from utils.rpc.transport import MutualTls
 
 
 class Identities:
-    """`directory` holds the authority and what it gives out."""
+    """Keeps a CA and the certificates that it issues in `directory`."""
 
     def __init__(self, directory: Path, *, overlap: timedelta = timedelta(0)) -> None:
         self.directory = directory
@@ -19,23 +19,23 @@ class Identities:
         self._members: dict[str, CertificateOwner] = {}
 
     def files_of(self, name: str) -> Path:
-        """`name`: service/node. What TLS_DIR names for this process."""
+        """Issues a certificate for `name` ("service/node") and returns the directory to use as TLS_DIR."""
         self._members.setdefault(name, CertificateOwner.parse(name))
         distribute(self.authorities, [self._members[name]], self.directory)
         return self.directory / self._members[name].identity.node_id
 
     def of(self, name: str) -> MutualTls:
-        """What this process proves itself with."""
+        """Returns the mutual TLS credentials of `name` ("service/node")."""
         return MutualTls(TlsFiles(self.files_of(name)))
 
     def renew(self) -> None:
-        """New certificates for all that were asked for, whether they are due or not."""
+        """Reissues every certificate, even those that are not due for renewal."""
         for member in self._members.values():
             (self.directory / member.identity.node_id / "cert.pem").unlink()
         distribute(self.authorities, self._members.values(), self.directory)
 
     def replace_authority(self) -> Iterator[str]:
-        """Each step leaves everybody able to talk to everybody; yields what it was."""
+        """Rotates the CA and yields a description after each step. All processes stay mutually trusted throughout."""
         self.renew()
         yield "certificates are renewed"
         first = self.authorities.signer.name
@@ -55,7 +55,7 @@ class Identities:
         yield "it alone is trusted"
 
     def expiring(self, name: str, in_s: float) -> MutualTls:
-        """Of the same authority: what this process has shortly before its certificate expires."""
+        """Returns credentials from the same CA whose certificate expires in `in_s` seconds."""
         old = Authorities(
             self.directory / "authority", now=lambda: datetime.now(UTC) - LIFETIME + timedelta(seconds=in_s)
         )

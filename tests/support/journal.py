@@ -1,10 +1,10 @@
-"""The simplest state machine that shows order, loss and repetition."""
+"""A minimal state machine that reveals reordered, lost and duplicated commands."""
 
 import msgspec
 
 
 class Journal:
-    """Remembers all commands; `apply` returns the command's index and how many there are."""
+    """Records all commands. `apply` returns the command's index and the number of commands so far."""
 
     def __init__(self) -> None:
         self.commands: list[bytes] = []

@@ -1,6 +1,6 @@
-"""What tests need of a machine, and are skipped without.
+"""Skips tests whose prerequisites are not installed.
 
-Where MUST_RUN names it, nothing is skipped: a machine that should have it fails without it, instead of testing nothing.
+If the MUST_RUN variable lists a prerequisite, its tests fail instead, so that CI cannot skip them silently.
 """
 
 import os
@@ -12,12 +12,12 @@ _MUST_RUN = frozenset(os.environ.get("MUST_RUN", "").split())
 
 
 def needs(what: str, *, is_there: bool, otherwise: str) -> pytest.MarkDecorator:
-    """For tests that need `what`; `otherwise` is what is told where it is not there."""
+    """Marks a test that requires `what`. `otherwise` is the skip reason."""
     return pytest.mark.skipif(not is_there and what not in _MUST_RUN, reason=otherwise)
 
 
 def skip_without(what: str, reason: str) -> NoReturn:
-    """In a fixture that found that `what` is not there."""
+    """Skips the current test because `what` is missing, or fails it if MUST_RUN lists `what`."""
     if what in _MUST_RUN:
         pytest.fail(reason)
     pytest.skip(reason)

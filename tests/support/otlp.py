@@ -1,4 +1,4 @@
-"""Takes traces and metrics by OTLP over HTTP, in place of a collector, for tests and benchmarks."""
+"""A fake OpenTelemetry collector that receives OTLP over HTTP, for tests and benchmarks."""
 
 import gzip
 import sys
@@ -31,13 +31,13 @@ class Span:
 
 class _Server(ThreadingHTTPServer):
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """Says nothing of a process that was stopped while it exported."""
+        """Ignores connection errors, which occur when a process is stopped during an export."""
         if not isinstance(sys.exception(), ConnectionError):
             super().handle_error(request, client_address)
 
 
 class OtlpReceiver:
-    """Keeps the requests as they came, so that it hardly disturbs what is measured."""
+    """Stores request bodies and parses them only on demand, so that it barely affects benchmarks."""
 
     def __init__(self) -> None:
         self.traces: list[bytes] = []

@@ -1,4 +1,4 @@
-"""Payment without its process: its business and its records, in a database in memory or in a file."""
+"""The payment service's resource manager and participant records, without its server."""
 
 import weakref
 from pathlib import Path
@@ -14,11 +14,11 @@ IN_MEMORY = Path(":memory:")
 
 
 class PaymentCore:
-    """Whatever it answers is in the database at once."""
+    """A synchronous payment participant. Each call writes to SQLite before it returns."""
 
     def __init__(self, luck: SimulatedGateway, path: Path = IN_MEMORY) -> None:
         self.journal = open_journal(path)
-        # Simulations drop thousands of these, and Python warns of databases that nobody closes.
+        # Simulations discard thousands of instances, and Python warns about each unclosed database.
         weakref.finalize(self, self.journal.close)
         self.payments = Payments(self.journal.database, luck)
         self.records = StoredRecords(self.journal.database, Record[Charge])

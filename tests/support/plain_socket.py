@@ -1,13 +1,13 @@
-"""HTTP as no client library would speak it."""
+"""Sends raw bytes, for malformed HTTP requests that a client library would not send."""
 
 import contextlib
 import socket
 
 
 def answered(host: str, port: int, request: bytes, timeout_s: float) -> bytes:
-    """What a plain socket is told until the server closes it. Raises TimeoutError when nothing comes for so long."""
+    """Returns all that the server sends until it closes. Raises TimeoutError after `timeout_s` of silence."""
     with socket.create_connection((host, port), timeout=timeout_s) as connection:
-        # The server may answer, and close, before it was told everything.
+        # The server may respond and close the connection before it has read the whole request.
         with contextlib.suppress(ConnectionError):
             connection.sendall(request)
         told = b""

@@ -1,4 +1,4 @@
-"""A PostgreSQL of the test's own, from the programs that `make up` runs."""
+"""A temporary PostgreSQL server for tests. It uses the same binaries as `make up`."""
 
 import os
 import signal
@@ -16,17 +16,17 @@ from tests.support.waiting import eventually
 from utils import portability
 
 START_TIMEOUT_S = 20.0
-# A socket's path has at most 103 bytes on macOS, and PostgreSQL's name for it takes 14 of them.
+# macOS limits a socket path to 103 bytes, and PostgreSQL's socket name takes 14 of them.
 _DIRECTORY_BYTES_MAX = 89
-# PostgreSQL refuses to run as root: it gets a user namespace in which the same user has another number, so that
-# nobody's files change hands. It ends with the process that started it, however that ends (on Linux).
+# PostgreSQL refuses to run as root. A user namespace maps root to another uid, without changing file ownership. On
+# Linux, `--pdeathsig` stops the server when its parent dies.
 _AS_ANOTHER_USER = ("unshare", "--user", "--map-user=65534", "--map-group=65534")
 _WITH_PARENT = ("setpriv", "--pdeathsig", "QUIT") if portability.is_linux() else ()
 _SETTINGS = ("-c", "listen_addresses=", "-c", "fsync=off", "-c", "shared_buffers=16MB")
 
 
 class PostgresServer:
-    """Listens on a socket in `directory` only, whose path has to be shorter than 90 characters."""
+    """Listens only on a Unix socket in `directory`, whose path must be shorter than 90 bytes."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -34,7 +34,7 @@ class PostgresServer:
         self._process: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:
-        """Returns when it answers queries; keeps the data of an earlier start. Raises RuntimeError."""
+        """Starts the server, reusing existing data, and waits until it accepts connections. Raises RuntimeError."""
         data = self.directory / "data"
         log = self.directory / "postgres.log"
         prefix = _AS_ANOTHER_USER if os.geteuid() == 0 else ()
@@ -63,14 +63,14 @@ class PostgresServer:
             raise RuntimeError(f"PostgreSQL did not start:\n{log.read_text()}")
 
     def stop(self) -> None:
-        """Ends it and every connection at once; the data stays."""
+        """Stops the server with a fast shutdown, which closes all connections. The data is kept."""
         if self._process is not None:
             self._process.send_signal(signal.SIGINT)
             self._process.wait()
             self._process = None
 
     def pause(self) -> None:
-        """It keeps its connections and answers nobody, as a machine does that hangs."""
+        """Simulates a hung server: connections stay open, but nothing responds."""
         for pid in self._pids():
             os.kill(pid, signal.SIGSTOP)
 
@@ -92,7 +92,7 @@ class PostgresServer:
 
 @contextmanager
 def running_postgres() -> Iterator[PostgresServer]:
-    # Not tmp_path: a socket's path has a limit that pytest's nested names exceed.
+    # tmp_path is not used, because pytest's nested directories exceed the length limit of a socket path.
     fits = len(os.fsencode(f"{tempfile.gettempdir()}/bookstore-12345678")) <= _DIRECTORY_BYTES_MAX
     with tempfile.TemporaryDirectory(prefix="bookstore-", dir=None if fits else "/tmp") as directory:
         server = PostgresServer(Path(directory))

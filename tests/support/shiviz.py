@@ -1,10 +1,10 @@
-"""ShiViz's default parser and its rules, for tests of what we export."""
+"""Reimplements ShiViz's default parser and validation, to test the exported logs."""
 
 import json
 import re
 from dataclasses import dataclass
 
-# As ShiViz has it, by the names of its groups.
+# ShiViz's default regular expression, with the same group names.
 _EVENT = re.compile(r"(?P<event>.*)\n(?P<host>\S*) (?P<clock>\{.*\})")
 
 
@@ -19,7 +19,7 @@ class LoggedEvent:
 
 
 def parse(log: str) -> list[LoggedEvent]:
-    """The events in the log's order. Raises AssertionError for what ShiViz would refuse or draw wrong."""
+    """Returns the events in log order. Raises AssertionError if ShiViz would reject the log or draw it wrongly."""
     rest = _EVENT.sub("", log)
     assert not rest.strip(), f"no event: {rest!r}"
     events = [LoggedEvent(match["host"], match["event"], json.loads(match["clock"])) for match in _EVENT.finditer(log)]

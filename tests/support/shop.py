@@ -1,4 +1,4 @@
-"""What became of the orders of a running bookstore: its captures, refunds, stock and leaders."""
+"""Queries a running bookstore for its captures, refunds, stock and leaders."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -30,7 +30,7 @@ def bank_transfer_body(*items: tuple[str, int]) -> dict[str, Any]:
 
 
 def captures(system: RunningSystem) -> dict[str, int]:
-    """Returns the captured cents by order id, also of refunded orders."""
+    """Returns the captured cents by order id, including refunded orders."""
     return {capture.order_id: capture.amount_cents for capture in _captures(system)}
 
 
@@ -55,7 +55,7 @@ def _captures(system: RunningSystem) -> list[payment_pb2.Capture]:
 
 
 def stock(system: RunningSystem) -> dict[str, int]:
-    """Returns the copies by title. Each page of the answer is linearizable."""
+    """Returns the stock by title. Each page of results is a linearizable read."""
 
     async def read(database: DatabaseClient) -> dict[str, int]:
         entries = await database.read_all(STOCK_PREFIX, timeout_s=RPC_TIMEOUT_S)
@@ -76,7 +76,7 @@ def leader(system: RunningSystem, cluster: str) -> str:
 
 
 def executor_leader(system: RunningSystem) -> tuple[str, int]:
-    """Waits for a leader of the executors, however they elect it, and returns it with its epoch."""
+    """Waits until the executors have a leader, by any election algorithm, and returns it with its epoch."""
 
     async def ask(channel: Any) -> int | None:
         stub = order_executor_pb2_grpc.OrderExecutorServiceStub(channel)
@@ -88,7 +88,7 @@ def executor_leader(system: RunningSystem) -> tuple[str, int]:
 
 
 def _find_leader(system: RunningSystem, cluster: str, ask: Callable[[Any], Awaitable[int | None]]) -> tuple[int, str]:
-    """`ask` returns the term of a node that leads, else None."""
+    """Returns the leader's term and name. `ask` returns a node's term if it is the leader, otherwise None."""
 
     async def term_of(node: str) -> int | None:
         try:
@@ -99,7 +99,7 @@ def _find_leader(system: RunningSystem, cluster: str, ask: Callable[[Any], Await
     async def find() -> tuple[int, str] | None:
         nodes = system.state.nodes(cluster)
         terms = await asyncio.gather(*map(term_of, nodes))
-        # Two nodes may believe that they lead. The one in the later term does.
+        # A deposed leader may still claim leadership, so the highest term wins.
         return max(((term, node) for term, node in zip(terms, nodes, strict=True) if term is not None), default=None)
 
     return runtime().run(eventually_async(find, f"{cluster} has a leader"))

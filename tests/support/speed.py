@@ -1,9 +1,9 @@
-"""How patient tests have to be with this machine: a factor for every limit that must be a time."""
+"""Measures how slow this machine is. Tests multiply their timeouts by the result, PATIENCE."""
 
 import time
 from typing import Final
 
-# What the work below takes on an ordinary machine that is quiet.
+# The duration of the loop below on a typical idle machine.
 _ORDINARY_S: Final = 0.035
 
 
@@ -13,5 +13,5 @@ def _measured() -> float:
     return (time.perf_counter() - began) / _ORDINARY_S
 
 
-# Measured once. A machine that is quick now may be busy later, so no limit gets shorter.
+# The factor is at least 1, because a machine that is fast at import time may be busy later.
 PATIENCE: Final = max(1.0, _measured())

@@ -1,4 +1,4 @@
-"""The one way in which tests poll, for a condition that no event announces."""
+"""Polling helpers, for conditions that a test cannot wait for with an event."""
 
 import asyncio
 import inspect
@@ -9,11 +9,11 @@ from typing import TypeVar
 from tests.support.speed import PATIENCE
 
 T = TypeVar("T")
-# A function is called only after the timeout, so it can quote a log.
+# Describes the awaited condition. A callable is evaluated only on timeout, so it can quote a log.
 What = str | Callable[[], str]
 
 TIMEOUT_S = 30.0
-# The pause grows, so a condition that holds soon is seen soon, and a long wait costs little CPU.
+# The polling interval grows, so that short waits return quickly and long waits use little CPU.
 _PAUSE_S_FIRST, _PAUSE_S_MAX = 0.001, 0.05
 
 
@@ -32,9 +32,9 @@ async def eventually_async(
     *,
     is_brief: bool = False,
 ) -> T:
-    """Like `eventually`, on the clock of the event loop, which may be virtual. `condition` may be a coroutine.
+    """Like `eventually`, but uses the event loop's clock, which may be virtual. `condition` may be async.
 
-    With `is_brief` the pause does not grow. That is for a state that passes, and is reliable only in virtual time.
+    `is_brief` keeps the polling interval minimal, to catch a transient state. That is reliable only in virtual time.
     """
     pause_s = _pauses(asyncio.get_running_loop().time, what, timeout_s, _PAUSE_S_FIRST if is_brief else _PAUSE_S_MAX)
     while True:

@@ -1,4 +1,4 @@
-"""A Prometheus that scrapes a bookstore, as Grafana's would get the same metrics by OTLP."""
+"""Runs a Prometheus server that scrapes the metrics that a deployment sends to Grafana by OTLP."""
 
 import json
 import shutil
@@ -28,7 +28,7 @@ class Prometheus:
             return False
 
     def ask(self, query: str) -> list[dict[str, Any]]:
-        """Returns the series of an instant query. Raises AssertionError if Prometheus does not understand it."""
+        """Returns the series of an instant query. Raises AssertionError if Prometheus rejects the query."""
         answer = self._http.get("/api/v1/query", params={"query": query}).json()
         assert answer["status"] == "success", (query, answer)
         found: list[dict[str, Any]] = answer["data"]["result"]
@@ -74,7 +74,7 @@ def running_prometheus(directory: Path, targets: Mapping[str, tuple[str, int]]) 
 
 
 def panel_queries(dashboard: Path) -> list[tuple[str, str]]:
-    """Returns the title and the query of each target that asks Prometheus."""
+    """Returns the panel title and the expression of each Prometheus query in the dashboard."""
     return [
         (panel["title"], target["expr"])
         for panel in json.loads(dashboard.read_text())["panels"]

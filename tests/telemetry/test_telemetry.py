@@ -1,4 +1,4 @@
-"""A bookstore with OpenTelemetry on: one order is one trace, and every query of the dashboards has an answer."""
+"""With OpenTelemetry enabled, each order is one trace and every dashboard query returns data."""
 
 import json
 import os
@@ -34,7 +34,7 @@ SERVICES: Final = {
     **{name: name.replace("-", "_").rstrip("_123") for name in PORTS if name != POSTGRES},
     PAYMENT: "payment",
 }
-# What a trace tells of an approved order, in the order in which it begins.
+# The spans in an approved order's trace, sorted by start time.
 STEPS: Final = (
     "POST /checkout",
     "bookstore.v1.TransactionVerificationService/VerifyTransaction",
@@ -51,7 +51,7 @@ STEPS: Final = (
 class Shop:
     system: RunningSystem
     receiver: OtlpReceiver
-    # Where each process serves /metrics.
+    # The port on which each process serves /metrics.
     metrics_ports: dict[str, int]
 
 
@@ -65,7 +65,7 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
             **receiver.settings,
             "OTEL_METRICS_EXPORTER": "prometheus,otlp",
             "OTEL_METRIC_EXPORT_INTERVAL": "1000",
-            # So that tests wait less for spans, and a process that is killed has sent most of them.
+            # Export spans often, so that tests wait less and a killed process loses few of them.
             "OTEL_BSP_SCHEDULE_DELAY": "200",
             "MUTUAL_TLS": "on",
         }
@@ -95,7 +95,7 @@ async def refund(system: RunningSystem, order_id: str) -> None:
 
 
 def whole_trace(shop: Shop, trace_id: str, client_span: str) -> list[Span]:
-    """Waits until the order is finished, and checks that no span has lost its parent."""
+    """Waits until the order is fully acknowledged and every span's parent has arrived. Returns the spans."""
     eventually(
         lambda: any(span.name == "RecordAsFinished" for span in shop.receiver.spans(trace_id)), "the trace is complete"
     )
@@ -127,7 +127,7 @@ def test_an_order_is_one_trace_through_every_service(shop: Shop, http: httpx.Cli
         spans = shop.receiver.spans(trace_id)
         return {SERVICES[span.process] for span in spans} == services and {span.name for span in spans} >= steps
 
-    # Each process sends its spans at its own time.
+    # Each process exports its spans on its own schedule.
     eventually(is_everywhere, "every service has sent its steps")
     spans = whole_trace(shop, trace_id, client_span)
     assert [span.name for span in spans if span.parent_id == client_span] == ["POST /checkout"]
@@ -142,7 +142,7 @@ def test_an_order_is_one_trace_through_every_service(shop: Shop, http: httpx.Cli
 def test_the_next_leader_goes_on_with_the_trace(shop: Shop, http: httpx.Client) -> None:
     trace_id, client_span, parent = traceparent()
     payment = shop.system.pid(PAYMENT)
-    # While payment stands still, the attempt stays under way.
+    # While payment is paused, the attempt stays in flight.
     os.kill(payment, signal.SIGSTOP)
     try:
         order = order_body(("Clean Code", 1))
@@ -163,7 +163,7 @@ def test_the_next_leader_goes_on_with_the_trace(shop: Shop, http: httpx.Client) 
 
 
 def test_every_process_exports_its_metrics(shop: Shop) -> None:
-    """OTLP refuses some values that Prometheus takes, and with them all others of the process."""
+    """The OTLP exporter rejects some values that Prometheus accepts, and then drops all metrics of the process."""
     eventually(lambda: set(shop.receiver.measured()) == set(SERVICES), "metrics come from each process")
     clusters = {name for name, metrics in shop.receiver.measured().items() if "bookstore.cluster.leading" in metrics}
     assert clusters == {*DB_NODES, *QUEUE_NODES, *EXECUTOR_NODES}
@@ -200,7 +200,7 @@ def test_every_query_of_the_dashboards_and_alerts_returns_data(shop: Shop, http:
         sell()
         eventually(lambda: prometheus.number(approved) == before[0] + 2, "approved orders are counted")
         eventually(lambda: prometheus.number(declined) == before[1] + 1, "declined orders are counted")
-        # A rate needs two values that differ.
+        # A rate() query needs two different samples.
         sell()
         asked = [query for dashboard in GRAFANA.glob("*.json") for query in panel_queries(dashboard)]
         asked += alert_queries(GRAFANA / "alerts.yaml")

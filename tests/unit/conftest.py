@@ -5,5 +5,5 @@ import pytest
 
 @pytest.fixture(autouse=True)
 def _same_jitter() -> None:
-    """Backoff draws from the global generator. Without a seed, even runs in virtual time would differ."""
+    """Seeds the global generator that backoff jitter uses, so that runs in virtual time are reproducible."""
     random.seed(0)

@@ -1,4 +1,4 @@
-"""Configuration from the environment: a wrong variable is named, and a secret is never shown."""
+"""Configuration from the environment: errors name the invalid variable, and secrets are never printed."""
 
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Grafana understands the dashboards, they ask only for metrics that there are, and containers reach it."""
+"""The dashboards match Grafana's schema and query only existing metrics, and all containers can reach Grafana."""
 
 import json
 import re
@@ -19,12 +19,12 @@ from utils.observe.metrics import METRICS
 
 GRAFANA = ROOT / "docker/grafana"
 DASHBOARDS = sorted(GRAFANA.glob("*.json"))
-# As Prometheus appends them.
+# The suffix that Prometheus appends to a metric's name for each unit.
 SUFFIXES = {"s": "_seconds", "By": "_bytes"}
 
 
 def lost(written: Any, understood: Any, path: str = "") -> Iterator[str]:
-    """Whatever Grafana's own classes for its schema do not keep."""
+    """Yields each value that changed or vanished in a round trip through Grafana's schema classes."""
     if isinstance(written, dict) and isinstance(understood, dict):
         for name, value in written.items():
             yield from lost(value, understood.get(name), f"{path}.{name}")
@@ -48,11 +48,11 @@ def test_alerts_follow_the_schema_of_grafana() -> None:
     [group] = yaml.safe_load((GRAFANA / "alerts.yaml").read_text())["groups"]
     for rule in group["rules"]:
         for query in rule["data"]:
-            # Says which class the query has.
+            # The parser chooses the query's class by its datasource type.
             query["model"]["datasource"] = {"type": query["datasourceUid"], "uid": query["datasourceUid"]}
         understood = json.loads(JSONEncoder().encode(Rule.from_json(rule)))
         assert list(lost(rule, understood)) == []
-        # Grafana puts environment variables into annotations. Only $$ is a dollar.
+        # Grafana expands environment variables in annotations, so a literal dollar sign must be written as $$.
         assert "$" not in str(rule["annotations"]).replace("$$", "")
 
 

@@ -1,4 +1,4 @@
-"""Metrics reach OpenTelemetry with their names, units and labels, also those that are watched before it starts."""
+"""Metrics reach OpenTelemetry with their names, units and labels, including gauges registered before it starts."""
 
 import re
 from collections.abc import Iterator
@@ -26,7 +26,7 @@ def reader(monkeypatch: pytest.MonkeyPatch) -> Iterator[InMemoryMetricReader]:
 
 
 def read(reader: InMemoryMetricReader) -> dict[str, list[tuple[dict[str, Any], Any]]]:
-    """The labels and the value or the count of each point, by the name of the metric."""
+    """Returns each metric's data points as (labels, value) pairs. A histogram's value is its count."""
     data: Any = reader.get_metrics_data()
     found = [
         metric for resource in data.resource_metrics for scope in resource.scope_metrics for metric in scope.metrics

@@ -1,4 +1,4 @@
-"""A process exports what it records, by each protocol, and only if the standard variables ask for it."""
+"""A process exports telemetry over HTTP or gRPC, and only if the standard OTEL_* variables enable it."""
 
 import subprocess
 import sys
@@ -30,7 +30,7 @@ SIGNALS = {"trace", "metrics", "logs"}
 
 
 def run(settings: Mapping[str, str]) -> str:
-    """Returns what the process has logged."""
+    """Runs the sample program with `settings` as its environment, and returns its log."""
     ended = subprocess.run(
         [sys.executable, "-c", RECORDS_AND_ENDS], env=dict(settings), capture_output=True, text=True, check=True
     )
@@ -39,7 +39,7 @@ def run(settings: Mapping[str, str]) -> str:
 
 @contextmanager
 def grpc_receiver() -> Iterator[tuple[int, set[str]]]:
-    """Yields its port, and the signals that it gets."""
+    """Yields the port of a fake OTLP gRPC collector and the set of signals that it has received."""
     received = set()
 
     class Handler(grpc.GenericRpcHandler):

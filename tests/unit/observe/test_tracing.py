@@ -27,7 +27,7 @@ def exporter() -> Iterator[InMemorySpanExporter]:
 
 
 def parents(spans: Sequence[ReadableSpan]) -> dict[str, str]:
-    """The traceparent of each span's parent, by the span's name."""
+    """Returns the traceparent of each span's parent, by span name."""
     return {
         span.name: f"00-{span.parent.trace_id:032x}-{span.parent.span_id:016x}-01" if span.parent else ""
         for span in spans
@@ -81,7 +81,7 @@ def test_the_clock_of_an_order_tells_of_its_trace(exporter: InMemorySpanExporter
     with tracing.request("POST /checkout", "", {}):
         request = tracing.here()
         [name] = clock = tracing.clock_entry()
-    # What utils/verification/wire.py allows as the name of a process.
+    # The clock key must match the pattern for process names in utils/verification/wire.py.
     assert re.fullmatch(r"[a-z][a-z0-9_-]{0,63}", name)
     with tracing.of_clock({"orchestrator": 1, **clock}):
         assert tracing.here() == request

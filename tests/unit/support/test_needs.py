@@ -1,4 +1,4 @@
-"""A machine that lacks what tests need skips them, unless it is one that should have it."""
+"""A test with a missing prerequisite is skipped, unless MUST_RUN lists that prerequisite."""
 
 from collections.abc import Set as AbstractSet
 

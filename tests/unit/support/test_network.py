@@ -1,4 +1,4 @@
-"""What a network that can be cut delivers, and when."""
+"""Tests what the partitionable test network delivers, and when."""
 
 import asyncio
 import contextlib
@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.network import Network
 
-# How long a partition lasts: longer than any delivery takes without one.
+# A test waits this long to confirm that nothing arrives. Normal delivery is much faster.
 SILENCE_S = 0.5
 ARRIVAL_S_MAX = 30.0
 
@@ -32,7 +32,7 @@ class End:
 
 
 class Pair:
-    """ "caller" opens connections to "server" through its proxy."""
+    """Two endpoints: "caller" opens connections to "server" through the caller's proxy."""
 
     def __init__(self) -> None:
         self.network = Network(["caller", "server"], lambda: {"server": self.address})
@@ -118,13 +118,13 @@ async def test_no_connection_is_made_or_refused_while_either_way_is_cut(pair: Pa
 
 
 async def test_what_was_held_arrives_when_tcp_would_repeat_it(pair: Pair) -> None:
-    """After 0.2 s, 0.6 s, 1.4 s: not at the moment of healing."""
+    """Held bytes arrive at the next TCP retransmission (after 0.2 s, 0.6 s or 1.4 s), not when the partition heals."""
     caller, server = await pair.connected()
     loop = asyncio.get_running_loop()
     pair.network.cut(["caller"], ["server"])
     said_at = loop.time()
     caller.say(b"late")
-    # The proxy counts from when it reads the bytes. It has read them once it has relayed later ones.
+    # The proxy's timer starts when it reads the bytes. Once it has relayed the barrier, it has read them.
     server.say(b"barrier")
     await caller.hears(b"barrier")
     partition_s = 0.8
