@@ -16,7 +16,7 @@ from utils.portability import allow_open_files
 allow_open_files(4_096)
 
 # Makes the simulated payment gateway deterministic: it authorises every card and declines every bank transfer.
-LUCK = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_BANK_SUCCESS_RATE": "0"}
+FIXED_PAYMENT_OUTCOMES = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_BANK_SUCCESS_RATE": "0"}
 
 
 # Hypothesis deadlines are off because they would measure the machine, not the code. Every run tries the same examples.
@@ -67,7 +67,7 @@ def system(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequ
     """A bookstore as `make up` starts it. A test may kill its processes but must leave it able to take orders."""
     with ExitStack() as running:
         request.config.stash[_RUNNING] = running
-        yield running.enter_context(RunningSystem(tmp_path_factory.mktemp("bookstore"), LUCK))
+        yield running.enter_context(RunningSystem(tmp_path_factory.mktemp("bookstore"), FIXED_PAYMENT_OUTCOMES))
 
 
 @pytest.hookimpl(trylast=True)

@@ -51,7 +51,7 @@ class Compose:
         try:
             self.start()
         except BaseException:
-            print(self.symptoms())
+            print(self.diagnostics())
             self.remove_everything()
             raise
         return self
@@ -89,7 +89,7 @@ class Compose:
         eventually(is_ready, "the system in containers is ready", READY_TIMEOUT_S)
         self._become_operator()
         self.figures = [
-            f"images built, less what was there already, in {built - began:.0f} s",
+            f"images built, not counting cached layers, in {built - began:.0f} s",
             f"ready {time.monotonic() - built:.0f} s after that",
             *_images(),
             *self._idle_memory(),
@@ -124,7 +124,7 @@ class Compose:
             shutil.rmtree(self.operator)
         subprocess.run(["docker", "network", "prune", "--force", *of_project], capture_output=True, check=False)
 
-    def symptoms(self) -> str:
+    def diagnostics(self) -> str:
         """Returns host pressure, container states and recent logs, to tell an overloaded host from a bug."""
         pressures = [f"{path.name}: {path.read_text()}" for path in sorted(Path("/proc/pressure").glob("*"))]
         return "\n".join([*pressures, self("ps", "--all"), self("logs", "--timestamps", "--tail", "30")])

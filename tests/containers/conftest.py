@@ -17,7 +17,7 @@ _FIGURES = pytest.StashKey[list[str]]()
 @pytest.fixture(scope="session")
 def compose(request: pytest.FixtureRequest) -> Iterator[Compose]:
     if not docker_is_there():
-        skip_without("docker", "no Docker engine answers here")
+        skip_without("docker", "no Docker engine is available")
     stash = request.config.stash
     stash[_RUNNING] = running = ExitStack()
     compose = running.enter_context(Compose("--profile", "chaos"))

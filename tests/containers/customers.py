@@ -19,15 +19,15 @@ CLIENTS = 8
 THINK_S = 0.2
 PLENTY = 1_000_000
 DB_NODES = "127.0.0.1:16066,127.0.0.1:16067,127.0.0.1:16068"
-ANSWER_TIMEOUT_S = 60
+RESPONSE_TIMEOUT_S = 60
 ORDERS_TIMEOUT_S = 240
 # The client is shared because creating one loads all system certificates, which takes longer than an order.
 _HTTP = httpx.Client(trust_env=False)
 
 
 def checkout(title: str) -> dict[str, str]:
-    answer: dict[str, str] = _answered(str(uuid.uuid4()), title, refused=[])
-    return answer
+    body: dict[str, str] = _post_with_retries(str(uuid.uuid4()), title, refused=[])
+    return body
 
 
 def stock(title: str) -> int:
@@ -61,7 +61,7 @@ class Customers:
         with self._changed:
             enough = len(self.order_ids) + orders
             if not self._changed.wait_for(lambda: self._failed or len(self.order_ids) >= enough, ORDERS_TIMEOUT_S):
-                raise TimeoutError(f"{len(self.order_ids)} orders have ended, and not {enough}")
+                raise TimeoutError(f"{len(self.order_ids)} of {enough} orders have completed")
 
     def close(self) -> None:
         self._closing.set()
@@ -79,11 +79,11 @@ class Customers:
 
     def _order_once(self) -> None:
         key = str(uuid.uuid4())
-        answer = _answered(key, self._title, self.refused)
-        assert answer["status"] == "Order Approved"
-        assert _answered(key, self._title, self.refused)["orderId"] == answer["orderId"]
+        body = _post_with_retries(key, self._title, self.refused)
+        assert body["status"] == "Order Approved"
+        assert _post_with_retries(key, self._title, self.refused)["orderId"] == body["orderId"]
         with self._changed:
-            self.order_ids.append(answer["orderId"])
+            self.order_ids.append(body["orderId"])
             self._changed.notify_all()
 
 
@@ -103,7 +103,7 @@ def customers(title: str) -> Iterator[Customers]:
             customer.result()
 
 
-def _answered(key: str, title: str, refused: list[str]) -> Any:
+def _post_with_retries(key: str, title: str, refused: list[str]) -> Any:
     """Posts an order and returns the response body. Retries after connection errors and 503 responses.
 
     Appends each 503 body to `refused`. Raises AssertionError for any other error status, or TimeoutError.
@@ -116,7 +116,7 @@ def _answered(key: str, title: str, refused: list[str]) -> Any:
                 f"{ORCHESTRATOR_URL}/checkout",
                 json=order_body((title, 1)),
                 headers={"Idempotency-Key": key},
-                timeout=ANSWER_TIMEOUT_S,
+                timeout=RESPONSE_TIMEOUT_S,
             )
         except httpx.TransportError:
             waiting.wait(0.1)
@@ -126,4 +126,4 @@ def _answered(key: str, title: str, refused: list[str]) -> Any:
         assert response.status_code == 503, response.text
         refused.append(response.text)
         waiting.wait(float(response.headers["Retry-After"]))
-    raise TimeoutError(f"no order of {title} has ended in {ORDERS_TIMEOUT_S} s")
+    raise TimeoutError(f"no order of {title} has completed in {ORDERS_TIMEOUT_S} s")

@@ -29,9 +29,9 @@ _PORTS = {
     PAYMENT: 50053,
 }
 # A closed port, used as the address of a container that currently has no IP address.
-_NOWHERE = "127.0.0.1:9"
+_CLOSED_PORT = "127.0.0.1:9"
 _TOOLS = "bookstore-chaos"
-_SOME_FOLLOW = re.compile(r"leads (\d+) of (?!\1)\d+ nodes")
+_MISSING_FOLLOWERS = re.compile(r"leads (\d+) of (?!\1)\d+ nodes")
 
 
 class Containers:
@@ -54,8 +54,8 @@ class Containers:
             Kind.ABSENCE: self._kill,
             Kind.STOP: self._stop,
             Kind.PAUSE: self._pause,
-            Kind.CUT_OFF: self._cut_off,
-            Kind.BAD_NETWORK: self._make_network_bad,
+            Kind.CUT_OFF: self._partition,
+            Kind.BAD_NETWORK: self._degrade_network,
             Kind.MOVE: self._move,
             Kind.FULL_DISK: self._fill_disk,
             Kind.POWER_CUT: self._cut_power,
@@ -74,7 +74,7 @@ class Containers:
 
     def address(self, name: str) -> str:
         host = self._host(name)
-        return f"{host}:{_PORTS[name]}" if host else _NOWHERE
+        return f"{host}:{_PORTS[name]}" if host else _CLOSED_PORT
 
     def logged(self, name: str) -> list[str]:
         return docker_logs(self._ids[name])
@@ -104,7 +104,7 @@ class Containers:
                 paused.callback(docker, "unpause", container)
             time.sleep(duration_s)
 
-    def _cut_off(self, nodes: list[str], duration_s: float) -> None:
+    def _partition(self, nodes: list[str], duration_s: float) -> None:
         networks = [(node, network) for node in nodes for network in self._networks(node)]
         for node, network in networks:
             docker("network", "disconnect", network, self._ids[node])
@@ -114,24 +114,26 @@ class Containers:
             for node, network in networks:
                 docker("network", "connect", "--alias", node, network, self._ids[node])
 
-    def _make_network_bad(self, nodes: list[str], duration_s: float) -> None:
+    def _degrade_network(self, nodes: list[str], duration_s: float) -> None:
         for node in nodes:
-            self._beside(node, "bad-network.sh", "begin")
+            self._in_sidecar(node, "bad-network.sh", "begin")
         try:
             time.sleep(duration_s)
             # Keep the fault active until it has dropped at least one packet.
-            eventually(lambda: any(map(self._has_lost, nodes)), f"a packet to {nodes} is lost", LOSS_TIMEOUT_S)
+            eventually(
+                lambda: any(map(self._has_dropped_packets, nodes)), f"a packet to {nodes} is lost", LOSS_TIMEOUT_S
+            )
         finally:
             for node in nodes:
-                self._beside(node, "bad-network.sh", "end")
+                self._in_sidecar(node, "bad-network.sh", "end")
 
-    def _has_lost(self, node: str) -> bool:
-        return int(self._beside(node, "bad-network.sh", "lost")) > 0
+    def _has_dropped_packets(self, node: str) -> bool:
+        return int(self._in_sidecar(node, "bad-network.sh", "lost")) > 0
 
     def _move(self, nodes: list[str], _duration_s: float) -> None:
         before = {node: self._addresses(node) for node in nodes}
         docker("kill", *self._of(nodes))
-        with _squatters([address for addresses in before.values() for address in addresses.items()]):
+        with _occupied_addresses([address for addresses in before.values() for address in addresses.items()]):
             docker("start", *self._of(nodes))
         assert not [node for node in nodes if self._addresses(node).items() & before[node].items()]
 
@@ -168,7 +170,7 @@ class Containers:
     def _in_holder(self, command: str) -> str:
         return docker("exec", self._holder, "sh", "-c", command)
 
-    def _beside(self, node: str, *command: str) -> str:
+    def _in_sidecar(self, node: str, *command: str) -> str:
         """Runs `command` in a sidecar that shares the node's network namespace and has NET_ADMIN."""
         network = f"container:{self._ids[node]}"
         rights = ("--cap-drop", "ALL", "--cap-add", "NET_ADMIN")
@@ -197,7 +199,7 @@ def _pause(container: str) -> bool:
 
 
 @contextmanager
-def _squatters(left: list[tuple[str, str]]) -> Iterator[None]:
+def _occupied_addresses(left: list[tuple[str, str]]) -> Iterator[None]:
     """Starts containers that occupy the addresses in `left`, a list of (network, address) pairs just released."""
     made: list[str] = []
     try:
@@ -225,8 +227,8 @@ def _inspect(*containers: str) -> list[dict[str, Any]]:
 def _unready() -> list[str]:
     """Returns the components that the orchestrator reports as not ready or as missing a node."""
     try:
-        answer = httpx.get(f"{ORCHESTRATOR_URL}/readyz", timeout=5, trust_env=False).json()
+        body = httpx.get(f"{ORCHESTRATOR_URL}/readyz", timeout=5, trust_env=False).json()
     except (httpx.HTTPError, ValueError):
         return [ORCHESTRATOR]
-    parts = answer["components"].items()
-    return [name for name, part in parts if not part["ready"] or _SOME_FOLLOW.search(part["detail"])]
+    parts = body["components"].items()
+    return [name for name, part in parts if not part["ready"] or _MISSING_FOLLOWERS.search(part["detail"])]

@@ -38,6 +38,6 @@ def test_faults_of_containers_break_no_promise(compose: Compose, tmp_path: Path,
 
     verdict = play(plan, faults, machines, tmp_path, say)
     if not verdict.passed:
-        lines.append(compose.symptoms())
+        lines.append(compose.diagnostics())
     assert verdict.passed, "\n".join(lines)
     print(verdict.summary())

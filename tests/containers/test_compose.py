@@ -64,7 +64,7 @@ SERVICES_BYTES_MAX = 700_000_000
 HAS_TORCH = "import importlib.util; print(importlib.util.find_spec('torch') is not None)"
 
 
-def test_torch_is_in_the_image_of_suggestions_alone(compose: Compose) -> None:
+def test_only_the_suggestions_image_contains_torch(compose: Compose) -> None:
     assert compose("exec", "-T", "suggestions", "python", "-c", HAS_TORCH).strip() == "True"
     others = {name: it["Config"]["Image"] for name, it in compose.inspect().items() if name != "suggestions"}
     assert "bookstore-suggestions" not in others.values()
@@ -72,17 +72,17 @@ def test_torch_is_in_the_image_of_suggestions_alone(compose: Compose) -> None:
     assert int(docker("image", "inspect", "--format", "{{.Size}}", others["order_queue_1"])) < SERVICES_BYTES_MAX
 
 
-def test_load_says_how_fast_it_is_answered(compose: Compose) -> None:
+def test_the_load_generator_reports_its_throughput(compose: Compose) -> None:
     load = ("--profile", "load")
     try:
         compose(*load, "up", "--detach", "--build", "--no-deps", "load", timeout_s=BUILD_TIMEOUT_S)
         container = compose(*load, "ps", "--quiet", "load").strip()
-        eventually(lambda: bool(docker("logs", container)), "its customers were answered", 120)
-        told = json.loads(docker("logs", container).splitlines()[0])
+        eventually(lambda: bool(docker("logs", container)), "the load generator reports", 120)
+        figures = json.loads(docker("logs", container).splitlines()[0])
     finally:
         compose(*load, "rm", "--stop", "--force", "load")
-    assert told["orders_per_s"] > 0
-    assert told["errors"] == 0
+    assert figures["orders_per_s"] > 0
+    assert figures["errors"] == 0
 
 
 def test_a_killed_node_of_each_cluster_is_survived(compose: Compose) -> None:
@@ -105,7 +105,7 @@ STOPPED = (
 
 
 @pytest.mark.parametrize("service", STOPPED)
-def test_a_service_that_is_stopped_under_load_ends_in_time_and_loses_nothing(compose: Compose, service: str) -> None:
+def test_a_service_that_is_stopped_under_load_exits_in_time_and_loses_nothing(compose: Compose, service: str) -> None:
     container = compose.container(service)
     with customers("The Great Gatsby") as ordering:
         compose("stop", service, timeout_s=300)
@@ -117,7 +117,7 @@ def test_a_service_that_is_stopped_under_load_ends_in_time_and_loses_nothing(com
     assert stock("The Great Gatsby") == PLENTY - len(set(ordering.order_ids))
 
 
-def test_a_stopped_orchestrator_has_answered_all_that_it_received(compose: Compose) -> None:
+def test_a_stopped_orchestrator_has_responded_to_every_request(compose: Compose) -> None:
     orchestrator = compose.container("orchestrator")
     # Ignore older log lines: earlier tests killed the orchestrator or made it reject requests.
     began = datetime.now(UTC).isoformat()
@@ -129,11 +129,11 @@ def test_a_stopped_orchestrator_has_answered_all_that_it_received(compose: Compo
         compose("start", "orchestrator")
         ordering.wait_for(2 * CLIENTS)
     assert stopped["State"]["ExitCode"] == 0
-    received, answered = (
+    received, responded = (
         Counter(line["order_id"] for line in logged if line["event"] == event and line["order_id"])
         for event in ("request received", "response sent")
     )
-    assert received == answered
+    assert received == responded
     assert not [line for line in logged if line.get("order_id") and line.get("status", 0) >= 500]
     assert stock("Harry Potter") == PLENTY - len(set(ordering.order_ids))
 

@@ -46,11 +46,11 @@ RULES: dict[str, Callable[[dict[str, Any]], bool]] = {
         it["HostConfig"]["LogConfig"]["Config"]
         == {"max-size": "10m", "max-file": "3", "mode": "non-blocking", "max-buffer-size": "4m"}
     ),
-    "it is started again": lambda it: it["HostConfig"]["RestartPolicy"]["Name"] == "unless-stopped",
+    "it is restarted": lambda it: it["HostConfig"]["RestartPolicy"]["Name"] == "unless-stopped",
     "an init reaps its orphans": lambda it: it["HostConfig"]["Init"] is True,
     "it has 10 s to stop": lambda it: it["Config"]["StopTimeout"] == 10,
     # Docker does not kill a health check that times out, so under load the checks would pile up.
-    "its health is asked, by what ends itself": lambda it: (
+    "its health check has its own timeout": lambda it: (
         it["Config"]["Healthcheck"]["Test"][:4] == ["CMD", "timeout", "--signal=KILL", "8"]
     ),
     "no secret is in its environment": lambda it: (
@@ -70,7 +70,7 @@ def containers(compose: Compose) -> dict[str, dict[str, Any]]:
 
 
 @pytest.mark.parametrize("rule", RULES)
-def test_of_every_container(containers: dict[str, dict[str, Any]], rule: str) -> None:
+def test_every_container_follows_the_rule(containers: dict[str, dict[str, Any]], rule: str) -> None:
     assert [name for name, container in containers.items() if not RULES[rule](container)] == []
 
 
@@ -132,7 +132,7 @@ def test_each_service_has_a_certificate_of_its_own(compose: Compose, containers:
         assert mode.split() == ["600", "bookstore"], service
 
 
-def test_the_authority_is_reached_by_nobody(containers: dict[str, dict[str, Any]]) -> None:
+def test_the_authority_has_no_network_and_does_not_share_its_key(containers: dict[str, dict[str, Any]]) -> None:
     assert list(containers[AUTHORITY]["NetworkSettings"]["Networks"]) == ["none"]
     others = {mount["Name"] for name, it in containers.items() if name != AUTHORITY for mount in it["Mounts"]}
     (key,) = [mount["Name"] for mount in containers[AUTHORITY]["Mounts"] if mount["Destination"] == "/data"]
@@ -156,7 +156,7 @@ REACHED = {
 TRY = 'for at in {}; do timeout 5 bash -c "exec 3<>/dev/tcp/${{at/:/\\/}}" 2>/dev/null && echo $at & done; wait'
 
 
-def test_each_service_reaches_only_whom_its_networks_have(
+def test_each_service_reaches_only_the_services_in_its_networks(
     compose: Compose, containers: dict[str, dict[str, Any]]
 ) -> None:
     names = {f"{service}:{port}": service for service, port in LISTENING.items()}
@@ -165,12 +165,12 @@ def test_each_service_reaches_only_whom_its_networks_have(
         for service, port in LISTENING.items()
         for network in containers[service]["NetworkSettings"]["Networks"].values()
     }
-    for asked in (names, addresses):
+    for targets in (names, addresses):
         reached = {
             service: {
-                asked[at]
-                for at in compose("exec", "-T", service, "bash", "-c", TRY.format(" ".join(asked))).split()
-                if asked[at] != service
+                targets[at]
+                for at in compose("exec", "-T", service, "bash", "-c", TRY.format(" ".join(targets))).split()
+                if targets[at] != service
             }
             for service in LISTENING
         }
@@ -187,14 +187,14 @@ except psycopg.OperationalError as error:
 """
 
 
-def test_postgres_lets_nobody_in_without_the_password(containers: dict[str, dict[str, Any]]) -> None:
+def test_postgres_requires_the_password(containers: dict[str, dict[str, Any]]) -> None:
     for network in containers["postgres"]["NetworkSettings"]["Networks"]:
         for password, refusal in (("", "no password supplied"), ("bookstore", "password authentication failed")):
             command = ("python", "-c", LOG_IN, password)
             assert refusal in docker("run", "--rm", "--network", network, "bookstore-services", *command)
 
 
-def test_payment_and_postgres_cannot_reach_the_world(containers: dict[str, dict[str, Any]]) -> None:
+def test_payment_and_postgres_are_only_in_internal_networks(containers: dict[str, dict[str, Any]]) -> None:
     networks = {
         name
         for service in ("payment-service", "postgres")

@@ -15,7 +15,9 @@ pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 TITLE = "Harry Potter"
 SLOW = 300
 ORDERS = 400
-_BEGINNING = b"POST /checkout HTTP/1.1\r\nHost: shop\r\nContent-Type: application/json\r\nContent-Length: 500\r\n\r\n{"
+_PARTIAL_REQUEST = (
+    b"POST /checkout HTTP/1.1\r\nHost: shop\r\nContent-Type: application/json\r\nContent-Length: 500\r\n\r\n{"
+)
 
 
 async def slow_body() -> int:
@@ -23,7 +25,7 @@ async def slow_body() -> int:
     url = httpx.URL(ORCHESTRATOR_URL)
     reader, writer = await asyncio.open_connection(url.host, url.port)
     try:
-        writer.write(_BEGINNING)
+        writer.write(_PARTIAL_REQUEST)
         return int((await reader.readline()).split()[1])
     finally:
         writer.close()
@@ -40,16 +42,16 @@ async def flood(page_url: str) -> tuple[Counter[int], list[httpx.Response], http
         return Counter(await asyncio.gather(*slow)), await orders, page
 
 
-def test_a_flood_of_orders_and_slow_bodies_is_outlived(compose: Compose) -> None:
+def test_the_shop_survives_a_flood_of_orders_and_slow_bodies(compose: Compose) -> None:
     bookstore("db", "--nodes", DB_NODES, "set", f"stock:{TITLE}", str(PLENTY))
     slow, orders, page = asyncio.run(flood(compose.page_url))
     assert slow == {408: SLOW}
-    told = Counter(answer.status_code for answer in orders)
-    assert told.keys() <= {200, 429, 503}
+    statuses = Counter(response.status_code for response in orders)
+    assert statuses.keys() <= {200, 429, 503}
     # The flood exceeds the concurrency limit per client address. The admitted orders must still be approved.
-    assert told[429] > 0
-    assert {answer.json()["status"] for answer in orders if answer.is_success} == {"Order Approved"}
-    assert all("Retry-After" in answer.headers for answer in orders if not answer.is_success)
+    assert statuses[429] > 0
+    assert {response.json()["status"] for response in orders if response.is_success} == {"Order Approved"}
+    assert all("Retry-After" in response.headers for response in orders if not response.is_success)
     assert page.is_success
     for service in ("orchestrator", "frontend"):
         container = compose.inspect()[service]

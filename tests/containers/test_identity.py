@@ -86,19 +86,21 @@ def networks(compose: Compose) -> dict[str, list[str]]:
     return found
 
 
-def test_a_stranger_on_every_network_is_answered_by_nobody(compose: Compose, networks: dict[str, list[str]]) -> None:
+def test_a_client_without_a_valid_certificate_is_rejected_on_every_network(
+    compose: Compose, networks: dict[str, list[str]]
+) -> None:
     assert compose.operator is not None
     ours = (compose.operator / "ca.pem").read_text()
     tried = set()
     for network, addresses in networks.items():
         command = ("python", "-c", STRANGER, ours, *addresses)
-        told = docker("run", "--rm", "--network", network, "bookstore-services", *command).splitlines()
-        assert told == [f"{address} UNAVAILABLE" for address in addresses for _ in range(3)]
+        output = docker("run", "--rm", "--network", network, "bookstore-services", *command).splitlines()
+        assert output == [f"{address} UNAVAILABLE" for address in addresses for _ in range(3)]
         tried |= set(addresses)
     assert tried == {f"{service}:{port}" for service, port in PORTS.items()}
 
 
-def test_clear_text_is_answered_at_no_published_port(compose: Compose) -> None:
+def test_every_published_grpc_port_rejects_clear_text(compose: Compose) -> None:
     async def call(port: int) -> None:
         channel = Channel(f"127.0.0.1:{port}", CLEAR_TEXT)
         try:
@@ -121,7 +123,7 @@ def _published(compose: Compose) -> Iterator[str]:
 
 
 @pytest.mark.parametrize(
-    ("caller", "callee", "method", "answer"),
+    ("caller", "callee", "method", "code"),
     [
         ("orchestrator", "payment-service", CHECK, "invalid_argument"),
         ("orchestrator", "payment-service", "/bookstore.v1.ParticipantService/Prepare", "permission_denied"),
@@ -136,14 +138,14 @@ def _published(compose: Compose) -> Iterator[str]:
         ("fraud_detection", "suggestions", "/bookstore.v1.VerificationPeer/Notify", "invalid_argument"),
     ],
 )
-def test_a_service_is_let_in_for_its_own_calls_alone(
-    compose: Compose, caller: str, callee: str, method: str, answer: str
+def test_a_service_is_authorised_only_for_its_own_calls(
+    compose: Compose, caller: str, callee: str, method: str, code: str
 ) -> None:
-    told = compose("exec", "-T", caller, "python", "-c", CALL, f"{callee}:{PORTS[callee]}", method)
-    assert told.strip() == answer
+    output = compose("exec", "-T", caller, "python", "-c", CALL, f"{callee}:{PORTS[callee]}", method)
+    assert output.strip() == code
 
 
-def test_the_operator_asks_the_containers_from_the_host(compose: Compose) -> None:
+def test_the_operator_queries_the_containers_from_the_host(compose: Compose) -> None:
     nodes = "127.0.0.1:16071,127.0.0.1:16072,127.0.0.1:16073"
     assert "leads in term" in bookstore("cluster", "--nodes", nodes, "status", "order_queue")
 
@@ -158,7 +160,7 @@ def issuer(compose: Compose, service: str) -> str:
     return x509.load_pem_x509_certificate(shown.encode()).issuer.rfc4514_string()
 
 
-def test_the_next_authority_takes_over_while_orders_go_on(compose: Compose) -> None:
+def test_the_authority_is_rotated_while_customers_order(compose: Compose) -> None:
     authority = compose.container("authority")
     with customers("Moby-Dick") as ordering:
         docker("exec", authority, "python", "-m", "utils.identity", "replace")

@@ -26,14 +26,14 @@ def leader(name: str) -> str:
 
 @pytest.mark.parametrize("name", FIRST_PORTS)
 def test_status_shows_every_node_and_its_leader(compose: Compose, name: str) -> None:
-    told = cluster(name, "status")
-    assert [node for node in CLUSTERS[name] if node in told] == list(CLUSTERS[name])
-    assert "does not answer" not in told
+    output = cluster(name, "status")
+    assert [node for node in CLUSTERS[name] if node in output] == list(CLUSTERS[name])
+    assert "does not answer" not in output
     assert leader(name) in CLUSTERS[name]
 
 
 @pytest.mark.parametrize("name", FIRST_PORTS)
-def test_leadership_is_handed_to_whom_the_operator_names(compose: Compose, name: str) -> None:
+def test_leadership_is_transferred_to_the_named_node(compose: Compose, name: str) -> None:
     follower = next(node for node in CLUSTERS[name] if node != leader(name))
     assert f"{follower} leads now" in cluster(name, "transfer", follower)
     assert leader(name) == follower
@@ -84,7 +84,7 @@ def test_a_rolling_upgrade_fails_no_order(compose: Compose) -> None:
     assert {service for service in before if before[service] == after[service]} == {"chaos"}
 
 
-def test_an_upgrade_of_what_does_not_run_touches_nothing(compose: Compose) -> None:
+def test_an_upgrade_of_an_unknown_service_changes_nothing(compose: Compose) -> None:
     before = running(compose)
     refused = compose.upgrade("db-node1", "db-node9")
     assert (refused.returncode, refused.stderr) == (1, 'No part of the bookstore that runs is "db-node9".\n')

@@ -41,7 +41,7 @@ def test_an_order_is_approved_through_the_page(compose: Compose, browser: Browse
 
 
 @needs_chromium
-def test_a_rejection_tells_its_reason_on_the_page(compose: Compose, browser: Browser) -> None:
+def test_the_page_shows_the_reason_for_a_rejection(compose: Compose, browser: Browser) -> None:
     page = open_shop(browser, compose, {"Book A": 1})
     page.get_by_label("Card number").fill("4111111111111112")
     order(page)
@@ -52,16 +52,16 @@ def test_a_rejection_tells_its_reason_on_the_page(compose: Compose, browser: Bro
 
 @pytest.mark.parametrize("path", ["/", "/js/main.js", "/style.css", "/nowhere"])
 def test_nginx_sends_the_same_security_headers_as_the_local_server(compose: Compose, path: str) -> None:
-    answer = httpx.get(compose.page_url + path, timeout=10, trust_env=False)
-    assert answer.status_code == (404 if path == "/nowhere" else 200)
+    response = httpx.get(compose.page_url + path, timeout=10, trust_env=False)
+    assert response.status_code == (404 if path == "/nowhere" else 200)
     expected = security_headers(talks_to("127.0.0.1:8080", 8081))
-    assert {name: answer.headers.get(name) for name in expected} == expected
+    assert {name: response.headers.get(name) for name in expected} == expected
 
 
 @pytest.mark.parametrize("host", ["shop.example:8080", "Shop", "[::1]:8080", "*", "shop;script-src", "shop'quoted'"])
 def test_nginx_lets_the_page_call_the_same_orchestrator_as_the_local_server(compose: Compose, host: str) -> None:
-    told = on_the_wire(compose, f"GET / HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n".encode())
-    assert f"connect-src {talks_to(host, 8081)};".encode() in told
+    received = on_the_wire(compose, f"GET / HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n".encode())
+    assert f"connect-src {talks_to(host, 8081)};".encode() in received
 
 
 FLOOD = 2_000
@@ -91,27 +91,27 @@ def test_nginx_refuses_what_no_browser_sends(compose: Compose, request_: bytes, 
     assert on_the_wire(compose, request_).startswith(f"HTTP/1.1 {status} ".encode())
 
 
-def test_a_client_that_never_ends_its_headers_is_left(compose: Compose) -> None:
+def test_a_client_that_never_completes_its_headers_is_disconnected(compose: Compose) -> None:
     # If nginx does not close the connection, the socket times out and the test fails.
     assert on_the_wire(compose, b"GET / HTTP/1.1\r\nHost: shop\r\nX: y") == b""
 
 
-def test_a_flood_is_told_to_come_back_and_then_it_is_served(compose: Compose) -> None:
+def test_a_flood_is_rate_limited_and_the_page_recovers(compose: Compose) -> None:
     one = b"GET /config.json HTTP/1.1\r\nHost: shop\r\n"
-    told = on_the_wire(compose, (one + b"\r\n") * FLOOD + one + b"Connection: close\r\n\r\n")
-    _, _, refused = told.partition(b"HTTP/1.1 429 ")
+    received = on_the_wire(compose, (one + b"\r\n") * FLOOD + one + b"Connection: close\r\n\r\n")
+    _, _, refused = received.partition(b"HTTP/1.1 429 ")
     assert b"\r\nRetry-After: 1\r\n" in refused
     assert b'{"error":{"code":"too_many_requests"' in refused
-    eventually(lambda: _is_open(compose), "the page is back")
+    eventually(lambda: _is_open(compose), "the page recovers")
 
 
-def test_a_page_that_stops_ends_what_it_has_begun(compose: Compose) -> None:
+def test_nginx_completes_requests_in_flight_when_it_stops(compose: Compose) -> None:
     container = compose.inspect()["frontend"]
     (network,) = container["NetworkSettings"]["Networks"].values()
     # Bypass the published port, where Docker's proxy accepts connections instead of nginx.
     address = (network["IPAddress"], 80)
 
-    def takes_nobody() -> bool:
+    def refuses_connections() -> bool:
         try:
             socket.create_connection(address, timeout=1).close()
         except OSError:
@@ -129,19 +129,19 @@ def test_a_page_that_stops_ends_what_it_has_begun(compose: Compose) -> None:
         assert httpx.get(f"http://{address[0]}/healthz", timeout=10, trust_env=False).is_success
         stopping = threads.submit(compose, "stop", "frontend")
         try:
-            eventually(takes_nobody, "the page takes no more visitors")
+            eventually(refuses_connections, "nginx refuses new connections")
             late.sendall(b"\r\n")
-            told = late.makefile("rb").read()
+            received = late.makefile("rb").read()
             # The idle connection must not block the shutdown.
             stopping.result()
             (stopped,) = json.loads(docker("inspect", container["Id"]))
         finally:
             compose("start", "frontend")
-    assert told.startswith(b"HTTP/1.1 200 ")
-    assert told.endswith((PAGE / "style.css").read_bytes())
+    assert received.startswith(b"HTTP/1.1 200 ")
+    assert received.endswith((PAGE / "style.css").read_bytes())
     # Exit code 137 would mean that Docker sent SIGKILL after the 10 s grace period.
     assert stopped["State"]["ExitCode"] == 0
-    eventually(lambda: _is_open(compose), "the page is back")
+    eventually(lambda: _is_open(compose), "the page recovers")
 
 
 def _is_open(compose: Compose) -> bool:

@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 PLACES_OF_AN_ORDER = (
     "the log of orchestrator", "the log of payment-service", "the log of order_queue_", "the log of order_executor_",
     "/data of order_queue_1", "/data of order_executor_1", "/data of db-node1", "/data of payment-service",
-    "/data of postgres", "table public.order_records", "the answer to an order",
+    "/data of postgres", "table public.order_records", "the response to an order",
 )  # fmt: skip
 # Requests that carry a card number in the URL. All are rejected, and the number must not be logged.
 PATHS = ("/v2/orders/{}", "/{}", "/books/search?limit=x&q={}", "/checkout?card={}")
@@ -28,12 +28,12 @@ PATHS = ("/v2/orders/{}", "/{}", "/books/search?limit=x&q={}", "/checkout?card={
 def kept_by(compose: Compose) -> Iterator[tuple[str, bytes]]:
     """Yields each container's log, and its /data directory as a tar archive."""
     for service, container in compose.inspect().items():
-        yield f"the log of {service}", _told("logs", container["Id"])
+        yield f"the log of {service}", _docker_output("logs", container["Id"])
         if "/data" in {mount["Destination"] for mount in container["Mounts"]}:
-            yield f"/data of {service}", _told("cp", f"{container['Id']}:/data", "-")
+            yield f"/data of {service}", _docker_output("cp", f"{container['Id']}:/data", "-")
 
 
-def _told(*arguments: str) -> bytes:
+def _docker_output(*arguments: str) -> bytes:
     """Runs a Docker command and returns stdout and stderr combined."""
     command = ["docker", *arguments]
     outcome = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=300, check=False)
@@ -61,7 +61,7 @@ def order_in_every_way(shop: Shopper) -> str:
     return order_id
 
 
-def ask_for_cards(shop: Shopper, page_url: str) -> None:
+def send_cards_in_urls(shop: Shopper, page_url: str) -> None:
     for path in PATHS:
         assert shop.send("a path", "GET", path.format(shop.card("card in a path")["number"])).is_client_error
     assert shop.send("a page", "GET", f"{page_url}/js/{shop.card('card in the page')['number']}").status_code == 404
@@ -72,8 +72,8 @@ def test_no_card_is_left_in_any_container(compose: Compose) -> None:
     bookstore("db", "--nodes", DB_NODES, "set", "stock:Book A", "100")
     with Shopper(ORCHESTRATOR_URL) as shop:
         order_id = Mark("order id", order_in_every_way(shop))
-        ask_for_cards(shop, compose.page_url)
-    places = [*kept_by(compose), *tables_of(Containers(compose).database_url), *shop.answers]
+        send_cards_in_urls(shop, compose.page_url)
+    places = [*kept_by(compose), *tables_of(Containers(compose).database_url), *shop.responses]
     for expected in PLACES_OF_AN_ORDER:
         seen = (search(data, [order_id], where) for where, data in places if expected in where)
         assert any(map(list, seen)), f"an approved order has left no trace in {expected}: was it searched?"

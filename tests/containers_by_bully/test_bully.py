@@ -24,7 +24,7 @@ SETTINGS = ROOT / "docker/bully.env"
 @pytest.fixture(scope="module")
 def compose() -> Iterator[Compose]:
     if not docker_is_there():
-        skip_without("docker", "no Docker engine answers here")
+        skip_without("docker", "no Docker engine is available")
     with Compose("--env-file", str(SETTINGS)) as compose:
         yield compose
 
@@ -54,7 +54,7 @@ def test_the_highest_of_four_leads(compose: Compose) -> None:
     assert checkout("Book A")["status"] == "Order Approved"
 
 
-def test_the_next_leads_while_the_highest_is_away(compose: Compose) -> None:
+def test_the_next_highest_leads_while_the_highest_is_down(compose: Compose) -> None:
     compose("kill", "order_executor_4")
     eventually(lambda: leader() == "order_executor_3", "the next leads", TIMEOUT_S)
     assert checkout("Book A")["status"] == "Order Approved"

@@ -21,7 +21,7 @@ METRICS = r'exec 3<>/dev/tcp/127.0.0.1/2381; printf "GET /metrics HTTP/1.0\r\n\r
 @pytest.fixture(scope="module")
 def compose() -> Iterator[Compose]:
     if not docker_is_there():
-        skip_without("docker", "no Docker engine answers here")
+        skip_without("docker", "no Docker engine is available")
     # The chaos container keeps the small volumes mounted while the other containers restart.
     with Compose("--file", "docker/etcd.yaml", "--profile", "chaos") as compose:
         yield compose
@@ -40,7 +40,7 @@ def leader_of_executors() -> str:
     return leader
 
 
-def test_orders_go_on_without_the_leaders_of_etcd_and_of_the_executors(compose: Compose) -> None:
+def test_orders_continue_without_the_leaders_of_etcd_and_of_the_executors(compose: Compose) -> None:
     with customers(TITLE) as ordering:
         killed = leader_of_etcd(compose), leader_of_executors()
         compose("kill", *killed)
@@ -49,7 +49,7 @@ def test_orders_go_on_without_the_leaders_of_etcd_and_of_the_executors(compose: 
     assert stock(TITLE) == PLENTY - len(set(ordering.order_ids))
 
 
-def test_an_upgrade_without_the_file_of_etcd_touches_nothing(compose: Compose) -> None:
+def test_an_upgrade_without_the_etcd_compose_file_changes_nothing(compose: Compose) -> None:
     before = {service: container["Id"] for service, container in compose.inspect().items()}
     refused = compose.upgrade()
     assert refused.returncode == 1

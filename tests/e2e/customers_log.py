@@ -12,7 +12,7 @@ from tests.support.shop import captures, stock
 from tests.support.waiting import eventually
 
 TITLES = ("Harry Potter", "The Great Gatsby", "To Kill a Mockingbird", "Pride and Prejudice")
-END_TIMEOUT_S = 60
+COMPLETION_TIMEOUT_S = 60
 
 
 class CustomersLog:
@@ -43,7 +43,7 @@ class CustomersLog:
 
     def check(self, http: httpx.Client) -> None:
         """Waits for all orders, then asserts that each was approved, took one copy, and that only they were charged."""
-        eventually(lambda: not self.pending(http), "every accepted order ends", END_TIMEOUT_S)
+        eventually(lambda: not self.pending(http), "every accepted order completes", COMPLETION_TIMEOUT_S)
         assert {_state(http, order_id)["status"] for order_id in self.titles} == {"Order Approved"}
         stock_now = stock(self._system)
         for title in TITLES:
@@ -55,15 +55,15 @@ class CustomersLog:
 def _accepted(http: httpx.Client, title: str) -> str:
     """Returns the id of the accepted order. Retries after 503 and 504 with the same idempotency key."""
     body, headers = order_body((title, 1)), {"Idempotency-Key": str(uuid.uuid4())}
-    answers: list[httpx.Response] = []
+    responses: list[httpx.Response] = []
 
     def is_accepted() -> bool:
-        answers.append(http.post("/v2/checkout", json=body, headers=headers))
-        assert answers[-1].status_code in (200, 503, 504), answers[-1].text
-        return answers[-1].status_code == 200
+        responses.append(http.post("/v2/checkout", json=body, headers=headers))
+        assert responses[-1].status_code in (200, 503, 504), responses[-1].text
+        return responses[-1].status_code == 200
 
-    eventually(is_accepted, "the order is accepted", END_TIMEOUT_S)
-    order_id: str = answers[-1].json()["orderId"]
+    eventually(is_accepted, "the order is accepted", COMPLETION_TIMEOUT_S)
+    order_id: str = responses[-1].json()["orderId"]
     return order_id
 
 

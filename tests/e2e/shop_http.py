@@ -25,8 +25,8 @@ def shop_http(system: RunningSystem) -> Iterator[httpx.Client]:
     accepted = set()
 
     def check(response: httpx.Response) -> None:
-        if (answer := checked(response)) is not None:
-            accepted.add(answer["orderId"])
+        if (body := checked(response)) is not None:
+            accepted.add(body["orderId"])
 
     client = httpx.Client(base_url=system.orchestrator_url, timeout=TIMEOUT_S, trust_env=False)
     with client as http:
@@ -43,7 +43,7 @@ def exported(http: httpx.Client, order_id: str) -> list[LoggedEvent]:
         response = http.get(f"/v2/orders/{order_id}/clock", params={"format": "shiviz"})
         return response if response.status_code == 200 else None
 
-    return parse(eventually(export, f"the clock of order {order_id} can be had").text)
+    return parse(eventually(export, f"the clock of order {order_id} is available").text)
 
 
 def checked(response: httpx.Response) -> dict[str, Any] | None:
@@ -51,21 +51,21 @@ def checked(response: httpx.Response) -> dict[str, Any] | None:
     response.read()
     if response.headers.get("Content-Type") != "application/json":
         return None
-    answer: dict[str, Any] = response.json()
-    if not {"clock", "suggestedBooks"} <= answer.keys():
+    body: dict[str, Any] = response.json()
+    if not {"clock", "suggestedBooks"} <= body.keys():
         return None
-    assert_every_event_is_counted(answer)
-    return answer
+    assert_every_event_is_counted(body)
+    return body
 
 
-def assert_every_event_is_counted(answer: dict[str, Any]) -> None:
+def assert_every_event_is_counted(body: dict[str, Any]) -> None:
     """The order's clock must count each event once. Event F may be missing if no books were suggested."""
-    clock = answer["clock"]
+    clock = body["clock"]
     counted = {service: clock.get(service, 0) for service in SERVICES}
     expected = {service: len(events_of(service)) for service in SERVICES}
-    if not answer["suggestedBooks"]:
+    if not body["suggestedBooks"]:
         expected[SUGGESTIONS] = min(counted[SUGGESTIONS], expected[SUGGESTIONS])
-    assert counted == expected, f"order {answer['orderId']} has the clock {clock}"
+    assert counted == expected, f"order {body['orderId']} has the clock {clock}"
 
 
 def assert_each_happened_before_the_next(exported: list[LoggedEvent]) -> None:

@@ -24,22 +24,22 @@ def stock_of(http: httpx.Client, title: str) -> int:
     return stock
 
 
-def test_order_is_approved_and_everybody_agrees_on_it(system: RunningSystem, http: httpx.Client) -> None:
+def test_order_is_approved_and_stock_payment_and_record_agree(system: RunningSystem, http: httpx.Client) -> None:
     before = stock_of(http, "Book B")
     response = http.post("/checkout", json=order_body(("Book B", 2), shippingMethod="Express"))
     assert response.status_code == 200
-    answer = response.json()
-    assert answer["status"] == "Order Approved"
-    assert answer["confirmationCode"]
+    result = response.json()
+    assert result["status"] == "Order Approved"
+    assert result["confirmationCode"]
     assert stock_of(http, "Book B") == before - 2
     price = next(book["priceCents"] for book in http.get("/books").json()["books"] if book["title"] == "Book B")
-    assert captures(system)[answer["orderId"]] == 2 * price + 499
+    assert captures(system)[result["orderId"]] == 2 * price + 499
 
     def recorded() -> bool:
         with psycopg.connect(database_url(system.data_directory, system.state.process(POSTGRES).port)) as connection:
             try:
                 row = connection.execute(
-                    "SELECT state, amount_cents FROM order_records WHERE order_id = %s", (answer["orderId"],)
+                    "SELECT state, amount_cents FROM order_records WHERE order_id = %s", (result["orderId"],)
                 ).fetchone()
             except psycopg.errors.UndefinedTable:
                 return False  # the table is created with the first record
@@ -52,15 +52,15 @@ def test_books_are_suggested_with_an_order(http: httpx.Client) -> None:
     """Suggestions have a short timeout, so on a busy machine the first orders may have none."""
     suggested: list[dict[str, str]] = []
 
-    def came() -> bool:
+    def has_suggestions() -> bool:
         suggested.extend(http.post("/checkout", json=order_body(("Book B", 1))).json()["suggestedBooks"])
         return bool(suggested)
 
-    eventually(came, "books are suggested")
+    eventually(has_suggestions, "books are suggested")
     assert all({"bookId", "title", "author"} <= book.keys() for book in suggested)
 
 
-def test_best_known_page_posts_text_and_its_own_name_for_the_terms(http: httpx.Client) -> None:
+def test_checkout_accepts_text_plain_and_the_terms_accepted_alias(http: httpx.Client) -> None:
     body = order_body(("Book A", 1), ("Book B", 2))
     body["termsAccepted"] = body.pop("termsAndConditionsAccepted")
     response = http.post(
@@ -88,18 +88,18 @@ def test_best_known_page_posts_text_and_its_own_name_for_the_terms(http: httpx.C
 )
 def test_verification_rejects_with_its_reason(http: httpx.Client, changes: dict[str, Any], code: str) -> None:
     body = order_body(("Book A", 1), **changes)
-    answer = http.post("/checkout", json=body)
-    assert answer.status_code == 200, answer.text
-    assert answer.json()["status"] == "Order Rejected"
-    assert answer.json()["suggestedBooks"] == []
-    codes = [reason["code"] for reason in answer.json()["reasons"]]
+    response = http.post("/checkout", json=body)
+    assert response.status_code == 200, response.text
+    assert response.json()["status"] == "Order Rejected"
+    assert response.json()["suggestedBooks"] == []
+    codes = [reason["code"] for reason in response.json()["reasons"]]
     assert any(code in found for found in codes), codes
     refused = http.post("/v2/checkout", json=body)
     assert refused.status_code == 400
     assert refused.json()["error"]["code"] == "order_rejected"
 
 
-def test_every_reason_is_told_not_only_the_first(http: httpx.Client) -> None:
+def test_a_rejection_lists_every_reason(http: httpx.Client) -> None:
     body = order_body(("Book A", 1), user={"name": "", "contact": ""}, termsAndConditionsAccepted=False)
     codes = {reason["code"] for reason in http.post("/checkout", json=body).json()["reasons"]}
     assert {"name_missing", "contact_missing", "terms_not_accepted"} <= codes
@@ -107,22 +107,22 @@ def test_every_reason_is_told_not_only_the_first(http: httpx.Client) -> None:
 
 def test_order_beyond_the_stock_is_rejected_and_takes_nothing(system: RunningSystem, http: httpx.Client) -> None:
     before = stock_of(http, "Book E")
-    answer = http.post("/checkout", json=order_body(("Book E", before + 1), ("Book D", 1))).json()
-    assert answer["status"] == "Order Rejected"
-    assert [reason["code"] for reason in answer["reasons"]] == ["out_of_stock"]
+    result = http.post("/checkout", json=order_body(("Book E", before + 1), ("Book D", 1))).json()
+    assert result["status"] == "Order Rejected"
+    assert [reason["code"] for reason in result["reasons"]] == ["out_of_stock"]
     assert stock_of(http, "Book E") == before
-    assert answer["orderId"] not in captures(system)
+    assert result["orderId"] not in captures(system)
 
 
-def test_asynchronous_order_is_known_from_the_moment_it_was_given_out(http: httpx.Client) -> None:
+def test_asynchronous_order_can_be_queried_as_soon_as_it_is_accepted(http: httpx.Client) -> None:
     accepted = http.post("/v2/checkout", json=order_body(("1984", 1)), headers={"Prefer": "respond-async"})
     assert accepted.status_code == 202
     assert accepted.json()["status"] == "PENDING"
     location = accepted.headers["Location"]
 
-    def ended() -> bool:
+    def is_approved() -> bool:
         response = http.get(location)
         assert response.status_code == 200
         return bool(response.json()["status"] == "Order Approved")
 
-    eventually(ended, "the order is approved")
+    eventually(is_approved, "the order is approved")

@@ -23,15 +23,15 @@ ORDERS = 40
 
 @contextmanager
 def running(directory: Path, **settings: str) -> Iterator[tuple[RunningSystem, httpx.Client]]:
-    luck = {"PAYMENT_CARD_SUCCESS_RATE": "1"}
+    payments = {"PAYMENT_CARD_SUCCESS_RATE": "1"}
     with (
-        RunningSystem(directory, {**luck, **settings}) as system,
+        RunningSystem(directory, {**payments, **settings}) as system,
         shop_http(system) as http,
     ):
         yield system, http
 
 
-def test_every_order_has_a_leader_of_its_own(tmp_path: Path) -> None:
+def test_leadership_rotates_after_every_order(tmp_path: Path) -> None:
     with running(tmp_path, LEADERSHIP_ROTATION="every:1") as (system, http):
         log, (_, epoch) = CustomersLog(system), executor_leader(system)
         log.order(http, ORDERS)
@@ -55,7 +55,7 @@ def test_bully_the_highest_leads_is_killed_and_leads_again(tmp_path: Path) -> No
             os.kill(payment, signal.SIGCONT)
         log.check(http)
         os.kill(pid, signal.SIGKILL)
-        eventually(lambda: executor_leader(system)[0] == highest, "it takes over again when it is back")
+        eventually(lambda: executor_leader(system)[0] == highest, "the highest leads again after its restart")
         log.order(http, 4)
         log.check(http)
         assert executor_leader(system)[1] >= epoch + 2

@@ -70,14 +70,14 @@ def system(tmp_path_factory: pytest.TempPathFactory, etcd: EtcdMembers) -> Itera
     assert not list(directory.glob("*/raft")), "no log is on a node's own disk"
 
 
-def test_an_order_is_approved_and_one_for_more_than_there_is_is_rejected(http: httpx.Client) -> None:
+def test_the_last_copy_is_sold_and_the_next_order_is_rejected(http: httpx.Client) -> None:
     statuses = [http.post("/checkout", json=order_body(("Book F", 1))).json()["status"] for _ in range(2)]
     assert statuses == ["Order Approved", "Order Rejected"]
     left = http.get("/api/database/stock/Book F").json()
     assert (left["stock"], left["version"]) == (0, 2)
 
 
-def test_every_order_ends_though_the_executors_leader_and_etcd_s_are_killed(
+def test_every_order_completes_though_the_executor_and_etcd_leaders_are_killed(
     system: RunningSystem, etcd: EtcdMembers
 ) -> None:
     log, (leader, epoch) = CustomersLog(system), executor_leader(system)

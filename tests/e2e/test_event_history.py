@@ -27,11 +27,11 @@ HOSTS = {
 def trace(http: httpx.Client, order_id: str) -> dict[str, Any]:
     response = http.get(f"/v2/orders/{order_id}/trace")
     assert response.status_code == 200, response.text
-    told: dict[str, Any] = response.json()
-    return told
+    history: dict[str, Any] = response.json()
+    return history
 
 
-def has_ended(http: httpx.Client, order_id: str) -> bool:
+def is_completed(http: httpx.Client, order_id: str) -> bool:
     return bool(trace(http, order_id)["status"] != "PENDING")
 
 
@@ -77,55 +77,55 @@ def transaction(attempt: str, vote_of_payment: str, decided: str, end: str) -> t
     )
 
 
-def decided_attempt(told: dict[str, Any]) -> str:
-    attempt = told["decision"]["attempt"]
+def decided_attempt(history: dict[str, Any]) -> str:
+    attempt = history["decision"]["attempt"]
     return f"{attempt['epoch']}.{attempt['number']}"
 
 
-def test_an_approved_order_tells_its_way_through_every_service(http: httpx.Client) -> None:
-    answers: list[dict[str, Any]] = []
+def test_the_history_of_an_approved_order_covers_every_service(http: httpx.Client) -> None:
+    responses: list[dict[str, Any]] = []
 
-    def is_suggested_to() -> bool:
-        answers.append(http.post("/checkout", json=order_body(("Harry Potter", 1))).json())
-        return "suggestions" in answers[-1]["clock"]
+    def has_suggestions() -> bool:
+        responses.append(http.post("/checkout", json=order_body(("Harry Potter", 1))).json())
+        return "suggestions" in responses[-1]["clock"]
 
-    eventually(is_suggested_to, "an order passes all services")
-    order_id = answers[-1]["orderId"]
-    events, told = exported(http, order_id), trace(http, order_id)
+    eventually(has_suggestions, "an order passes all services")
+    order_id = responses[-1]["orderId"]
+    events, history = exported(http, order_id), trace(http, order_id)
     assert {event.host for event in events} == HOSTS
-    attempt = decided_attempt(told)
+    attempt = decided_attempt(history)
     assert_in_causal_order(
         events, *acceptance(events), *transaction(attempt, "prepared", "commit decided", "committed")
     )
-    assert told["confirmationCode"] == http.get(f"/v2/orders/{order_id}").json()["confirmationCode"]
-    assert told["deliveries"] == {"database": "committed", "payment": "committed"}
-    assert told["attempts"][-1]["votes"] == {"database": "commit", "payment": "commit"}
+    assert history["confirmationCode"] == http.get(f"/v2/orders/{order_id}").json()["confirmationCode"]
+    assert history["deliveries"] == {"database": "committed", "payment": "committed"}
+    assert history["attempts"][-1]["votes"] == {"database": "commit", "payment": "commit"}
     clocks = http.get(f"/v2/orders/{order_id}/clock").json()["events"]
     assert [each["clock"] for each in clocks] == [event.clock for event in events]
 
 
-def test_a_declined_order_tells_who_voted_against_it(http: httpx.Client) -> None:
+def test_the_history_of_a_declined_order_shows_who_voted_to_abort(http: httpx.Client) -> None:
     order_id = http.post("/checkout", json=bank_transfer_body(("Harry Potter", 1))).json()["orderId"]
-    told = trace(http, order_id)
-    assert told["attempts"][-1]["votes"] == {"database": "commit", "payment": "abort"}
-    assert [reason["code"] for reason in told["reasons"]] == ["payment_declined"]
-    ending = transaction(decided_attempt(told), "declined", "reject decided", "aborted")
+    history = trace(http, order_id)
+    assert history["attempts"][-1]["votes"] == {"database": "commit", "payment": "abort"}
+    assert [reason["code"] for reason in history["reasons"]] == ["payment_declined"]
+    ending = transaction(decided_attempt(history), "declined", "reject decided", "aborted")
     events = exported(http, order_id)
     assert_in_causal_order(events, *acceptance(events), *ending)
 
 
-def test_an_order_that_verification_rejects_tells_how_far_it_came(http: httpx.Client) -> None:
+def test_the_history_of_a_rejected_order_stops_at_the_failed_verification(http: httpx.Client) -> None:
     body = order_body(("Harry Potter", 1))
     body["creditCard"]["expirationDate"] = "01/20"
     order_id = http.post("/checkout", json=body).json()["orderId"]
-    told = trace(http, order_id)
-    assert (told["status"], told["pending"], told["attempts"]) == ("Order Rejected", [], [])
+    history = trace(http, order_id)
+    assert (history["status"], history["pending"], history["attempts"]) == ("Order Rejected", [], [])
     events = exported(http, order_id)
     assert_in_causal_order(events, *FIRST_STEPS[:4], [("order_queue", "rejection recorded")])
     assert {event.text[0] for event in events if event.host == "transaction_verification"} == {"A", "B"}
 
 
-def test_an_order_whose_executor_leader_is_killed_tells_of_both_leaders(
+def test_the_history_shows_both_attempts_after_the_executor_leader_is_killed(
     system: RunningSystem, http: httpx.Client
 ) -> None:
     payment = system.pid(PAYMENT)
@@ -138,31 +138,31 @@ def test_an_order_whose_executor_leader_is_killed_tells_of_both_leaders(
             return any(each["votes"] == {"database": "commit"} for each in trace(http, order_id)["attempts"])
 
         eventually(is_half_prepared, "the database votes")
-        under_way = trace(http, order_id)
-        assert [part["part"] for part in under_way["missing"]] == ["payment"]
-        assert under_way["queue"]["claim"]["executor"] == leader(system, "order_executor")
-        [first] = under_way["attempts"]
+        in_flight = trace(http, order_id)
+        assert [part["part"] for part in in_flight["missing"]] == ["payment"]
+        assert in_flight["queue"]["claim"]["executor"] == leader(system, "order_executor")
+        [first] = in_flight["attempts"]
         assert first["state"] == "under way"
         assert http.get(f"/v2/orders/{order_id}/clock", params={"format": "shiviz"}).status_code == 503
         os.kill(system.pid(leader(system, "order_executor")), signal.SIGKILL)
     finally:
         os.kill(payment, signal.SIGCONT)
-    eventually(lambda: has_ended(http, order_id), "the next leader ends the order")
-    told, events = trace(http, order_id), exported(http, order_id)
-    assert told["status"] == "Order Approved"
-    assert told["decision"]["attempt"]["epoch"] > first["epoch"]
-    given_up = f"{first['epoch']}.{first['number']}"
-    assert [each["state"] for each in told["attempts"]][:1] == ["given up"]
-    assert f"the beginning of attempt {given_up}: only its leader knew of it" in told["unrecorded"]
-    ending = transaction(decided_attempt(told), "prepared", "commit decided", "committed")
+    eventually(lambda: is_completed(http, order_id), "the next leader completes the order")
+    history, events = trace(http, order_id), exported(http, order_id)
+    assert history["status"] == "Order Approved"
+    assert history["decision"]["attempt"]["epoch"] > first["epoch"]
+    abandoned = f"{first['epoch']}.{first['number']}"
+    assert [each["state"] for each in history["attempts"]][:1] == ["given up"]
+    assert f"the beginning of attempt {abandoned}: only its leader knew of it" in history["unrecorded"]
+    ending = transaction(decided_attempt(history), "prepared", "commit decided", "committed")
     assert_in_causal_order(events, *acceptance(events), *ending)
-    first_vote = [("database", f"prepared (attempt {given_up})")]
-    second_vote = [("database", f"prepared (attempt {decided_attempt(told)})")]
+    first_vote = [("database", f"prepared (attempt {abandoned})")]
+    second_vote = [("database", f"prepared (attempt {decided_attempt(history)})")]
     assert_in_causal_order(events, acceptance(events)[-1], first_vote, second_vote, *ending[2:])
     assert {event.host for event in events} >= HOSTS - {"suggestions"}
 
 
-def test_an_unknown_order_has_no_story(http: httpx.Client) -> None:
+def test_an_unknown_order_has_no_history(http: httpx.Client) -> None:
     for kind in ("trace", "clock"):
         response = http.get(f"/v2/orders/{'f' * 32}/{kind}")
         assert (response.status_code, response.json()["error"]["code"]) == (404, "order_not_found")

@@ -40,9 +40,9 @@ def test_an_order_is_approved_while_two_nodes_of_each_cluster_are_dead(five: Run
             def approved() -> bool:
                 nonlocal order_id
                 # During the elections an order may get a 503 response or stay pending.
-                answer = http.post("/checkout", json=order_body(("1984", 1))).json()
-                order_id = answer.get("orderId", "")
-                return bool(answer.get("status") == "Order Approved")
+                body = http.post("/checkout", json=order_body(("1984", 1))).json()
+                order_id = body.get("orderId", "")
+                return bool(body.get("status") == "Order Approved")
 
             eventually(approved, "an order is approved", 60)
         assert order_id in captures(five)

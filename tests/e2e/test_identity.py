@@ -71,9 +71,9 @@ def callees(system: RunningSystem) -> dict[Identity, str]:
 
 def test_an_order_is_approved_and_charged(system: RunningSystem, http: httpx.Client) -> None:
     before = stock(system)["Book A"]
-    answer = http.post("/checkout", json=order_body(("Book A", 1))).json()
-    assert answer["status"] == "Order Approved"
-    assert answer["orderId"] in captures(system)
+    body = http.post("/checkout", json=order_body(("Book A", 1))).json()
+    assert body["status"] == "Order Approved"
+    assert body["orderId"] in captures(system)
     assert stock(system)["Book A"] == before - 1
     assert http.get("/readyz").status_code == 200
 
@@ -86,14 +86,14 @@ def test_each_service_may_call_what_the_table_names_and_nothing_else(
     credentials = identities.of(name)
     caller = Identity.from_uri(f"spiffe://bookstore/{name}")
 
-    async def answers() -> dict[tuple[str, str], bool]:
+    async def admissions() -> dict[tuple[str, str], bool]:
         """Returns whether each call was authorised, by process and method."""
         found: dict[tuple[str, str], bool] = {}
         for callee, address in callees.items():
             channel = Channel(address, credentials)
-            asked = [method for method in METHODS if method not in STREAMS and method != WATCH]
-            admitted = await asyncio.gather(*(is_admitted(channel, method) for method in asked))
-            found |= {(callee.node_id, method): let_in for method, let_in in zip(asked, admitted, strict=True)}
+            unary = [method for method in METHODS if method not in STREAMS and method != WATCH]
+            admitted = await asyncio.gather(*(is_admitted(channel, method) for method in unary))
+            found |= {(callee.node_id, method): allowed for method, allowed in zip(unary, admitted, strict=True)}
             await channel.close()
         return found
 
@@ -103,7 +103,7 @@ def test_each_service_may_call_what_the_table_names_and_nothing_else(
         if method not in STREAMS and method != WATCH
     }
     assert len(expected) > 400
-    assert runtime().run(answers()) == expected
+    assert runtime().run(admissions()) == expected
 
 
 async def is_admitted(channel: Channel, method: str) -> bool:
@@ -113,7 +113,7 @@ async def is_admitted(channel: Channel, method: str) -> bool:
         return True
     except PermissionDenied:
         return False
-    raise AssertionError(f"{method} was answered")
+    raise AssertionError(f"{method} accepted a malformed request")
 
 
 @pytest.mark.parametrize("service", SERVICES)
@@ -131,17 +131,17 @@ def test_only_nodes_of_the_same_cluster_open_a_raft_stream(
 
     for callee, address in callees.items():
         if callee.service in ("order_queue", "order_executor", "db_node"):
-            let_in = callee.service == service
-            expected = grpc.StatusCode.INVALID_ARGUMENT if let_in else grpc.StatusCode.PERMISSION_DENIED
+            allowed = callee.service == service
+            expected = grpc.StatusCode.INVALID_ARGUMENT if allowed else grpc.StatusCode.PERMISSION_DENIED
             assert runtime().run(refusal(address)) is expected, callee
 
 
-def test_nothing_answers_without_a_certificate_of_this_system(
+def test_every_service_requires_a_certificate_from_the_systems_authority(
     callees: dict[Identity, str], identities: Identities, tmp_path: Path
 ) -> None:
     stranger = Identities(tmp_path).of(OPERATOR)
-    believing = tmp_path / "operator/ca.pem"
-    believing.write_bytes((identities.files_of(OPERATOR) / "ca.pem").read_bytes())
+    trusted_ca = tmp_path / "operator/ca.pem"
+    trusted_ca.write_bytes((identities.files_of(OPERATOR) / "ca.pem").read_bytes())
 
     async def call(address: str, credentials: Credentials) -> None:
         channel = Channel(address, credentials)
@@ -151,7 +151,7 @@ def test_nothing_answers_without_a_certificate_of_this_system(
             await channel.close()
 
     async def call_without(address: str) -> None:
-        without = grpc.ssl_channel_credentials(believing.read_bytes())
+        without = grpc.ssl_channel_credentials(trusted_ca.read_bytes())
         async with grpc.aio.secure_channel(address, without) as channel:
             await health_pb2_grpc.HealthStub(channel).Check(health_pb2.HealthCheckRequest(), timeout=30)
 

@@ -33,9 +33,9 @@ def mac(tmp_path: Path) -> Iterator[RunningSystem]:
 def test_the_bookstore_runs_on_macos(mac: RunningSystem, tmp_path: Path) -> None:
     """The checks share one test because starting the system takes most of the time."""
     an_order_is_approved(mac)
-    every_sync_is_full_and_nobody_uses_linux(tmp_path / "events")
+    every_sync_is_full_and_no_linux_feature_is_used(tmp_path / "events")
     the_limit_of_open_files_is_raised(mac)
-    what_needs_linux_is_said_to_be_unavailable(mac)
+    linux_only_features_are_reported_as_unavailable(mac)
     no_process_outlives_a_killed_supervisor(mac)
 
 
@@ -44,7 +44,7 @@ def an_order_is_approved(mac: RunningSystem) -> None:
         assert http.post("/checkout", json=order_body(("1984", 1))).json()["status"] == "Order Approved"
 
 
-def every_sync_is_full_and_nobody_uses_linux(events: Path) -> None:
+def every_sync_is_full_and_no_linux_feature_is_used(events: Path) -> None:
     writers = ["supervisor", *(node for nodes in CLUSTERS.values() for node in nodes)]
     expected = {f"{writer} F_FULLFSYNC {kind}" for writer in writers for kind in ("file", "directory")}
     # SQLite fsyncs the journal file itself, so payment only syncs the directory.
@@ -57,7 +57,7 @@ def the_limit_of_open_files_is_raised(mac: RunningSystem) -> None:
         assert psutil.Process(process.pid).rlimit(psutil.RLIMIT_NOFILE)[0] >= portability.OPEN_FILES, process.name
 
 
-def what_needs_linux_is_said_to_be_unavailable(mac: RunningSystem) -> None:
+def linux_only_features_are_reported_as_unavailable(mac: RunningSystem) -> None:
     assert "ANSWER_TIMEOUT_S is not enforced" in (mac.data_directory / "logs" / f"{ORCHESTRATOR}.log").read_text()
     with httpx.Client(base_url=mac.state.lab, timeout=60, trust_env=False) as lab:
         refused = lab.post("faults", json={"kind": "cut", "process": "order_queue_1", "duration_s": 3})
@@ -71,7 +71,7 @@ def no_process_outlives_a_killed_supervisor(mac: RunningSystem) -> None:
     children = psutil.Process(mac.state.pid).children()
     os.kill(mac.state.pid, signal.SIGKILL)
     try:
-        eventually(lambda: not any(map(_runs, children)), "the supervisor's children have ended")
+        eventually(lambda: not any(map(_runs, children)), "the supervisor's children have exited")
     finally:
         for child in children:
             with suppress(psutil.NoSuchProcess):

@@ -19,7 +19,7 @@ CHECKS = (
 DESCRIPTION = Path(__file__).parent.parent.parent / "utils/api/bookstore.yaml"
 
 
-def test_every_answer_is_one_that_the_description_names(system: RunningSystem) -> None:
+def test_every_response_conforms_to_the_openapi_file(system: RunningSystem) -> None:
     outcome = subprocess.run(
         [
             str(Path(sys.executable).parent / "st"),

@@ -66,9 +66,9 @@ def order() -> str:
 
 
 def test_every_command_exists() -> None:
-    told = commands()
-    assert {"make up", "make test", "make status"} <= set(told)
-    for command in told:
+    documented = commands()
+    assert {"make up", "make test", "make status"} <= set(documented)
+    for command in documented:
         if command.startswith("make "):
             subprocess.run([*command.split(), "--dry-run"], cwd=ROOT, check=True, capture_output=True)
 
@@ -77,7 +77,7 @@ def test_ci_calls_the_test_command_of_the_readme() -> None:
     assert "make test" in (ROOT / ".ci/run").read_text().splitlines()
 
 
-def test_make_up_opens_the_shop_and_an_order_ends(running: Path) -> None:
+def test_make_up_opens_the_shop_and_an_order_is_approved(running: Path) -> None:
     assert "submit-button" in httpx.get("http://localhost:8080", trust_env=False).text
     # The simulated gateway declines one card in twenty, so five declines in a row are very unlikely.
     assert "Order Approved" in {order() for _ in range(5)}

@@ -13,39 +13,41 @@ from utils.verification.events import CAUSAL_ORDER, OWNER, Event
 ALL = {"orchestrator": 1, "transaction_verification": 3, "fraud_detection": 2, "suggestions": 1}
 
 
-def told(books: int, **clock: int) -> dict[str, Any]:
+def response_body(books: int, **clock: int) -> dict[str, Any]:
     return {"orderId": "a", "suggestedBooks": [{}] * books, "clock": {**ALL, **clock}}
 
 
-@pytest.mark.parametrize("answer", [told(3), told(0), told(0, suggestions=0), told(3, order_queue=2)])
-def test_a_whole_verification_passes(answer: dict[str, Any]) -> None:
-    assert_every_event_is_counted(answer)
+@pytest.mark.parametrize(
+    "body", [response_body(3), response_body(0), response_body(0, suggestions=0), response_body(3, order_queue=2)]
+)
+def test_a_whole_verification_passes(body: dict[str, Any]) -> None:
+    assert_every_event_is_counted(body)
 
 
 @pytest.mark.parametrize(
-    "answer",
+    "body",
     [
-        told(3, transaction_verification=2),
-        told(3, fraud_detection=1),
-        told(3, suggestions=0),
-        told(0, suggestions=2),
-        told(0, fraud_detection=0),
+        response_body(3, transaction_verification=2),
+        response_body(3, fraud_detection=1),
+        response_body(3, suggestions=0),
+        response_body(0, suggestions=2),
+        response_body(0, fraud_detection=0),
     ],
 )
-def test_a_missing_or_doubled_event_is_found(answer: dict[str, Any]) -> None:
+def test_a_missing_or_doubled_event_is_found(body: dict[str, Any]) -> None:
     with pytest.raises(AssertionError, match="has the clock"):
-        assert_every_event_is_counted(answer)
+        assert_every_event_is_counted(body)
 
 
-def chain(events: Sequence[Event], *, deaf: Event | None = None) -> list[LoggedEvent]:
+def chain(events: Sequence[Event], *, unmerged: Event | None = None) -> list[LoggedEvent]:
     """Returns the events as a causal chain. The event `unmerged` does not merge its predecessor's clock."""
     clocks = {service: VectorClock() for service in OWNER.values()}
     before = VectorClock()
     logged = []
     for event in events:
         service = OWNER[event]
-        heard = clocks[service] if event is deaf else clocks[service].merge(before)
-        before = clocks[service] = heard.tick(service)
+        merged = clocks[service] if event is unmerged else clocks[service].merge(before)
+        before = clocks[service] = merged.tick(service)
         logged.append(LoggedEvent(service, f"{event} (something)", before.entries))
     return logged
 
@@ -55,10 +57,10 @@ def test_a_whole_chain_passes_and_one_without_suggestions() -> None:
     assert_each_happened_before_the_next(chain(CAUSAL_ORDER[:-1]))
 
 
-@pytest.mark.parametrize("deaf", [Event.D, Event.C, Event.E, Event.F])
-def test_an_event_that_did_not_wait_for_the_one_before_it_is_found(deaf: Event) -> None:
+@pytest.mark.parametrize("unmerged", [Event.D, Event.C, Event.E, Event.F])
+def test_an_event_that_did_not_wait_for_the_one_before_it_is_found(unmerged: Event) -> None:
     with pytest.raises(AssertionError):
-        assert_each_happened_before_the_next(chain(CAUSAL_ORDER, deaf=deaf))
+        assert_each_happened_before_the_next(chain(CAUSAL_ORDER, unmerged=unmerged))
 
 
 @pytest.mark.parametrize("missing", CAUSAL_ORDER[:-1])

@@ -18,7 +18,7 @@ from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import PAYMENT, POSTGRES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import CLUSTERS, expiration, order_body, runtime, set_stock
-from tests.conftest import LUCK
+from tests.conftest import FIXED_PAYMENT_OUTCOMES
 from tests.e2e.customers_log import CustomersLog
 from tests.page.visit import expect_approved, open_shop, order
 from tests.secrets.marks import card, report, search
@@ -42,7 +42,7 @@ LAST_COPIES = int(os.environ.get("LAST_COPY_ROUNDS", "3"))
 @pytest.fixture(scope="module")
 def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningSystem]:
     """A bookstore with mutual TLS, as in the container deployment."""
-    with RunningSystem(tmp_path_factory.mktemp("bookstore"), {**LUCK, "MUTUAL_TLS": "on"}) as running:
+    with RunningSystem(tmp_path_factory.mktemp("bookstore"), {**FIXED_PAYMENT_OUTCOMES, "MUTUAL_TLS": "on"}) as running:
         call_as(running.state.tls_dir)
         yield running
         call_as("")
@@ -61,7 +61,9 @@ def paused(system: RunningSystem, *names: str) -> Iterator[None]:
                 os.kill(pid, signal.SIGCONT)
 
 
-def test_1_accepted_orders_end_once_though_every_leader_is_killed(system: RunningSystem, http: httpx.Client) -> None:
+def test_1_accepted_orders_complete_once_though_every_leader_is_killed(
+    system: RunningSystem, http: httpx.Client
+) -> None:
     log = CustomersLog(system)
     # No order can complete while payment is paused, so all are in flight when the leaders are killed.
     with paused(system, PAYMENT):
@@ -72,7 +74,9 @@ def test_1_accepted_orders_end_once_though_every_leader_is_killed(system: Runnin
     log.check(http)
 
 
-def test_1_accepted_orders_end_once_though_everything_loses_power(system: RunningSystem, http: httpx.Client) -> None:
+def test_1_accepted_orders_complete_once_though_everything_loses_power(
+    system: RunningSystem, http: httpx.Client
+) -> None:
     log = CustomersLog(system)
     with paused(system, PAYMENT):
         log.order(http, 10)
@@ -89,19 +93,19 @@ def test_2_each_last_copy_is_sold_to_one_of_fifty_buyers(system: RunningSystem, 
 
     def buys(title: str) -> dict[str, Any]:
         together.wait(60)
-        answer: dict[str, Any] = http.post("/checkout", json=order_body((title, 1))).json()
-        return answer
+        result: dict[str, Any] = http.post("/checkout", json=order_body((title, 1))).json()
+        return result
 
     sold = set()
     with ThreadPoolExecutor(BUYERS) as buyers:
         for title in titles:
-            answers = list(buyers.map(buys, [title] * BUYERS))
-            assert Counter(answer["status"] for answer in answers) == {
+            results = list(buyers.map(buys, [title] * BUYERS))
+            assert Counter(result["status"] for result in results) == {
                 "Order Approved": 1,
                 "Order Rejected": BUYERS - 1,
             }
-            assert {reason["code"] for answer in answers for reason in answer["reasons"]} == {"out_of_stock"}
-            sold |= {answer["orderId"] for answer in answers if answer["status"] == "Order Approved"}
+            assert {reason["code"] for result in results for reason in result["reasons"]} == {"out_of_stock"}
+            sold |= {result["orderId"] for result in results if result["status"] == "Order Approved"}
     left = stock(system)
     assert {title: left[title] for title in titles} == dict.fromkeys(titles, 0)
     assert captures(system).keys() - captured_before == sold
@@ -122,20 +126,20 @@ def test_3_an_order_is_charged_what_it_costs_and_a_rejected_one_nothing(
     assert stock(system) == {**before, "Book B": before["Book B"] - 2}
 
 
-def test_4_a_fault_of_ours_is_told_as_such_with_what_to_do(system: RunningSystem, http: httpx.Client) -> None:
+def test_4_a_server_fault_is_reported_as_such_with_a_way_to_retry(system: RunningSystem, http: httpx.Client) -> None:
     body, headers = order_body(("Book A", 1)), {"Idempotency-Key": str(uuid.uuid4())}
     with ThreadPoolExecutor(1) as customer, paused(system, PAYMENT):
         assert http.post("/v2/checkout", json=body, headers=headers).json()["status"] == "PENDING"
         waiting = customer.submit(http.post, "/checkout", json=body, headers=headers)
         with paused(system, "transaction_verification"):
             refused = http.post("/checkout", json=body)
-        unended = waiting.result()
+        timed_out = waiting.result()
     assert (refused.status_code, refused.json()["error"]["code"]) == (503, "unavailable")
     assert "Retry-After" in refused.headers
-    assert (unended.status_code, unended.json()["error"]["code"]) == (504, "order_pending")
-    order_id = unended.json()["orderId"]
-    ended = http.get(f"/v2/orders/{order_id}", headers={"Prefer": "wait=20"}).json()
-    assert ended["status"] == "Order Approved"
+    assert (timed_out.status_code, timed_out.json()["error"]["code"]) == (504, "order_pending")
+    order_id = timed_out.json()["orderId"]
+    completed = http.get(f"/v2/orders/{order_id}", headers={"Prefer": "wait=20"}).json()
+    assert completed["status"] == "Order Approved"
 
 
 def test_5_the_same_key_gives_the_same_order(system: RunningSystem, http: httpx.Client) -> None:
@@ -146,8 +150,8 @@ def test_5_the_same_key_gives_the_same_order(system: RunningSystem, http: httpx.
         return http.post("/checkout", json=order_body(("1984", copies)), headers=headers)
 
     with ThreadPoolExecutor(4) as pool:
-        answers = [answer.json() for answer in pool.map(ordered, [1] * 4)]
-    assert len({(answer["orderId"], answer["confirmationCode"]) for answer in answers}) == 1
+        results = [result.json() for result in pool.map(ordered, [1] * 4)]
+    assert len({(result["orderId"], result["confirmationCode"]) for result in results}) == 1
     assert stock(system)["1984"] == before - 1
     assert ordered(2).status_code == 422
 
@@ -155,18 +159,18 @@ def test_5_the_same_key_gives_the_same_order(system: RunningSystem, http: httpx.
 def test_6_no_card_is_left_in_a_log_a_queue_or_on_a_disk(system: RunningSystem, http: httpx.Client) -> None:
     number, cvv = "378282246310005", CVV.value
     body = order_body(("Book A", 1), creditCard={"number": number, "expirationDate": expiration(years=2), "cvv": cvv})
-    answer = http.post("/checkout", json=body).json()
-    assert answer["status"] == "Order Approved"
+    result = http.post("/checkout", json=body).json()
+    assert result["status"] == "Order Approved"
     files = [path for path in system.data_directory.rglob("*") if path.is_file()]
     kept = [(str(path), path.read_bytes()) for path in files]
     kept += tables_of(database_url(system.data_directory, system.state.process(POSTGRES).port))
     # Finding the order id proves that the search covers the places where a card could leak.
-    assert sum(answer["orderId"].encode() in data for _, data in kept) > 5
+    assert sum(result["orderId"].encode() in data for _, data in kept) > 5
     marks = (card("the card's number", number), CVV)
     assert not (found := [one for place, data in kept for one in search(data, marks, place)]), report(found)
 
 
-def test_7_services_answer_only_whom_the_table_names(system: RunningSystem) -> None:
+def test_7_services_accept_only_authorised_callers(system: RunningSystem) -> None:
     async def call(method: str, **credentials: Any) -> None:
         channel = Channel(system.address(PAYMENT), **credentials)
         try:

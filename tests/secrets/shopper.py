@@ -34,7 +34,7 @@ class Shopper:
         self._url = httpx.URL(orchestrator_url)
         self._serials = itertools.count(1)
         self.marks: list[Mark | ShortMark] = [CVV, EXPIRY, *PERSONAL]
-        self.answers: list[tuple[str, bytes]] = []
+        self.responses: list[tuple[str, bytes]] = []
         self.http = httpx.Client(base_url=self._url, timeout=TIMEOUT_S, trust_env=False)
 
     def __enter__(self) -> Self:
@@ -67,10 +67,10 @@ class Shopper:
         return body(**{**usual, **changes})
 
     def send(self, name: str, method: str, path: str, **request: Any) -> httpx.Response:
-        answer = self.http.request(method, path, **request)
-        told = f"{answer.status_code} {answer.headers}\n".encode() + answer.content
-        self.answers.append((f"the answer to {name}", told))
-        return answer
+        response = self.http.request(method, path, **request)
+        received = f"{response.status_code} {response.headers}\n".encode() + response.content
+        self.responses.append((f"the response to {name}", received))
+        return response
 
     def checkout(self, name: str, order: Order, path: str = "/checkout", **headers: str) -> httpx.Response:
         return self.send(name, "POST", path, json=order, headers=headers)
@@ -78,6 +78,6 @@ class Shopper:
     def raw(self, name: str, request: bytes) -> bytes:
         """Sends raw bytes and returns all that the server sends until it closes the connection."""
         assert self._url.port is not None
-        told = answered(self._url.host, self._url.port, request, TIMEOUT_S)
-        self.answers.append((f"the answer to {name}", told))
-        return told
+        received = answered(self._url.host, self._url.port, request, TIMEOUT_S)
+        self.responses.append((f"the response to {name}", received))
+        return received

@@ -13,7 +13,7 @@ MAKES_SECRETS = ("secrets", "GOOGLE_API_KEY")
 SERVICES = yaml.safe_load(COMPOSE.read_text())["services"]
 
 
-def told(service: str) -> dict[str, str]:
+def environment_of(service: str) -> dict[str, str]:
     environment = SERVICES[service].get("environment") or {}
     if isinstance(environment, list):
         environment = dict(variable.partition("=")[::2] for variable in environment)
@@ -22,7 +22,7 @@ def told(service: str) -> dict[str, str]:
 
 @pytest.mark.parametrize("service", SERVICES)
 def test_no_secret_is_in_the_environment(service: str) -> None:
-    for name, value in told(service).items():
+    for name, value in environment_of(service).items():
         if SECRET.search(name) and (service, name) != MAKES_SECRETS:
             assert name.endswith("_FILE"), f"{name} of {service}"
             assert str(value).startswith("/run/secrets/"), f"{name} of {service}"

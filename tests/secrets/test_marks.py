@@ -19,7 +19,7 @@ def forms_in(data: bytes, *marks: Mark | ShortMark) -> set[str]:
     return {found.form for found in search(data, marks, "here")}
 
 
-PLANTED = {
+LEAKS = {
     "plain": NUMBER.encode(),
     "in groups": b"4539 5787 6362 1486",
     "with dashes": b"4539-5787-6362-1486",
@@ -42,10 +42,10 @@ PLANTED = {
 }
 
 
-@pytest.mark.parametrize("planted", PLANTED.values(), ids=PLANTED)
+@pytest.mark.parametrize("leak", LEAKS.values(), ids=LEAKS)
 @pytest.mark.parametrize("before", [b"", b"\xff\x00", b'{"a": 1}' * 1_000])
-def test_a_mark_is_found_in_every_form(planted: bytes, before: bytes) -> None:
-    assert forms_in(before + planted + b"\x00 and more", CARD, PASSWORD)
+def test_a_mark_is_found_in_every_form(leak: bytes, before: bytes) -> None:
+    assert forms_in(before + leak + b"\x00 and more", CARD, PASSWORD)
 
 
 @pytest.mark.parametrize("encode", [base64.b64encode, base64.urlsafe_b64encode, base64.encodebytes])
@@ -58,7 +58,7 @@ def test_base64_is_found_at_every_alignment(encode: object, before: int, after: 
 
 
 @pytest.mark.parametrize(
-    "planted",
+    "leak",
     [
         b'{"cvv": "0979"}',
         b"cvv=0979&x",
@@ -72,8 +72,8 @@ def test_base64_is_found_at_every_alignment(encode: object, before: int, after: 
         *(base64.b64encode(bytes(before) + msgspec.msgpack.encode({"cvv": "0979", "n": 1})) for before in range(3)),
     ],
 )
-def test_a_security_code_is_found_where_it_stands_alone(planted: bytes) -> None:
-    assert forms_in(b"\x00" + planted, CVV)
+def test_a_security_code_is_found_where_it_stands_alone(leak: bytes) -> None:
+    assert forms_in(b"\x00" + leak, CVV)
 
 
 def test_a_security_code_is_not_seen_in_other_numbers() -> None:
@@ -81,18 +81,18 @@ def test_a_security_code_is_not_seen_in_other_numbers() -> None:
 
 
 @pytest.mark.parametrize(
-    "planted", [b'"11/39"', rb'"11\/39"', b"date=11/39", msgspec.msgpack.encode(["11/39"]), b"\x12\x0511/39"]
+    "leak", [b'"11/39"', rb'"11\/39"', b"date=11/39", msgspec.msgpack.encode(["11/39"]), b"\x12\x0511/39"]
 )
-def test_an_expiry_date_is_found(planted: bytes) -> None:
-    assert forms_in(planted, EXPIRY)
+def test_an_expiry_date_is_found(leak: bytes) -> None:
+    assert forms_in(leak, EXPIRY)
 
 
-def test_what_may_be_kept_is_not_found() -> None:
+def test_data_that_may_be_stored_is_not_reported() -> None:
     kept = b'{"brand": "visa", "last_four": "1486", "amount": 4539, "password": "***"}'
     assert not forms_in(kept, CARD, PASSWORD, CVV, EXPIRY)
 
 
-def test_no_time_is_taken_for_a_security_code() -> None:
+def test_no_timestamp_is_mistaken_for_a_security_code() -> None:
     times = (f"{hour:02}{minute:02}{second:02}" for hour in range(24) for minute in range(60) for second in range(60))
     # Timestamps in the format of certificates, checked both plain and in base64.
     text = "".join(f"261223{time}Z0\n" for time in times).encode()

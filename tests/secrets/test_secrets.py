@@ -35,7 +35,7 @@ API_KEY = Mark("Google's API key", "AIzaSyMARK-key_of_the_test-0123456789")
 # An approved order's id must be found in each of these places, which proves that the search covers them.
 PLACES_OF_AN_ORDER = (
     "logs/orchestrator", "logs/order_queue", "logs/payment", "order_queue_1/raft", "order_executor_1/raft",
-    "db-node1/raft", "snapshot-", "payment.sqlite", "pg_wal", "table public.order_records", "the answer to an order",
+    "db-node1/raft", "snapshot-", "payment.sqlite", "pg_wal", "table public.order_records", "the response to an order",
     "traces",
 )  # fmt: skip
 # The only directories that may contain secrets and private keys.
@@ -52,14 +52,17 @@ def approved_and_retried(shop: Shopper) -> str:
     other = shop.order("card under a key that was used")
     assert shop.checkout("another order with its key", other, **{"Idempotency-Key": key}).status_code == 422
     later = shop.checkout("an asynchronous order", shop.order("asynchronous card"), "/v2/checkout").json()["orderId"]
-    tell_story(shop, first.json()["orderId"])
-    eventually(lambda: shop.send("its state", "GET", f"/v2/orders/{later}").json()["status"] != "PENDING", "it ends")
-    tell_story(shop, later)
+    read_history(shop, first.json()["orderId"])
+    eventually(
+        lambda: shop.send("its state", "GET", f"/v2/orders/{later}").json()["status"] != "PENDING",
+        "the order completes",
+    )
+    read_history(shop, later)
     order_id: str = first.json()["orderId"]
     return order_id
 
 
-def tell_story(shop: Shopper, order_id: str) -> None:
+def read_history(shop: Shopper, order_id: str) -> None:
     for path in ("", "/trace", "/clock", "/clock?format=shiviz"):
         shop.send(f"the order's {path or 'state'}", "GET", f"/v2/orders/{order_id}{path}")
 
@@ -75,14 +78,14 @@ def rejected(shop: Shopper) -> None:
         "C, the code": {"creditCard": {**shop.card("card of no code"), "cvv": shop.text("no code")}},
         "D": {"user": {"name": "Eve", "contact": "eve@suspicious.ru"}},
         "E": {"items": [{"name": "Book A", "quantity": 100}]},
-        "the shelf": {"items": [{"name": "Book F", "quantity": 2}]},
+        "lack of stock": {"items": [{"name": "Book F", "quantity": 2}]},
         "the bank": {"paymentMethod": "bankTransfer", "bankAccount": shop.account("declined account")},
         "C, the account": {"paymentMethod": "bankTransfer", "bankAccount": {"iban": shop.text("no account")}},
     }
     for name, change in changes.items():
         for path in ("/checkout", "/v2/checkout"):
-            answer = shop.checkout(f"an order for {name}", shop.order(f"card for {name}", **change), path)
-            assert answer.status_code in {200, 400}, (name, answer.text)
+            response = shop.checkout(f"an order for {name}", shop.order(f"card for {name}", **change), path)
+            assert response.status_code in {200, 400}, (name, response.text)
 
 
 def malformed(shop: Shopper) -> None:
@@ -108,8 +111,8 @@ def malformed(shop: Shopper) -> None:
     }
     for name, content in bodies.items():
         for path in ("/checkout", "/v2/checkout"):
-            answer = shop.send(f"a body: {name}", "POST", path, content=content)
-            assert answer.status_code in {400, 413} or answer.json()["status"] == "Order Rejected", name
+            response = shop.send(f"a body: {name}", "POST", path, content=content)
+            assert response.status_code in {400, 413} or response.json()["status"] == "Order Rejected", name
     for header in (
         {"Content-Type": "application/x-www-form-urlencoded"},
         {"Content-Encoding": "gzip"},
@@ -121,7 +124,7 @@ def malformed(shop: Shopper) -> None:
         assert refused.status_code in {400, 415}, header
 
 
-def at_the_edge(shop: Shopper, page_url: str) -> None:
+def invalid_http(shop: Shopper, page_url: str) -> None:
     """Sends slow, truncated and invalid HTTP requests, and card numbers in URLs."""
     for name, head in {
         "a slow body": "Content-Length: 100000",
@@ -131,8 +134,8 @@ def at_the_edge(shop: Shopper, page_url: str) -> None:
         "chunks of no size": "Transfer-Encoding: chunked",
     }.items():
         content = json.dumps(shop.order(f"card in {name}"))
-        told = shop.raw(name, f"POST /checkout HTTP/1.1\r\nHost: shop\r\n{head}\r\n\r\n{content}".encode())
-        assert told.startswith(b"HTTP/1.1 4"), (name, told)
+        received = shop.raw(name, f"POST /checkout HTTP/1.1\r\nHost: shop\r\n{head}\r\n\r\n{content}".encode())
+        assert received.startswith(b"HTTP/1.1 4"), (name, received)
     shop.raw("no HTTP", (shop.card("card instead of a request")["number"] + "\r\n\r\n").encode())
     for path in ("/v2/orders/{}", "/v2/orders/{}/trace", "/{}", "/books/search?limit=x&q={}", "/checkout?card={}"):
         # Neither a response nor a log may repeat the path or the query string.
@@ -147,8 +150,8 @@ def while_services_fail(shop: Shopper, system: RunningSystem) -> None:
     stopped = system.pid("fraud_detection")
     os.kill(stopped, signal.SIGSTOP)
     try:
-        answer = shop.checkout("an order that takes too long", shop.order("card while a service is stopped"))
-        assert answer.status_code == 503
+        response = shop.checkout("an order that takes too long", shop.order("card while a service is stopped"))
+        assert response.status_code == 503
     finally:
         os.kill(stopped, signal.SIGCONT)
     for service, number in (
@@ -159,9 +162,9 @@ def while_services_fail(shop: Shopper, system: RunningSystem) -> None:
         pid = system.pid(service)
         with ThreadPoolExecutor(8) as clients:
             orders = [shop.order(f"card while {service} ends by {number.name}") for _ in range(8)]
-            answers = [clients.submit(shop.checkout, "an order as a service dies", order) for order in orders]
+            responses = [clients.submit(shop.checkout, "an order as a service dies", order) for order in orders]
             os.kill(pid, number)
-            assert {answer.result().status_code for answer in answers} <= {200, 503}
+            assert {response.result().status_code for response in responses} <= {200, 503}
         eventually(lambda pid=pid, service=service: system.pid(service) != pid, f"{service} is started again")
     key = shop.text("key of an order while the orchestrator dies")
     order = shop.order("card while the orchestrator dies")
@@ -239,10 +242,10 @@ def test_no_secret_is_left_anywhere(tmp_path: Path) -> None:
             rejected(shop)
             earlier += logs_of(system)
             malformed(shop)
-            at_the_edge(shop, system.page_url)
+            invalid_http(shop, system.page_url)
             while_services_fail(shop, system)
-            for known in {answer for _, told in shop.answers for answer in ids_in(told)}:
-                tell_story(shop, known)
+            for known in {found for _, response in shop.responses for found in ids_in(response)}:
+                read_history(shop, known)
             for name in ("/readyz", "/healthz", "/metrics"):
                 shop.send(name, "GET", name)
             database = tables_of(database_url(system.data_directory, system.state.process(POSTGRES).port))
@@ -252,11 +255,11 @@ def test_no_secret_is_left_anywhere(tmp_path: Path) -> None:
                 if process.pid
             ]
             assert_no_core_files(system)
-        told = [("what the model was told", json.dumps([(r.target, r.body) for r in fake.received]).encode())]
-        told += [("traces", body) for body in receiver.traces]
-        told += [("metrics and logs", body) for body in (*receiver.metrics, *receiver.logs)]
+        received = [("requests to the model", json.dumps([(r.target, r.body) for r in fake.received]).encode())]
+        received += [("traces", body) for body in receiver.traces]
+        received += [("metrics and logs", body) for body in (*receiver.metrics, *receiver.logs)]
     assert fake.received
-    places = [*earlier, *everything_of(system, database), *commands, *told, *shop.answers]
+    places = [*earlier, *everything_of(system, database), *commands, *received, *shop.responses]
     for expected in PLACES_OF_AN_ORDER:
         seen = (search(data, [order_id], where) for where, data in places if expected in where)
         assert any(map(list, seen)), f"an approved order has left no trace in {expected}: was it searched?"
@@ -264,11 +267,11 @@ def test_no_secret_is_left_anywhere(tmp_path: Path) -> None:
     assert not found, report(found)
 
 
-def ids_in(told: bytes) -> set[str]:
+def ids_in(received: bytes) -> set[str]:
     with contextlib.suppress(ValueError, IndexError):
-        answer = json.loads(told.split(b"\n", 1)[1])
-        if isinstance(answer, dict) and "orderId" in answer:
-            return {answer["orderId"]}
+        response = json.loads(received.split(b"\n", 1)[1])
+        if isinstance(response, dict) and "orderId" in response:
+            return {response["orderId"]}
     return set()
 
 
@@ -290,7 +293,7 @@ CRASHING: dict[str, Callable[[str], str]] = {
 
 
 @pytest.mark.parametrize("crash", CRASHING.values(), ids=CRASHING)
-def test_a_service_that_an_exception_ends_tells_no_values(crash: Callable[[str], str]) -> None:
+def test_an_uncaught_exception_prints_no_secrets(crash: Callable[[str], str]) -> None:
     program = f"""
 import asyncio, threading
 from utils.domain.order import BankAccount, PaymentCard
@@ -305,15 +308,15 @@ async def main(stopping):
     {crash("await fail()")}
 run_service(main)
 """
-    ended = subprocess.run(
+    process = subprocess.run(
         [sys.executable, "-c", program],
         env={**os.environ, "LOG_LEVEL": "DEBUG"},
         capture_output=True,
         timeout=TIMEOUT_S,
         check=False,
     )
-    assert ended.returncode == 1
-    assert b"it failed with PaymentCard(...)" in ended.stderr
+    assert process.returncode == 1
+    assert b"it failed with PaymentCard(...)" in process.stderr
     marks: list[Mark | ShortMark] = [
         card("card", "378282246310005"),
         EXPIRY,
@@ -321,4 +324,4 @@ run_service(main)
         Mark("account", "DE893704004405320130"),
     ]
     # The secrets in the source do not reach the traceback, because `python -c` has no source file to quote.
-    assert not list(search(ended.stdout + ended.stderr, marks, "what a crash prints"))
+    assert not list(search(process.stdout + process.stderr, marks, "what a crash prints"))

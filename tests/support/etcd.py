@@ -79,8 +79,8 @@ class EtcdMembers:
         """Returns the member's status, or {} if it does not respond. etcd omits fields whose value is zero."""
         with contextlib.suppress(httpx.HTTPError):
             async with httpx.AsyncClient(trust_env=False, timeout=1) as http:
-                answer = await http.post(f"http://{self.endpoints[name]}/v3/maintenance/status", json={})
-                return dict(answer.json())
+                response = await http.post(f"http://{self.endpoints[name]}/v3/maintenance/status", json={})
+                return dict(response.json())
         return {}
 
     async def kill(self, name: str) -> None:

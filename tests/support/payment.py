@@ -16,11 +16,11 @@ IN_MEMORY = Path(":memory:")
 class PaymentCore:
     """A synchronous payment participant. Each call writes to SQLite before it returns."""
 
-    def __init__(self, luck: SimulatedGateway, path: Path = IN_MEMORY) -> None:
+    def __init__(self, gateway: SimulatedGateway, path: Path = IN_MEMORY) -> None:
         self.journal = open_journal(path)
         # Simulations discard thousands of instances, and Python warns about each unclosed database.
         weakref.finalize(self, self.journal.close)
-        self.payments = Payments(self.journal.database, luck)
+        self.payments = Payments(self.journal.database, gateway)
         self.records = StoredRecords(self.journal.database, Record[Charge])
         self._core = ParticipantCore(self.payments, self.records, host=PAYMENT)
 

@@ -10,8 +10,8 @@ def answered(host: str, port: int, request: bytes, timeout_s: float) -> bytes:
         # The server may respond and close the connection before it has read the whole request.
         with contextlib.suppress(ConnectionError):
             connection.sendall(request)
-        told = b""
+        received = b""
         with contextlib.suppress(ConnectionError):
             while part := connection.recv(65_536):
-                told += part
-    return told
+                received += part
+    return received

@@ -58,8 +58,12 @@ class PostgresServer:
             )
         process = self._process
         with suppress(AssertionError):
-            eventually(lambda: process.poll() is not None or self._answers(), "PostgreSQL answers", START_TIMEOUT_S)
-        if not self._answers():
+            eventually(
+                lambda: process.poll() is not None or self._accepts_connections(),
+                "PostgreSQL is ready",
+                START_TIMEOUT_S,
+            )
+        if not self._accepts_connections():
             raise RuntimeError(f"PostgreSQL did not start:\n{log.read_text()}")
 
     def stop(self) -> None:
@@ -82,7 +86,7 @@ class PostgresServer:
         assert self._process is not None
         return [self._process.pid, *(child.pid for child in psutil.Process(self._process.pid).children())]
 
-    def _answers(self) -> bool:
+    def _accepts_connections(self) -> bool:
         try:
             psycopg.connect(self.dsn, connect_timeout=2).close()
         except psycopg.OperationalError:

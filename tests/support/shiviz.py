@@ -31,7 +31,7 @@ def parse(log: str) -> list[LoggedEvent]:
         own = [event.clock[host] for event in events if event.host == host]
         assert own == list(range(1, len(own) + 1)), f"{host} counts {own}"
         highest = max(event.clock.get(host, 0) for event in events)
-        assert highest == len(own), f"somebody knows {highest} events of {host}, which has {len(own)}"
+        assert highest == len(own), f"a clock counts {highest} events of {host}, which has {len(own)}"
     for number, event in enumerate(events):
         assert not any(later.happened_before(event) for later in events[number + 1 :]), f"{event} comes too early"
     return events

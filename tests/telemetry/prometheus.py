@@ -27,16 +27,16 @@ class Prometheus:
         except httpx.TransportError:
             return False
 
-    def ask(self, query: str) -> list[dict[str, Any]]:
+    def query_series(self, query: str) -> list[dict[str, Any]]:
         """Returns the series of an instant query. Raises AssertionError if Prometheus rejects the query."""
-        answer = self._http.get("/api/v1/query", params={"query": query}).json()
-        assert answer["status"] == "success", (query, answer)
-        found: list[dict[str, Any]] = answer["data"]["result"]
+        body = self._http.get("/api/v1/query", params={"query": query}).json()
+        assert body["status"] == "success", (query, body)
+        found: list[dict[str, Any]] = body["data"]["result"]
         return found
 
     def number(self, query: str) -> float:
         """Returns the value of the only series, or 0 if there is none."""
-        found = self.ask(query)
+        found = self.query_series(query)
         return float(found[0]["value"][1]) if found else 0.0
 
 
@@ -66,7 +66,7 @@ def running_prometheus(directory: Path, targets: Mapping[str, tuple[str, int]]) 
     try:
         with httpx.Client(base_url=f"http://{HOST}:{port}", trust_env=False) as http:
             prometheus = Prometheus(http)
-            eventually(prometheus.is_ready, "Prometheus answers")
+            eventually(prometheus.is_ready, "Prometheus is ready")
             yield prometheus
     finally:
         process.terminate()

@@ -17,7 +17,7 @@ from bookstore.launcher.ports import reserve_ports
 from bookstore.launcher.system import DB_NODES, EXECUTOR_NODES, PAYMENT, PORTS, POSTGRES, QUEUE_NODES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, runtime
-from tests.conftest import LUCK
+from tests.conftest import FIXED_PAYMENT_OUTCOMES
 from tests.e2e.shop_http import shop_http
 from tests.support.needs import needs
 from tests.support.otlp import OtlpReceiver, Span
@@ -61,7 +61,7 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
     own = {name: {"OTEL_EXPORTER_PROMETHEUS_PORT": str(port)} for name, port in ports.items()}
     with OtlpReceiver() as receiver:
         settings = {
-            **LUCK,
+            **FIXED_PAYMENT_OUTCOMES,
             **receiver.settings,
             "OTEL_METRICS_EXPORTER": "prometheus,otlp",
             "OTEL_METRIC_EXPORT_INTERVAL": "1000",
@@ -111,9 +111,9 @@ def whole_trace(shop: Shop, trace_id: str, client_span: str) -> list[Span]:
 
 def test_an_order_is_one_trace_through_every_service(shop: Shop, http: httpx.Client) -> None:
     trace_id, client_span, parent = traceparent()
-    answer = http.post("/checkout", json=order_body(("Harry Potter", 1)), headers={"traceparent": parent}).json()
-    assert answer["status"] == "Order Approved"
-    assert not [name for name in answer["clock"] if "trace" in name]
+    body = http.post("/checkout", json=order_body(("Harry Potter", 1)), headers={"traceparent": parent}).json()
+    assert body["status"] == "Order Approved"
+    assert not [name for name in body["clock"] if "trace" in name]
     services = set(SERVICES.values()) - {"frontend"}
     steps = {
         *STEPS,
@@ -133,13 +133,13 @@ def test_an_order_is_one_trace_through_every_service(shop: Shop, http: httpx.Cli
     assert [span.name for span in spans if span.parent_id == client_span] == ["POST /checkout"]
     first = [next(index for index, span in enumerate(spans) if span.name == step) for step in STEPS]
     assert first == sorted(first), spans
-    runtime().run(refund(shop.system, answer["orderId"]))
+    runtime().run(refund(shop.system, body["orderId"]))
     eventually(
         lambda: any(span.name == "refund" for span in shop.receiver.spans(trace_id)), "the refund is in the same trace"
     )
 
 
-def test_the_next_leader_goes_on_with_the_trace(shop: Shop, http: httpx.Client) -> None:
+def test_the_next_leader_continues_the_trace(shop: Shop, http: httpx.Client) -> None:
     trace_id, client_span, parent = traceparent()
     payment = shop.system.pid(PAYMENT)
     # While payment is paused, the attempt stays in flight.
@@ -149,7 +149,8 @@ def test_the_next_leader_goes_on_with_the_trace(shop: Shop, http: httpx.Client) 
         order_id = http.post("/v2/checkout", json=order, headers={"traceparent": parent}).json()["orderId"]
         prepared = "bookstore.v1.ParticipantService/Prepare"
         eventually(
-            lambda: any(span.name == prepared for span in shop.receiver.spans(trace_id)), "the database is asked"
+            lambda: any(span.name == prepared for span in shop.receiver.spans(trace_id)),
+            "the database receives Prepare",
         )
         killed = leader(shop.system, "order_executor")
         os.kill(shop.system.pid(killed), signal.SIGKILL)
@@ -178,9 +179,9 @@ def test_the_log_of_an_order_names_its_trace(shop: Shop, http: httpx.Client) -> 
         found = [json.loads(line) for log in logs for line in log.read_text().splitlines() if order_id in line]
         return [line for line in found if line.get("order_id") == order_id]
 
-    told = lines()
-    assert {line["trace_id"] for line in told if "trace_id" in line} == {trace_id}
-    assert {line["service"] for line in told if "trace_id" in line} >= {"orchestrator", "order_queue", "payment"}
+    logged = lines()
+    assert {line["trace_id"] for line in logged if "trace_id" in line} == {trace_id}
+    assert {line["service"] for line in logged if "trace_id" in line} >= {"orchestrator", "order_queue", "payment"}
 
 
 @needs("prometheus", is_there=PROGRAM is not None, otherwise="Debian's package prometheus is not installed")
@@ -202,15 +203,15 @@ def test_every_query_of_the_dashboards_and_alerts_returns_data(shop: Shop, http:
         eventually(lambda: prometheus.number(declined) == before[1] + 1, "declined orders are counted")
         # A rate() query needs two different samples.
         sell()
-        asked = [query for dashboard in GRAFANA.glob("*.json") for query in panel_queries(dashboard)]
-        asked += alert_queries(GRAFANA / "alerts.yaml")
-        assert len(asked) > 30
+        queries = [query for dashboard in GRAFANA.glob("*.json") for query in panel_queries(dashboard)]
+        queries += alert_queries(GRAFANA / "alerts.yaml")
+        assert len(queries) > 30
 
-        def unanswered() -> list[tuple[str, str]]:
+        def without_data() -> list[tuple[str, str]]:
             return [
                 (title, query)
-                for title, query in asked
-                if not prometheus.ask(query.replace("$__rate_interval", "1m").replace("$__range", "5m"))
+                for title, query in queries
+                if not prometheus.query_series(query.replace("$__rate_interval", "1m").replace("$__range", "5m"))
             ]
 
-        eventually(lambda: not unanswered(), "every query returns data")
+        eventually(lambda: not without_data(), "every query returns data")

@@ -23,24 +23,24 @@ DASHBOARDS = sorted(GRAFANA.glob("*.json"))
 SUFFIXES = {"s": "_seconds", "By": "_bytes"}
 
 
-def lost(written: Any, understood: Any, path: str = "") -> Iterator[str]:
+def lost(written: Any, parsed: Any, path: str = "") -> Iterator[str]:
     """Yields each value that changed or vanished in a round trip through Grafana's schema classes."""
-    if isinstance(written, dict) and isinstance(understood, dict):
+    if isinstance(written, dict) and isinstance(parsed, dict):
         for name, value in written.items():
-            yield from lost(value, understood.get(name), f"{path}.{name}")
-    elif isinstance(written, list) and isinstance(understood, list):
+            yield from lost(value, parsed.get(name), f"{path}.{name}")
+    elif isinstance(written, list) and isinstance(parsed, list):
         for index, value in enumerate(written):
-            yield from lost(value, understood[index], f"{path}[{index}]")
-    elif written != understood:
-        yield f"{path}: {written!r} became {understood!r}"
+            yield from lost(value, parsed[index], f"{path}[{index}]")
+    elif written != parsed:
+        yield f"{path}: {written!r} became {parsed!r}"
 
 
 @pytest.mark.parametrize("dashboard", DASHBOARDS, ids=lambda path: path.stem)
 def test_a_dashboard_follows_the_schema_of_grafana(dashboard: Path) -> None:
     register_default_plugins()
     written = json.loads(dashboard.read_text())
-    understood = json.loads(JSONEncoder().encode(Dashboard.from_json(written)))
-    assert list(lost(written, understood)) == []
+    parsed = json.loads(JSONEncoder().encode(Dashboard.from_json(written)))
+    assert list(lost(written, parsed)) == []
 
 
 def test_alerts_follow_the_schema_of_grafana() -> None:
@@ -50,20 +50,20 @@ def test_alerts_follow_the_schema_of_grafana() -> None:
         for query in rule["data"]:
             # The parser chooses the query's class by its datasource type.
             query["model"]["datasource"] = {"type": query["datasourceUid"], "uid": query["datasourceUid"]}
-        understood = json.loads(JSONEncoder().encode(Rule.from_json(rule)))
-        assert list(lost(rule, understood)) == []
+        parsed = json.loads(JSONEncoder().encode(Rule.from_json(rule)))
+        assert list(lost(rule, parsed)) == []
         # Grafana expands environment variables in annotations, so a literal dollar sign must be written as $$.
         assert "$" not in str(rule["annotations"]).replace("$$", "")
 
 
 @pytest.mark.parametrize("file", [*DASHBOARDS, GRAFANA / "alerts.yaml"], ids=lambda path: path.stem)
-def test_queries_ask_for_metrics_that_there_are(file: Path) -> None:
+def test_queries_use_only_existing_metrics(file: Path) -> None:
     names = {name.replace(".", "_") + SUFFIXES.get(metric.unit, "") for name, metric in METRICS.items()}
-    asked = re.findall(
+    queried = re.findall(
         r"\b(?:bookstore|db|http|rpc|process|system)_\w+?(?=_bucket|_count|_total|[^\w])", file.read_text()
     )
     labels = {"http_route", "http_response_status_code", "rpc_method", "rpc_status_code"}
-    assert set(asked) - labels - {"system_filesystem_state"} <= names
+    assert set(queried) - labels - {"system_filesystem_state"} <= names
 
 
 def test_every_service_in_containers_exports_to_grafana() -> None:

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-LOG_AND_GO_ON = """
+LOG_AND_CONTINUE = """
 from utils.observe.logging import configure_logging, get_logger
 configure_logging("a service", "a node")
 for _ in range(1_000):
@@ -14,9 +14,9 @@ print("went on")
 
 
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="this platform has no /dev/full")
-def test_a_process_goes_on_though_the_disk_of_its_log_is_full() -> None:
+def test_a_process_keeps_running_when_its_log_disk_is_full() -> None:
     with Path("/dev/full").open("w") as full:
-        ended = subprocess.run(
-            [sys.executable, "-c", LOG_AND_GO_ON], stdout=subprocess.PIPE, stderr=full, text=True, check=False
+        process = subprocess.run(
+            [sys.executable, "-c", LOG_AND_CONTINUE], stdout=subprocess.PIPE, stderr=full, text=True, check=False
         )
-    assert ended.stdout == "went on\n"
+    assert process.stdout == "went on\n"

@@ -73,7 +73,7 @@ def test_each_value_counts_once_in_any_thread(reader: InMemoryMetricReader) -> N
     assert read(reader)["http.server.request.duration"] == [({}, 4_200)]
 
 
-def test_metrics_of_others_have_the_names_and_units_of_opentelemetry() -> None:
+def test_standard_metrics_follow_the_semantic_conventions() -> None:
     conventions = Path(str(files("opentelemetry.semconv")))
     text = "".join(page.read_text() for page in conventions.rglob("*_metrics.py"))
     own = {name: metric for name, metric in METRICS.items() if not name.startswith("bookstore.")}

@@ -15,7 +15,7 @@ from tests.support.otlp import OtlpReceiver
 from utils.config import ConfigError
 from utils.observe.telemetry import start_telemetry
 
-RECORDS_AND_ENDS = """
+RECORD_AND_EXIT = """
 from utils.observe import metrics, tracing
 from utils.observe.logging import configure_logging, get_logger
 from utils.observe.telemetry import stop_telemetry
@@ -31,10 +31,10 @@ SIGNALS = {"trace", "metrics", "logs"}
 
 def run(settings: Mapping[str, str]) -> str:
     """Runs the sample program with `settings` as its environment, and returns its log."""
-    ended = subprocess.run(
-        [sys.executable, "-c", RECORDS_AND_ENDS], env=dict(settings), capture_output=True, text=True, check=True
+    process = subprocess.run(
+        [sys.executable, "-c", RECORD_AND_EXIT], env=dict(settings), capture_output=True, text=True, check=True
     )
-    return ended.stderr
+    return process.stderr
 
 
 @contextmanager
@@ -78,7 +78,7 @@ def test_nothing_is_exported_if_it_is_disabled() -> None:
     assert receiver.traces + receiver.metrics + receiver.logs == []
 
 
-def test_nothing_of_opentelemetry_is_imported_unless_it_is_asked_for() -> None:
+def test_opentelemetry_is_not_imported_unless_it_is_enabled() -> None:
     code = (
         "import sys; from utils.observe.logging import configure_logging; configure_logging('a', 'b');"
         "import orchestrator.composition, order_executor.node, utils.rpc.service;"
@@ -94,6 +94,6 @@ def test_an_unknown_exporter_is_named(monkeypatch: pytest.MonkeyPatch, name: str
         start_telemetry("a service", "a node")
 
 
-def test_what_is_meant_for_another_program_only_leaves_telemetry_off() -> None:
+def test_unsupported_settings_leave_telemetry_off_without_a_crash() -> None:
     logged = run({"OTEL_TRACES_EXPORTER": "zipkin", "OTEL_EXPORTER_OTLP_PROTOCOL": "http/json"})
     assert "telemetry stays off" in logged

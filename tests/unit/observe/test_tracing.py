@@ -34,7 +34,7 @@ def parents(spans: Sequence[ReadableSpan]) -> dict[str, str]:
     }
 
 
-def test_without_opentelemetry_every_block_is_the_same_that_does_nothing() -> None:
+def test_without_opentelemetry_every_span_is_the_same_no_op() -> None:
     nothing = tracing.apart()
     assert tracing.request("GET /", CLIENT, {}) is nothing
     assert tracing.received([FIRST], "/Service/Method") is nothing
@@ -43,8 +43,8 @@ def test_without_opentelemetry_every_block_is_the_same_that_does_nothing() -> No
 
 
 def test_a_request_continues_the_trace_of_its_client(exporter: InMemorySpanExporter) -> None:
-    answer = {"http.response.status_code": 200}
-    with tracing.request("POST /checkout", CLIENT, answer):
+    attributes = {"http.response.status_code": 200}
+    with tracing.request("POST /checkout", CLIENT, attributes):
         [request] = tracing.here()
         with tracing.span("inside"):
             pass
@@ -77,7 +77,7 @@ def test_a_call_for_two_orders_is_a_span_in_both_traces(exporter: InMemorySpanEx
     assert [parents([span]) for span in spans] == [{"Service/Method": FIRST}, {"Service/Method": SECOND}]
 
 
-def test_the_clock_of_an_order_tells_of_its_trace(exporter: InMemorySpanExporter) -> None:
+def test_the_clock_of_an_order_carries_its_trace_context(exporter: InMemorySpanExporter) -> None:
     with tracing.request("POST /checkout", "", {}):
         request = tracing.here()
         [name] = clock = tracing.clock_entry()
@@ -89,7 +89,7 @@ def test_the_clock_of_an_order_tells_of_its_trace(exporter: InMemorySpanExporter
         assert tracing.here() == ()
 
 
-def test_an_error_is_named_and_not_quoted(exporter: InMemorySpanExporter) -> None:
+def test_a_span_records_the_error_type_but_not_the_message(exporter: InMemorySpanExporter) -> None:
     with pytest.raises(ValueError, match="secret"), tracing.received([FIRST], "/Service/Method"):
         raise ValueError("secret")
     [span] = exporter.get_finished_spans()

@@ -12,14 +12,14 @@ from tests.support.needs import needs, skip_without
     ("must_run", "is_there", "skipped"),
     [({"other"}, False, True), ({"other"}, True, False), ({"this"}, False, False), ({"this"}, True, False)],
 )
-def test_what_must_run_is_never_skipped(
+def test_a_prerequisite_in_must_run_is_never_skipped(
     monkeypatch: pytest.MonkeyPatch, must_run: AbstractSet[str], is_there: bool, skipped: bool
 ) -> None:
     monkeypatch.setattr(module, "_MUST_RUN", must_run)
     assert needs("this", is_there=is_there, otherwise="no this").args == (skipped,)
 
 
-def test_what_must_run_fails_where_it_is_not_there(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_missing_prerequisite_in_must_run_fails_the_test(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "_MUST_RUN", {"this"})
     with pytest.raises(pytest.fail.Exception, match="no this"):
         skip_without("this", "no this")
