@@ -58,7 +58,6 @@ def add_parser(commands: Commands) -> None:
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
-    """If the command fails, exits with a message."""
     addresses = addressed_nodes(data_directory, arguments, arguments.cluster)
     try:
         asyncio.run(act(addresses, arguments))
@@ -113,7 +112,7 @@ class _NoRaftCluster(Exception):
 
 
 class _Cluster:
-    """The nodes that answer. An address here may differ from the one in the cluster's configuration."""
+    """The reachable nodes of a cluster. Their addresses here may differ from those in the Raft configuration."""
 
     def __init__(self, addresses: Sequence[str], stack: contextlib.AsyncExitStack) -> None:
         self._addresses = addresses
@@ -123,18 +122,18 @@ class _Cluster:
         self.nodes: dict[str, tuple[str, Description]] = {}
 
     async def look(self) -> None:
-        """Asks all nodes again. Exits if none answers."""
+        """Fetches the state of every node. Exits if none responds."""
         self.nodes = {}
         await self._describe(self._addresses)
         if not self.nodes:
             sys.exit(f"no node answers at {', '.join(self._addresses)}")
-        # Also ask members that were not named.
+        # Also query the members whose addresses the user did not list.
         others = [member.address for member in self.newest.members if member.node_id not in self.nodes]
         await self._describe([address for address in others if address not in self._addresses])
 
     @property
     def newest(self) -> Description:
-        """The leader's description if it answers, else that of a node in the highest term."""
+        """The leader's view of the cluster if the leader responded, else that of a node with the highest term."""
         descriptions = [description for _, description in self.nodes.values()]
         return max(descriptions, key=lambda each: (each.status.term, each.status.role == "leader"))
 
@@ -154,12 +153,12 @@ class _Cluster:
             sys.exit(f"{node_id} does not answer: {', '.join(self.nodes)} do; name its address with --nodes")
 
     async def ask_leader(self, method: str, request: Any) -> Any:
-        """Repeats the request until a leader answers, also if leadership changes. Exits if that takes too long."""
+        """Sends the request to the leader, and retries across leader changes. Exits on timeout."""
         deadline = asyncio.get_running_loop().time() + TIMEOUT_S
         while asyncio.get_running_loop().time() < deadline:
             leader_id = self.newest.status.leader_id
             if leader_id in self.nodes:
-                # A repeated request has no further effect.
+                # Retrying is safe because the admin requests are idempotent.
                 with contextlib.suppress(Unavailable, DeadlineExceeded):
                     return await self.ask(leader_id, method, request)
             await asyncio.sleep(_LOOK_AGAIN_S)
@@ -167,7 +166,7 @@ class _Cluster:
         sys.exit(self._why_no_leader(self.newest.status.leader_id))
 
     async def next_leader(self) -> str:
-        """Waits for a leader in a later term, and returns its id. Exits if that takes too long."""
+        """Waits for a leader in a later term and returns its id. Exits on timeout."""
         term, deadline = self.newest.status.term, asyncio.get_running_loop().time() + TIMEOUT_S
         while asyncio.get_running_loop().time() < deadline:
             await self.look()
@@ -217,7 +216,7 @@ class _Cluster:
 
 
 async def _show_leader(addresses: Sequence[str], stack: contextlib.AsyncExitStack) -> None:
-    """Shows which leader the nodes know, if they elect by Bully or etcd."""
+    """Prints each node's role and the current leader, for clusters that use Bully or etcd instead of Raft."""
 
     async def ask(address: str) -> NodeStatus | None:
         channel = Channel(address)
@@ -241,9 +240,9 @@ async def _show_leader(addresses: Sequence[str], stack: contextlib.AsyncExitStac
 
 
 async def _until_voter(cluster: _Cluster, arguments: argparse.Namespace) -> None:
-    """Waits until `arguments.node` is a voter. Exits if that takes too long."""
+    """Waits until `arguments.node` is a voter. Exits on timeout."""
     deadline = asyncio.get_running_loop().time() + arguments.wait
-    # The last answers are older than the change.
+    # The cached membership predates the change.
     await cluster.look()
     while not any(member.node_id == arguments.node and member.voter for member in cluster.newest.members):
         if asyncio.get_running_loop().time() > deadline:

@@ -1,4 +1,4 @@
-"""An operator packs, lists and erases orders of the real system, also while the queue's leader dies."""
+"""Packing, listing and erasing orders on a running system, including a crash of the queue's leader."""
 
 import csv
 import os
@@ -40,7 +40,7 @@ def approved(http: httpx.Client) -> str:
 
 
 def row(system: RunningSystem, order_id: str) -> tuple[bytes, str, int]:
-    """What PostgreSQL has of the customer, and the amount."""
+    """Returns the order's encrypted delivery data, customer hash and amount from PostgreSQL."""
     with psycopg.connect(database_url(system.data_directory, system.state.process(POSTGRES).port)) as connection:
         query = "SELECT delivery, customer_hash, amount_cents FROM order_records WHERE order_id = %s"
         found = connection.execute(query, (order_id,)).fetchone()

@@ -1,4 +1,4 @@
-"""Whoever installs the package has a shop of their own in any folder: they bring a list of books, and sell one."""
+"""The installed wheel runs a shop from any directory: it imports a book list and sells a book."""
 
 import os
 import shutil
@@ -29,7 +29,7 @@ def uv(*arguments: str) -> None:
 
 
 class Shopkeeper:
-    """Types commands in a folder that has nothing to do with ours, but a name in common."""
+    """Runs the installed command in a directory whose own `utils` package must not shadow ours."""
 
     def __init__(self, home: Path) -> None:
         self.folder = home / "papers"
@@ -95,7 +95,7 @@ def test_an_imported_book_is_sold(shopkeeper: Shopkeeper, orchestrator: str) -> 
 
 
 def test_the_newest_packages_can_load_the_encoder(shopkeeper: Shopkeeper) -> None:
-    """Whoever installs the shop gets these, and not those that are locked here."""
+    """An installation resolves the newest dependency versions, not those in the lock file."""
     load = "import sys, suggestions.minilm as m; m.MiniLmEncoder(m.Path(sys.argv[1])).encode(['whales'])"
     subprocess.run([shopkeeper.python, "-I", "-c", load, model_files()], check=True, timeout=300)
 

@@ -1,4 +1,4 @@
-"""An operator refunds orders of the real system while its parts stand still and die."""
+"""Refunds on a running system while its processes are paused and killed."""
 
 import asyncio
 import os
@@ -29,7 +29,7 @@ def command(system: RunningSystem, *arguments: str) -> list[str]:
 
 
 def refund(system: RunningSystem, order_id: str, *more: str) -> "subprocess.Popen[str]":
-    """The command, while it waits. It hears Ctrl-C, also where the tests run in the background and do not."""
+    """Starts `orders refund`. SIGINT is reset to its default, because a background test run ignores it."""
     full = command(system, "refund", order_id, "--reason", REASON, "--operator", "ada", "--wait", "120", *more)
     return subprocess.Popen(
         full,
@@ -75,7 +75,7 @@ def test_a_refund_is_carried_out_once_though_the_executors_leader_dies_twice(
     asking = refund(system, order_id)
     try:
         eventually(lambda: told(http, order_id).get("status") == "REQUESTED", "the queue keeps the request")
-        # One leader dies before payment has refunded, the next one before the copies are back.
+        # Kill one executor leader before the payment is refunded, and the next before the copies are restocked.
         os.kill(system.pid(leader(system, "order_executor")), signal.SIGKILL)
         os.kill(still[0], signal.SIGCONT)
         eventually(lambda: order_id in refunds(system), "payment refunds")
@@ -91,7 +91,7 @@ def test_a_refund_is_carried_out_once_though_the_executors_leader_dies_twice(
     assert (told(http, order_id)["reason"], told(http, order_id)["refundCode"]) == (REASON, code)
     assert stock(system)[TITLE] == before
     eventually(lambda: bool(row(system, order_id) == ("approved", "ada", code)), "PostgreSQL has the refund")
-    # Once more, by somebody else.
+    # A second refund by another operator has no effect.
     assert ended(refund(system, order_id, "--operator", "bob", "--no-restock")) == (0, output, "")
     assert (stock(system)[TITLE], refunds(system)[order_id]) == (before, code)
     trace = http.get(f"/v2/orders/{order_id}/trace").json()

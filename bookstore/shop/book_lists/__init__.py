@@ -1,1 +1,1 @@
-"""Lists of books in files, as people save them: read and checked, compared with the shop, and written."""
+"""Book lists in CSV, TSV, Excel or JSON: parsing, validation, comparison with the catalogue, and export."""

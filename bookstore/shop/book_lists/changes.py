@@ -1,4 +1,4 @@
-"""Compares a list of books with the shop: what is new, what changes, and what cannot be taken."""
+"""Compares a book list with the catalogue to find new books, changed books and rows that must be rejected."""
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -12,12 +12,12 @@ from utils.catalogue.details import SAID, BookDetails
 from utils.domain import spelling
 from utils.domain.order import TITLE_LENGTH_MAX
 
-# A + or a # makes another title: C, C++, C#.
+# Titles are compared without punctuation, except + and #: C, C++ and C# are different books.
 _MARKS: Final = re.compile(r"[^\w+#]+")
 
 
 class ShopBook(msgspec.Struct, frozen=True):
-    """A book in the shop, or one that was removed from it."""
+    """A book in the catalogue, which may be marked as removed."""
 
     title: str
     details: BookDetails
@@ -26,7 +26,7 @@ class ShopBook(msgspec.Struct, frozen=True):
 
 
 class Change(msgspec.Struct, frozen=True):
-    """`after` is what the shop is to have."""
+    """A planned change to one book. `before` is None if the catalogue has never had the book."""
 
     before: ShopBook | None
     after: ShopBook
@@ -51,28 +51,28 @@ class KnownBooks:
         self._by_title.setdefault(_key(book.title), []).append(book)
 
     def find(self, row: BookRow) -> Sequence[ShopBook]:
-        """Returns the books that can be meant: none for a new one."""
+        """Returns the books that the row may refer to, or none if the book is new."""
         if row.isbn and (found := self._by_isbn.get(row.isbn)):
             return [found]
         if not row.title:
             return []
-        # It may be sold under the longer title, because another book has the short one.
+        # The book may be listed as "Title (Author)" or "Title (ISBN)" because another book has the plain title.
         names = {_key(title) for title in _titles(row)} if row.author or row.isbn else {_key(row.title)}
         same = [book for name in names for book in self._by_title.get(name, ())]
         return [book for book in same if _may_be(row, book)]
 
     def with_title(self, title: str) -> Sequence[ShopBook]:
-        """Returns the books with this title, whoever has written them."""
+        """Returns the books with this title, by any author."""
         return self._by_title.get(_key(title), ())
 
     def free_title(self, row: BookRow) -> str | None:
-        """Returns a title that no other book has: its own, or one with the author or the ISBN."""
+        """Returns the row's title, with the author or ISBN appended if it is taken. None if all are taken."""
         free = (title for title in _titles(row) if _key(title) not in self._by_title and len(title) <= TITLE_LENGTH_MAX)
         return next(free, None)
 
 
 class Comparison:
-    """What the rows change, in a shop with these books. The shop itself stays as it is."""
+    """The changes that the rows would make to a catalogue. Nothing is written."""
 
     def __init__(self, rows: Sequence[BookRow], shop: Iterable[ShopBook]) -> None:
         self._known = KnownBooks(shop)
@@ -123,7 +123,7 @@ class Comparison:
 
 
 def merged(book: ShopBook, row: BookRow) -> ShopBook:
-    """Returns the book as the row has it. What the row does not say stays as it is."""
+    """Returns the book updated from the row. Empty cells keep the book's current values."""
     new = {name: value for name in SAID if (value := getattr(row, name))}
     details = msgspec.structs.replace(book.details, removed=False, **new)
     return ShopBook(
@@ -159,6 +159,6 @@ def _key(title: str) -> str:
 
 
 def _author_key(author: str) -> str:
-    """The same for "Tolkien, J.R.R." and "JRR Tolkien"."""
+    """Returns the same key for "Tolkien, J.R.R." and "JRR Tolkien"."""
     words = re.split(r"[\W_]+", spelling.without_accents(author).casefold())
     return "".join(sorted(word for word in words if word != "and"))

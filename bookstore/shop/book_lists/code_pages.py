@@ -1,7 +1,7 @@
-"""Guesses the code page of a text with a few accents.
+"""Guesses the code page of a text that has only a few non-ASCII characters.
 
-Libraries compare letter frequencies, and need more text for that than a short list of books has. This asks which
-languages have such words: no language has "Bront‘" or "Stanis³aw", and Czech alone has "Příběhy".
+Detection libraries compare letter frequencies, which needs more text than a short book list has. This module checks
+whether the decoded words fit the alphabet of some language: "Příběhy" is Czech, but "Stanis³aw" fits none.
 """
 
 import math
@@ -9,12 +9,12 @@ import re
 import unicodedata
 from typing import Final
 
-# Where two give the same text, the first counts. Those of Windows, of DOS, which Excel still offers, and of old Macs.
+# Code pages of Windows, DOS (Excel still offers them) and classic Mac OS. If two give the same text, the first wins.
 _CODE_PAGES: Final = (
     "cp1252", "cp1250", "cp1257", "cp1254", "cp1251", "cp1253", "cp1255", "cp1256", "cp850", "cp852", "cp437", "cp866",
     "koi8_r", "mac_roman", "mac_latin2", "mac_cyrillic",
 )  # fmt: skip
-# Letters beyond ASCII by language. Those in the first line are more common.
+# The non-ASCII letters of each language. Western European languages are considered more likely.
 _WESTERN: Final = tuple(map(frozenset, (
     "áéíóúüñ", "àâæçèéêëîïôœùûüÿ", "äöüßé", "àèéìíîòóù", "áâãàçéêíóôõú", "åäöé", "æøåé", "áéèêëïíóöúüç",
 )))  # fmt: skip
@@ -33,10 +33,10 @@ _WORD: Final = re.compile(r"[^\W\d_]*[^\W\d_\x00-\x7f][^\W\d_]*")
 _SIGN: Final = re.compile(r"(.?)([^\w\x00-\x7f]|[²³¹ºª¼½¾])(?=(.?))", re.DOTALL)
 _SIGNS: Final = frozenset("’“”„«»–—…€©®™°§·№\xa0")
 _OPENING: Final = frozenset("“„«©№§")
-# What DOS and old Macs have in place of the euro sign of Windows.
+# The Windows euro sign decodes to one of these letters in DOS and Mac code pages.
 _NO_EURO: Final = re.compile(r"\d ?[ÇÄА](?!\w)")
 _PLACES_MAX: Final = 2_000
-# What is no word, or a sign in a wrong place, tells of the wrong code page. So do words of many languages, but less.
+# Penalties: high for an impossible word or a misplaced symbol, low for a less common language.
 _WRONG, _UNCOMMON = 8.0, 0.5
 _WRONG_SHARE_MAX: Final = 0.5
 
@@ -57,14 +57,14 @@ def guess(data: bytes) -> tuple[str, str] | None:
 
 
 def _cost(text: str) -> float:
-    """Returns infinity for what is no text."""
+    """Scores how implausible the decoded text is. Infinity means that the code page is certainly wrong."""
     words = [_letters(word) for word in _WORD.findall(text)[:_PLACES_MAX]]
     signs = [sign for sign in _SIGN.findall(text)[:_PLACES_MAX] if not _fits(*sign)]
     wrong = len(signs) + sum(not any(word <= letters for letters in _LANGUAGES) for word in words)
     wrong += len(_NO_EURO.findall(text)[:_PLACES_MAX])
     if wrong > (len(words) + len(signs)) * _WRONG_SHARE_MAX:
         return math.inf
-    # Most of the list is in one language, and a few words are in others.
+    # Assume one main language, and penalize each word that does not fit it.
     foreign = {word: 1 if any(word <= letters for letters in _WESTERN) else 1 + _UNCOMMON for word in words}
     return _WRONG * wrong + min(
         sum(0 if word <= letters else foreign[word] for word in words) + (0 if letters in _WESTERN else _UNCOMMON)
@@ -73,7 +73,7 @@ def _cost(text: str) -> float:
 
 
 def _letters(word: str) -> frozenset[str]:
-    """Returns the letters beyond ASCII, or what is in no language for a word of several scripts or of mixed case."""
+    """Returns the word's non-ASCII letters, or _NO_WORD if the word mixes scripts or has irregular case."""
     letters = frozenset(letter for letter in word.lower() if not letter.isascii())
     scripts = {unicodedata.name(letter, "?").split()[0] for letter in word}
     has_wrong_case = not (word.islower() or word.isupper() or word[1:].islower() or word.isascii())

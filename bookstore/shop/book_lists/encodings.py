@@ -1,4 +1,4 @@
-"""Turns the bytes of a text file into text."""
+"""Detects the encoding of a text file and decodes it."""
 
 import codecs
 import re
@@ -10,7 +10,7 @@ import msgspec
 from bookstore.shop.book_lists.code_pages import guess
 from bookstore.shop.book_lists.problems import ListError
 
-# UTF-32 begins like UTF-16.
+# UTF-32 is checked before UTF-16, because their little-endian byte order marks start with the same bytes.
 _MARKS: Final = (
     (codecs.BOM_UTF8, "utf-8-sig"),
     (codecs.BOM_UTF32_LE, "utf-32"),
@@ -24,7 +24,7 @@ _WORDS_SHOWN: Final = 3
 
 
 class Decoded(msgspec.Struct, frozen=True):
-    """`doubt` says how to check an encoding that the file itself does not tell."""
+    """If the encoding was guessed, `warning` tells the user how to check the guess."""
 
     text: str
     doubt: str = ""
@@ -58,7 +58,7 @@ def _strictly(data: bytes, encoding: str) -> str:
 
 
 def _utf16_without_mark(data: bytes) -> str:
-    """In such a file every other byte of an ASCII character is zero."""
+    """Returns the encoding, or "". In UTF-16, one of the two bytes of each ASCII character is zero."""
     head = data[:2_000]
     zeros = (head[::2].count(0), head[1::2].count(0))
     if max(zeros) * 4 < len(head) or len(data) % 2:
@@ -67,7 +67,6 @@ def _utf16_without_mark(data: bytes) -> str:
 
 
 def _by_code_page(data: bytes) -> Decoded:
-    """Raises ListError."""
     found = guess(data)
     if found is None and (best := charset_normalizer.from_bytes(data, cp_isolation=_EAST_ASIAN).best()):
         found = best.encoding, str(best)

@@ -50,7 +50,7 @@ def _row(book: ShopBook) -> tuple[Value, ...]:
     return (
         book.title,
         details.author,
-        # With its hyphens a spreadsheet does not take it for a number, whose last digits it would drop.
+        # The hyphens keep a spreadsheet from treating the ISBN as a number and dropping its last digits.
         isbn_numbers.format(details.isbn) if details.isbn else "",
         Decimal(book.price_cents) / 100,
         book.copies,
@@ -65,17 +65,17 @@ def _separated(rows: Sequence[tuple[Value, ...]], separator: str) -> bytes:
     writer = csv.writer(text, delimiter=separator)
     writer.writerow(COLUMNS)
     writer.writerows([as_text(value) for value in row] for row in rows)
-    # The mark at the beginning tells Excel that this is UTF-8.
+    # The byte order mark tells Excel that the file is UTF-8.
     return text.getvalue().encode("utf-8-sig")
 
 
 def as_text(value: Value) -> Value:
-    """A spreadsheet shows a text after an apostrophe, and does not compute it."""
+    """Prefixes an apostrophe to text that a spreadsheet would otherwise evaluate as a formula."""
     return f"'{value}" if isinstance(value, str) and value.lstrip("'").startswith(_FORMULA) else value
 
 
 def workbook(name: str, columns: Sequence[str], rows: Iterable[Sequence[Value]]) -> bytes:
-    """Returns an Excel workbook with one sheet, which computes no text."""
+    """Returns an Excel workbook with one sheet. Strings are stored as text, never as formulas."""
     book = Workbook(write_only=True)
     sheet = book.create_sheet(name)
     sheet.append(columns)

@@ -1,4 +1,4 @@
-"""Finds the row that names the columns, and what each column is."""
+"""Finds the header row of a book list and maps its columns to book fields."""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -11,7 +11,7 @@ from bookstore.shop.book_lists.problems import ListError
 from bookstore.shop.book_lists.tables import FileTable, Row
 from utils.domain import spelling
 
-# Titles and remarks may be above it.
+# The header need not be the first row: headings and notes may precede it.
 ROWS_SEARCHED: Final = 30
 
 _NAMES: Final[Mapping[str, str]] = {
@@ -32,7 +32,7 @@ _NAMES: Final[Mapping[str, str]] = {
     "description": "description, summary, blurb, synopsis, about, about the book",
 }
 _FIELDS: Final = {spelling.key(name): field for field, names in _NAMES.items() for name in names.split(",")}
-# "Price (€)" and "Author(s)".
+# Matches the bracketed part of "Price (€)" or "Author(s)".
 _ASIDE: Final = re.compile(r"[(\[].*?[)\]]")
 _SEVERAL: Final = ("author", "isbn")
 
@@ -43,7 +43,7 @@ class Column(msgspec.Struct, frozen=True):
 
 
 class Header(msgspec.Struct, frozen=True):
-    """`row` is the number of the header's row, from 1. `columns` are by field; `unused` are names."""
+    """`row` is 1-based. `columns` maps each book field to its columns; `unused` lists the unrecognized headings."""
 
     row: int
     columns: dict[str, list[Column]]
@@ -51,7 +51,7 @@ class Header(msgspec.Struct, frozen=True):
 
 
 def find_table(tables: Sequence[FileTable], sheet: str | None) -> tuple[FileTable, Header]:
-    """Returns the table with books. Raises ListError."""
+    """Returns the table that contains the books, and its header. Raises ListError."""
     if sheet is not None:
         tables = [table for table in tables if table.name.casefold() == sheet.casefold()]
         if not tables:
@@ -94,7 +94,6 @@ def _find_header(rows: Sequence[Row]) -> Header | None:
 
 
 def _check(header: Header) -> None:
-    """Raises ListError."""
     for field, columns in header.columns.items():
         if len(columns) > 1 and field not in _SEVERAL:
             names = " and ".join(f"{column.name!r}" for column in columns)

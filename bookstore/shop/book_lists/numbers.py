@@ -1,4 +1,4 @@
-"""Reads numbers as people write them, and refuses those that can mean two things."""
+"""Parses numbers in the formats of different locales, and rejects ambiguous ones."""
 
 import re
 from collections.abc import Iterable
@@ -12,25 +12,25 @@ from utils.domain import spelling
 Mark = Literal[".", ","]
 
 _EURO: Final = re.compile(r"^\s*(€|euros?|eur)|(€|euros?|eur)\s*$", re.IGNORECASE)
-# As in 12,- and 12.--
+# Matches the dashes that stand for zero cents in "12,-" and "12.--".
 _NO_CENTS: Final = re.compile(r"(?<=\d[.,])-+$")
 _FOREIGN: Final = re.compile(r"[$£¥₽₹₺₩₴]|\b(usd|gbp|chf|sek|nok|dkk|kr|pln|zł|czk|huf|jpy|inr)\b", re.IGNORECASE)
 _PLAIN: Final = re.compile(r"[+-]?\d+")
 _EXPONENT: Final = re.compile(r"[+-]?\d+([.,]\d+)?e[+-]?\d{1,2}", re.IGNORECASE)
 _GROUPED: Final = re.compile(r"[+-]?\d{1,3}(?:([.,])\d{3})(?:\1\d{3})*")
 _DECIMAL: Final = re.compile(r"[+-]?(\d+|\d{1,3}(?:([.,])\d{3})(?:\2\d{3})*)?([.,])(\d+)")
-# Between thousands, as in 1 234 or 1'234.
+# Matches a space or apostrophe used as a thousands separator, as in 1 234 or 1'234.
 _GAPS: Final = re.compile(r"(?<=\d)[ '](?=\d{3}(?!\d))")
 
 
 def foreign_currency(text: str) -> str:
-    """Returns the sign or the code of a currency that is not the euro, or an empty text."""
+    """Returns the first non-euro currency symbol or code in the text, or ""."""
     found = _FOREIGN.search(text)
     return found[0] if found else ""
 
 
 def decimal_mark(cells: Iterable[Cell]) -> Mark | None:
-    """Returns what separates decimals in these cells, or None if they do not show it, or do not agree."""
+    """Returns the decimal separator that the cells use, or None if they have none or are inconsistent."""
     marks: set[Mark] = set()
     for cell in cells:
         if isinstance(cell, str) and (mark := _mark_of(_digits(cell))):
@@ -39,7 +39,7 @@ def decimal_mark(cells: Iterable[Cell]) -> Mark | None:
 
 
 def read_number(cell: Cell, mark: Mark | None) -> Decimal:
-    """`mark` is the file's `decimal_mark`. Raises CellError."""
+    """`mark` is the file's decimal separator, if known. Raises CellError."""
     if isinstance(cell, Decimal) and cell.is_finite():
         return cell
     if currency := foreign_currency(str(cell)):
@@ -72,7 +72,7 @@ def _digits(text: str) -> str:
 
 def _mark_of(text: str) -> Mark | None:
     if (grouped := _GROUPED.fullmatch(text)) and not text.lstrip("+-").startswith("0"):
-        # 1.234.567 shows that the point does not separate decimals. 1.234 shows nothing.
+        # In 1.234.567 the point must be a thousands separator, whereas 1.234 is ambiguous.
         if text.count(grouped[1]) == 1:
             return None
         return "," if grouped[1] == "." else "."

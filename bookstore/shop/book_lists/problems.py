@@ -1,4 +1,4 @@
-"""What is wrong with a list of books."""
+"""Errors in a book list: of the whole file, of a row, or of a cell."""
 
 import msgspec
 
@@ -8,11 +8,11 @@ class ListError(Exception):
 
 
 class CellError(Exception):
-    """A cell cannot be taken. The message follows the cell's text, and says what to do."""
+    """A cell is invalid. The message continues a sentence that starts with the cell's text."""
 
 
 class Remark(msgspec.Struct, frozen=True):
-    """About one row. `column` is its name in the file, or empty."""
+    """Why a row was rejected. `column` is the heading in the file, or empty if the whole row is at fault."""
 
     row: int
     column: str

@@ -1,4 +1,4 @@
-"""What a file says about each book."""
+"""Parses and validates the rows of a book list."""
 
 import contextlib
 import datetime as dt
@@ -26,27 +26,27 @@ DESCRIPTION_LENGTH_MAX: Final = 2_000
 _T = TypeVar("_T")
 
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
-# Excel writes "Stanis?aw" if the file's encoding has no such letter, and "????? ? ???" if it has none of them.
+# Excel saves letters that the file's encoding lacks as question marks: "Stanis?aw", or "????? ? ???".
 _LOST_LETTER: Final = re.compile(r"(.?)\?([^\W\d_])")
 _LOST_WORDS: Final = re.compile(r"\?[? ]*\?")
-# Western letters and punctuation. "CAFÉ’S" can be decoded a second time, too, and gives none of these.
+# Mojibake is repaired only if the result is Western text. Otherwise a correct "CAFÉ’S" would be "repaired" too.
 _COMMON: Final = re.compile(r"[\x00-\x7f\xa0-\xff\u2010-\u20ac]*")
 _YEAR: Final = re.compile(r"(?<!\d)(1\d{3}|20\d\d)(?!\d)")
 _ANCIENT: Final = re.compile(r"(-?)(\d{1,4})(?:\.0+)?\s*(bce?)?", re.IGNORECASE)
 _BETWEEN_AUTHORS: Final = re.compile(r"\s*(?:[;|\n]|\s&\s)\s*")
 _BETWEEN_SUBJECTS: Final = re.compile(r"\s*[;|,\n>]\s*")
-# 1,862, as a spreadsheet shows it.
+# Matches a year that a spreadsheet formatted with a thousands separator, such as 1,862.
 _GROUPED_YEAR: Final = re.compile(r"([12])[.,' ](\d{3})")
-# For people and programs that leave no cell empty. In a title it can be meant, and for copies "-" can also mean 0.
+# Placeholders for "no value". They apply only to optional fields: "?" can be a title, and "-" can mean 0 copies.
 _NOTHING: Final = frozenset({"-", "--", "–", "—", "?", "n/a", "#n/a", "nan", "null"})
 _MAY_BE_MISSING: Final = ("author", "isbn", "year", "subjects", "description")
 _TOTALS: Final = frozenset({"total", "totals", "subtotal", "grandtotal", "sum", "summe", "kokku"})
-# How a file without cell types marks a text that would be a formula. See `files.py`.
+# CSV exports put an apostrophe before text that looks like a formula. See `files.as_text`.
 _MARKED_TEXT: Final = re.compile(r"'+[=+\-@]")
 
 
 class BookRow(msgspec.Struct, frozen=True):
-    """None, or an empty text: the file does not say it."""
+    """One parsed row. A field is None or empty if the file has no value for it."""
 
     row: int
     title: str = ""
@@ -60,7 +60,7 @@ class BookRow(msgspec.Struct, frozen=True):
 
 
 class BookRows(msgspec.Struct, frozen=True):
-    """`problems` are of the rows that are not in `rows`."""
+    """`rows` holds the valid rows, and `problems` explains each rejected row."""
 
     rows: Sequence[BookRow]
     problems: Sequence[Remark]
@@ -100,7 +100,7 @@ class _RowReader:
         return bool(texts) and spelling.key(texts[0]) in _TOTALS and not self._texts(row, "author")
 
     def read(self, number: int, row: Row) -> BookRow | None:
-        """Returns None if there is a problem with the row."""
+        """Returns None if the row is invalid, and records why in `problems`."""
         problems = len(self.problems)
         book = BookRow(
             row=number,
@@ -125,7 +125,7 @@ class _RowReader:
         return [str(cell) for cell in cells if str(cell).strip()]
 
     def _values(self, number: int, row: Row, field: str, read: Callable[[Cell], _T]) -> list[_T]:
-        """Of all cells of this field that are not empty."""
+        """Parses the field's non-empty cells, and records a problem for each invalid one."""
         values = []
         for column in self._columns.get(field, ()):
             cell = _cell(row, column)
@@ -166,7 +166,8 @@ class _RowReader:
     def _cents(self, cell: Cell, factor: int) -> int:
         exact = read_number(cell, self._mark) * factor
         cents = int(exact.to_integral_value(ROUND_HALF_UP))
-        # A workbook has 13.6395 for 12.99 and 5%, and shows 13.64. In a text, 12.99 can be 12.990000000000002.
+        # A workbook formula can yield 13.6395, displayed as 13.64, so numeric cells are rounded. Text may have only a
+        # floating-point error, as in 12.990000000000002.
         is_computed = isinstance(cell, Decimal) and factor > 1
         if abs(exact - cents) > Decimal("0.0001") and not is_computed:
             raise CellError("has more than two decimals: round it")
@@ -188,7 +189,7 @@ def _cell(row: Row, column: Column) -> Cell:
 
 
 def _ungarbled(text: str) -> str:
-    """Returns "Brontë" for "BrontÃ«", which Excel saves if it has opened UTF-8 as another encoding."""
+    """Repairs mojibake such as "BrontÃ«", which Excel saves after opening UTF-8 in another encoding."""
     for encoding in ("cp1252", "cp1257"):
         with contextlib.suppress(UnicodeError):
             repaired = text.encode(encoding).decode()
@@ -198,11 +199,11 @@ def _ungarbled(text: str) -> str:
 
 
 def _line(cell: Cell) -> str:
-    """Raises CellError."""
+    """Returns the cell as one line of normalized text. Raises CellError."""
     text = format(cell.normalize(), "f") if isinstance(cell, Decimal) and cell.is_finite() else str(cell)
     if _MARKED_TEXT.match(text):
         text = text[1:]
-    # Exports from columns of a fixed width end in NUL.
+    # Exports from fixed-width columns may be padded with NUL.
     line = " ".join(spelling.line(text.rstrip("\0 ")).split())
     if _CONTROL.search(line):
         raise CellError("has control characters: type it again")
@@ -210,9 +211,8 @@ def _line(cell: Cell) -> str:
 
 
 def _name(cell: Cell) -> str:
-    """Raises CellError."""
     name = _line(cell)
-    # In "Who?What?" a sentence ends.
+    # A question mark between a lower-case and an upper-case letter, as in "Who?What?", is real punctuation.
     lost = [after for before, after in _LOST_LETTER.findall(name) if not (before.islower() and after.isupper())]
     if lost or _LOST_WORDS.match(name):
         raise CellError("has a question mark for a letter that was lost: save the file as UTF-8, or type it again")
@@ -227,7 +227,7 @@ def _title(cell: Cell) -> str:
 
 
 def _author(cell: Cell) -> str:
-    """Several authors are separated by commas. "Lem, Stanisław" is turned round only where that is the only reading."""
+    """Joins authors with commas. "Last, First" is reordered only in a list of several such names."""
     names = [_name(name) for name in _BETWEEN_AUTHORS.split(str(cell)) if name.strip()]
     if len(names) > 1 and all(name.count(",") == 1 for name in names):
         names = [" ".join(reversed(name.split(", "))) for name in names]
@@ -238,18 +238,18 @@ def _author(cell: Cell) -> str:
 
 
 def read_isbn(cell: Cell) -> str:
-    """Returns 13 digits. Raises CellError."""
+    """Returns the ISBN as 13 digits. Raises CellError."""
     text = _line(cell)
     if re.fullmatch(r"\d+([.,]\d+)?e\+?\d+", text, re.IGNORECASE):
         text = format(Decimal(text.replace(",", ".")).normalize(), "f")
         cause = "has lost its last digits in a spreadsheet: format the column as text, and enter the ISBN again"
     else:
         cause = "is no ISBN: look for a wrong digit"
-    # Also without the commas that a spreadsheet puts between thousands.
+    # Strip an "ISBN" label, and the ".0" and thousands separators that spreadsheets add.
     digits = re.sub(r"isbn(-?1[03])?:?|\.0+$|,", "", spelling.code(text), flags=re.IGNORECASE)
     digits = spelling.compact(digits).upper()
     if re.fullmatch(r"\d{8}[\dX]", digits):
-        # Spreadsheets take a zero at the beginning away.
+        # Spreadsheets drop the leading zero of an ISBN-10.
         digits = f"0{digits}"
     try:
         return str(isbn_numbers.validate(digits, convert=True)) if len(digits) < 13 else str(ean.validate(digits))

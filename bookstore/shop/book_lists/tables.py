@@ -1,4 +1,4 @@
-"""Reads a file into tables of cells, whatever program has saved it."""
+"""Reads a CSV, TSV, Excel or JSON file into tables of cells."""
 
 import csv
 import datetime as dt
@@ -17,28 +17,28 @@ from bookstore.shop.book_lists.encodings import decode
 from bookstore.shop.book_lists.problems import ListError
 
 BYTES_MAX: Final = 64 * 1024 * 1024
-# A small workbook can unpack to a very large one.
+# Guards against zip bombs: a small workbook can unpack to a huge size.
 UNPACKED_BYTES_MAX: Final = 1024 * 1024 * 1024
 ROWS_MAX: Final = 100_000
-# Titles and the names of the columns are above the books. One row more shows that there are too many.
+# Allows for headings above the books, plus one row to detect that the limit is exceeded.
 _ROWS_READ: Final = ROWS_MAX + 32
 _WORKBOOKS: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
 _SEPARATORS: Final = ",;\t|"
 
-# Numbers and dates are those that the file marks as such.
+# A cell is a Decimal or a date only if the file format stores it with that type.
 Cell = str | Decimal | dt.date
 Row = Sequence[Cell]
 
 
 class FileTable(msgspec.Struct, frozen=True):
-    """`rows` have their numbers in the file, from 1. `name` is that of a sheet, or empty."""
+    """`rows` includes empty rows, so that row numbers match the file. `name` is the sheet's name, if any."""
 
     rows: Sequence[Row]
     name: str = ""
 
 
 class FileTables(msgspec.Struct, frozen=True):
-    """Each table is one way to read the file, or one of its sheets. `doubt`: see `encodings.Decoded`."""
+    """One table per sheet or per candidate separator. `warning` is set if the encoding was guessed."""
 
     tables: Sequence[FileTable]
     doubt: str = ""
@@ -63,7 +63,7 @@ def read_tables(path: Path, encoding: str | None = None) -> FileTables:
 
 
 class _Separated(Sequence[Row]):
-    """Is read when it is asked for, because three of four separators are the wrong ones. Raises ListError."""
+    """Rows of delimited text, parsed lazily because only one of the candidate separators is right."""
 
     def __init__(self, text: str, separator: str) -> None:
         self._text = text
@@ -84,7 +84,7 @@ class _Separated(Sequence[Row]):
         return self._rows
 
     def _read(self, rows_max: int) -> list[Row]:
-        # Strict, because a stray quotation mark would swallow the rows after it.
+        # Without strict mode, a stray quotation mark would swallow all following rows.
         reader = csv.reader(io.StringIO(self._text), delimiter=self._separator, skipinitialspace=True, strict=True)
         has_quoted = '="' in self._text
         rows: list[Row] = []
@@ -102,7 +102,7 @@ class _Separated(Sequence[Row]):
 
 
 def _unquoted(cell: str) -> str:
-    """Programs write ="0141439793", so that a spreadsheet keeps all digits."""
+    """Unwraps ="0141439793", which programs write so that a spreadsheet keeps all digits."""
     return cell[2:-1] if cell.startswith('="') and cell.endswith('"') and len(cell) > 2 else cell
 
 
@@ -131,8 +131,8 @@ def _sheets(data: bytes) -> list[FileTable]:
 
 
 def _json_rows(text: str) -> list[Row]:
-    """The first row has the names."""
-    # Python's own parser keeps the digits of numbers.
+    """Converts JSON or JSON Lines to rows, with the keys as the header row."""
+    # The standard library's parser can return Decimal, which preserves a number's digits.
     parse: Callable[[str], Any] = json.JSONDecoder(parse_float=Decimal, parse_constant=str).decode
     try:
         found = parse(text)

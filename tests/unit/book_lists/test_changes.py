@@ -1,4 +1,4 @@
-"""A list is compared with the shop: by ISBN, else by title and author. What was exported changes nothing."""
+"""Rows are matched to the catalogue by ISBN, else by title and author. Importing an export changes nothing."""
 
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The code page of a short list is guessed by its words, or not at all."""
+"""The code page of a short list is guessed from its words, unless the guess would be ambiguous."""
 
 import pytest
 
@@ -26,5 +26,5 @@ def test_words_tell_the_code_page(text: str, code_page: str) -> None:
 
 
 def test_what_can_be_two_names_is_not_guessed() -> None:
-    """In the code pages of DOS and of old Macs, this byte is ë or â."""
+    """The byte 0x89 is ë in DOS code pages and â in Mac Roman."""
     assert guess(b"Bront\x89") is None

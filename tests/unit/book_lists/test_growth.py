@@ -1,4 +1,4 @@
-"""Ten times the books take ten times the work and memory. Both are counted, because seconds depend on the machine."""
+"""An import's work and memory grow linearly. Function calls are counted, because timings depend on the machine."""
 
 import asyncio
 import sys
@@ -16,7 +16,7 @@ from bookstore.shop.catalogue import write_changes
 from utils.db_client.client import DatabaseClient
 
 FEW, MANY = 100, 1_000
-# For what each import does once, whatever it has.
+# Allows for the fixed overhead of an import.
 TOLERANCE = 1.2
 
 
@@ -46,7 +46,7 @@ def import_books(folder: Path, books: int) -> FakeDatabase:
 
 
 def memory(folder: Path, books: int) -> int:
-    """Returns the most bytes that were in use at the same time."""
+    """Returns the peak memory of an import, in bytes."""
     tracemalloc.start()
     try:
         import_books(folder, books)

@@ -1,4 +1,4 @@
-"""A clean list of books and its messy twins give the same books. What is ambiguous is refused, with its place."""
+"""Messy variants of a book list parse to the same books. Ambiguous cells are rejected with their row and column."""
 
 import io
 import re
@@ -36,7 +36,7 @@ BOOKS = [
 
 
 def workbook(text: str) -> bytes:
-    """With numbers as numbers, below a title."""
+    """Returns the list as a workbook with numeric cells and a heading above the header row."""
     book = openpyxl.Workbook()
     sheet = book.active
     assert sheet is not None
