@@ -1,4 +1,4 @@
-"""`python -m bookstore cluster`: shows and changes which nodes belong to a cluster.
+"""`python -m bookstore cluster`: shows and changes the membership of a Raft cluster.
 
     python -m bookstore cluster status order_queue
     python -m bookstore cluster add order_queue order_queue_4 127.0.0.1:15079
@@ -7,8 +7,8 @@
     python -m bookstore cluster transfer order_queue order_queue_3
     python -m bookstore cluster snapshot order_queue
 
-It calls the bookstore that runs here, or the nodes that --nodes names. Compose publishes those of order_queue at
-127.0.0.1:50071 to 50073, those of order_executor at 50061 to 50063, and those of db_node at 50066 to 50068.
+It calls the local shop, or the nodes given by --nodes. Compose publishes the nodes of order_queue at 127.0.0.1:50071
+to 50073, of order_executor at 50061 to 50063, and of db_node at 50066 to 50068.
 """
 
 import argparse
@@ -30,14 +30,14 @@ from utils.rpc.errors import DeadlineExceeded, ServiceError, Unavailable, Unimpl
 
 CLUSTERS = ("order_queue", "order_executor", "db_node")
 TIMEOUT_S = 15.0
-_LOOK_TIMEOUT_S = 2.0
-_LOOK_AGAIN_S = 0.5
+_STATUS_TIMEOUT_S = 2.0
+_POLL_INTERVAL_S = 0.5
 
 Description = raft_pb2.DescribeClusterResponse
 
 
 def add_parser(commands: Commands) -> None:
-    actions = add_command(commands, "cluster", "show and change which nodes a cluster has", __doc__, run)
+    actions = add_command(commands, "cluster", "show and change a cluster's membership", __doc__, run)
 
     def action(name: str, what: str) -> argparse.ArgumentParser:
         added = actions.add_parser(name, help=what, description=what)
@@ -49,12 +49,14 @@ def add_parser(commands: Commands) -> None:
     add.add_argument("node")
     add.add_argument("address", help="host:port at which the other nodes reach it")
     action("remove", "remove a node; it may be the leader").add_argument("node")
-    replace = action("replace", "replace a node that lost its disk by a new one of the same name")
+    replace = action("replace", "replace a node that lost its disk with a new one of the same name")
     replace.add_argument("node")
     for parser in (add, replace):
-        parser.add_argument("--wait", type=float, default=60.0, metavar="SECONDS", help="wait so long (default: 60)")
-    action("transfer", "hand leadership over").add_argument("node", nargs="?", default="", help="default: any")
-    action("snapshot", "let nodes take a snapshot").add_argument("node", nargs="?", help="default: all")
+        parser.add_argument(
+            "--wait", type=float, default=60.0, metavar="SECONDS", help="how long to wait (default: 60)"
+        )
+    action("transfer", "transfer leadership").add_argument("node", nargs="?", default="", help="default: any")
+    action("snapshot", "make nodes take a snapshot").add_argument("node", nargs="?", help="default: all")
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
@@ -70,45 +72,45 @@ async def act(addresses: Sequence[str], arguments: argparse.Namespace) -> None:
     async with contextlib.AsyncExitStack() as stack:
         cluster = _Cluster(addresses, stack)
         try:
-            await cluster.look()
+            await cluster.refresh()
         except _NoRaftCluster as error:
             if arguments.action != "status":
                 sys.exit(str(error))
-            await _show_leader(addresses, stack)
+            await _show_leader(cluster, addresses)
             return
         match arguments.action:
             case "status":
                 _show(cluster)
             case "add":
                 request = raft_pb2.AddNodeRequest(node_id=arguments.node, address=arguments.address)
-                await cluster.ask_leader("AddNode", request)
+                await cluster.call_leader("AddNode", request)
                 print(f"{arguments.node} is a learner; it becomes a voter once it runs and has caught up.")
                 await _until_voter(cluster, arguments)
             case "remove":
                 cluster.check_member(arguments.node)
-                await cluster.ask_leader("RemoveNode", raft_pb2.RemoveNodeRequest(node_id=arguments.node))
+                await cluster.call_leader("RemoveNode", raft_pb2.RemoveNodeRequest(node_id=arguments.node))
                 print(f"{arguments.node} is removed: its process can be stopped, and its disk deleted.")
             case "replace":
-                await cluster.ask_leader("RemoveNode", raft_pb2.RemoveNodeRequest(node_id=arguments.node))
+                await cluster.call_leader("RemoveNode", raft_pb2.RemoveNodeRequest(node_id=arguments.node))
                 start = f"start it with an empty data directory and RAFT_JOIN={cluster.leader_address}"
                 if not arguments.nodes:
-                    start = "`up` starts it once its damaged data are moved away"
-                print(f"{arguments.node} is removed. Waiting for its successor: {start}")
+                    start = "`up` starts it once its damaged data directory is moved aside"
+                print(f"{arguments.node} is removed. Waiting for its replacement: {start}")
                 await _until_voter(cluster, arguments)
             case "transfer":
                 target = raft_pb2.TransferLeadershipRequest(node_id=arguments.node)
-                await cluster.ask_leader("TransferLeadership", target)
+                await cluster.call_leader("TransferLeadership", target)
                 print(f"{await cluster.next_leader()} leads now.")
             case "snapshot":
                 if arguments.node:
-                    cluster.check_answers(arguments.node)
+                    cluster.check_reachable(arguments.node)
                 for node_id in [arguments.node] if arguments.node else list(cluster.nodes):
-                    response = await cluster.ask(node_id, "TakeSnapshot", raft_pb2.TakeSnapshotRequest())
+                    response = await cluster.call(node_id, "TakeSnapshot", raft_pb2.TakeSnapshotRequest())
                     print(f"{node_id}: a snapshot of the entries up to {response.last_included_index} is on its disk")
 
 
 class _NoRaftCluster(Exception):
-    """The nodes elect their leader by Bully or etcd."""
+    """The nodes use Bully elections or etcd instead of Raft."""
 
 
 class _Cluster:
@@ -117,11 +119,11 @@ class _Cluster:
     def __init__(self, addresses: Sequence[str], stack: contextlib.AsyncExitStack) -> None:
         self._addresses = addresses
         self._stack = stack
-        self._stubs: dict[str, Any] = {}
+        self._channels: dict[str, Channel] = {}
         # node id -> (address, description)
         self.nodes: dict[str, tuple[str, Description]] = {}
 
-    async def look(self) -> None:
+    async def refresh(self) -> None:
         """Fetches the state of every node. Exits if none responds."""
         self.nodes = {}
         await self._describe(self._addresses)
@@ -146,13 +148,13 @@ class _Cluster:
     def check_member(self, node_id: str) -> None:
         members = [member.node_id for member in self.newest.members]
         if node_id not in members:
-            sys.exit(f"{node_id} is no member: the members are {', '.join(members)}")
+            sys.exit(f"{node_id} is not a member: the members are {', '.join(members)}")
 
-    def check_answers(self, node_id: str) -> None:
+    def check_reachable(self, node_id: str) -> None:
         if node_id not in self.nodes:
-            sys.exit(f"{node_id} does not answer: {', '.join(self.nodes)} do; name its address with --nodes")
+            sys.exit(f"{node_id} is unreachable, unlike {', '.join(self.nodes)}: give its address with --nodes")
 
-    async def ask_leader(self, method: str, request: Any) -> Any:
+    async def call_leader(self, method: str, request: Any) -> Any:
         """Sends the request to the leader, and retries across leader changes. Exits on timeout."""
         deadline = asyncio.get_running_loop().time() + TIMEOUT_S
         while asyncio.get_running_loop().time() < deadline:
@@ -160,82 +162,79 @@ class _Cluster:
             if leader_id in self.nodes:
                 # Retrying is safe because the admin requests are idempotent.
                 with contextlib.suppress(Unavailable, DeadlineExceeded):
-                    return await self.ask(leader_id, method, request)
-            await asyncio.sleep(_LOOK_AGAIN_S)
-            await self.look()
+                    return await self.call(leader_id, method, request)
+            await asyncio.sleep(_POLL_INTERVAL_S)
+            await self.refresh()
         sys.exit(self._why_no_leader(self.newest.status.leader_id))
 
     async def next_leader(self) -> str:
         """Waits for a leader in a later term and returns its id. Exits on timeout."""
         term, deadline = self.newest.status.term, asyncio.get_running_loop().time() + TIMEOUT_S
         while asyncio.get_running_loop().time() < deadline:
-            await self.look()
+            await self.refresh()
             status = self.newest.status
             if status.leader_id and status.term > term:
                 return status.leader_id
-            await asyncio.sleep(_LOOK_AGAIN_S)
+            await asyncio.sleep(_POLL_INTERVAL_S)
         sys.exit(self._why_no_leader(""))
 
-    async def ask(self, node_id: str, method: str, request: Any) -> Any:
+    async def call(self, node_id: str, method: str, request: Any) -> Any:
         return await getattr(self._stub(self.nodes[node_id][0]), method)(request, timeout=TIMEOUT_S)
 
     def _why_no_leader(self, leader_id: str) -> str:
         if not leader_id or leader_id in self.nodes:
             voters = ", ".join(member.node_id for member in self.newest.members if member.voter)
-            return f"no leader can do it: a majority of the voters ({voters}) has to run and reach each other"
-        return (
-            f"{leader_id} leads at {self.leader_address}, which does not answer from here: "
-            "name the address at which it does with --nodes"
-        )
+            return f"no leader is available: a majority of the voters ({voters}) must be running and connected"
+        return f"the leader {leader_id} is unreachable at {self.leader_address}: give another address with --nodes"
 
     async def _describe(self, addresses: Sequence[str]) -> None:
-        answers = await asyncio.gather(*(self._describe_one(address) for address in addresses))
-        for address, description in zip(addresses, answers, strict=True):
+        responses = await asyncio.gather(*(self._describe_one(address) for address in addresses))
+        for address, description in zip(addresses, responses, strict=True):
             if description is not None:
                 self.nodes.setdefault(description.status.node_id, (address, description))
 
     async def _describe_one(self, address: str) -> Description | None:
         try:
             description: Description = await self._stub(address).DescribeCluster(
-                raft_pb2.DescribeClusterRequest(), timeout=_LOOK_TIMEOUT_S
+                raft_pb2.DescribeClusterRequest(), timeout=_STATUS_TIMEOUT_S
             )
         except Unimplemented:
             raise _NoRaftCluster(
-                f"{address} is no node of a Raft cluster: it elects by Bully, or its log is in etcd (docs/engines.md)"
+                f"{address} is not a Raft node: it uses Bully elections or etcd (docs/engines.md)"
             ) from None
         except ServiceError:
             return None
         return description
 
+    def channel(self, address: str) -> Channel:
+        if address not in self._channels:
+            self._channels[address] = Channel(address)
+            self._stack.push_async_callback(self._channels[address].close)
+        return self._channels[address]
+
     def _stub(self, address: str) -> Any:
-        if address not in self._stubs:
-            channel = Channel(address)
-            self._stack.push_async_callback(channel.close)
-            self._stubs[address] = raft_pb2_grpc.RaftAdminServiceStub(channel)  # type: ignore[arg-type]
-        return self._stubs[address]
+        return raft_pb2_grpc.RaftAdminServiceStub(self.channel(address))  # type: ignore[arg-type]
 
 
-async def _show_leader(addresses: Sequence[str], stack: contextlib.AsyncExitStack) -> None:
+async def _show_leader(cluster: _Cluster, addresses: Sequence[str]) -> None:
     """Prints each node's role and the current leader, for clusters that use Bully or etcd instead of Raft."""
 
-    async def ask(address: str) -> NodeStatus | None:
-        channel = Channel(address)
-        stack.push_async_callback(channel.close)
+    async def status_of(address: str) -> NodeStatus | None:
         try:
-            return await ask_status(channel, timeout_s=_LOOK_TIMEOUT_S)
+            return await ask_status(cluster.channel(address), timeout_s=_STATUS_TIMEOUT_S)
         except ServiceError:
             return None
 
-    answers = await asyncio.gather(*(ask(address) for address in addresses))
+    statuses = await asyncio.gather(*(status_of(address) for address in addresses))
     table = table_of("node", "address", "role", numbers=())
-    for address, answer in zip(addresses, answers, strict=True):
-        if answer is None:
+    for address, status in zip(addresses, statuses, strict=True):
+        if status is None:
             table.add_row("-", address, "[red]does not answer[/]")
         else:
-            role = "[bold]leader[/]" if answer.node_id == answer.leader_id else "follower"
-            table.add_row(answer.node_id, address, role)
+            role = "[bold]leader[/]" if status.node_id == status.leader_id else "follower"
+            table.add_row(status.node_id, address, role)
     print_table(table)
-    epoch, leader_id = max(((answer.term, answer.leader_id) for answer in answers if answer), default=(0, ""))
+    epoch, leader_id = max(((status.term, status.leader_id) for status in statuses if status), default=(0, ""))
     print(f"{leader_id} leads in epoch {epoch}." if leader_id else "No leader is known.")
 
 
@@ -243,22 +242,22 @@ async def _until_voter(cluster: _Cluster, arguments: argparse.Namespace) -> None
     """Waits until `arguments.node` is a voter. Exits on timeout."""
     deadline = asyncio.get_running_loop().time() + arguments.wait
     # The cached membership predates the change.
-    await cluster.look()
+    await cluster.refresh()
     while not any(member.node_id == arguments.node and member.voter for member in cluster.newest.members):
         if asyncio.get_running_loop().time() > deadline:
             sys.exit(
-                f"{arguments.node} is no voter after {arguments.wait:.0f} s: look at its log; it runs with "
-                f"RAFT_JOIN={cluster.leader_address} and an empty data directory, or with the one that it had. "
-                "It becomes a voter by itself once it has caught up"
+                f"{arguments.node} is not a voter after {arguments.wait:.0f} s: check its log. It must run with its "
+                f"existing data directory, or with an empty one and RAFT_JOIN={cluster.leader_address}. "
+                "It is promoted automatically once it has caught up"
             )
-        await asyncio.sleep(_LOOK_AGAIN_S)
-        await cluster.look()
+        await asyncio.sleep(_POLL_INTERVAL_S)
+        await cluster.refresh()
     print(f"{arguments.node} is a voter.")
 
 
 def _show(cluster: _Cluster) -> None:
     newest = cluster.newest
-    numbers = ("term", "commit", "applied", "holds", "lag", "snapshot")
+    numbers = ("term", "commit", "applied", "match", "lag", "snapshot")
     table = table_of("node", "address", "role", *numbers, numbers=numbers)
     for member in newest.members:
         role, term, commit, applied, snapshot = "[red]does not answer[/]", "-", "-", "-", "-"
@@ -268,12 +267,12 @@ def _show(cluster: _Cluster) -> None:
             role = _role(status, is_voter=member.voter)
             term, commit, applied = str(status.term), str(status.commit_index), str(status.last_applied)
             snapshot = str(description.snapshot_index)
-        holds, lag = "-", "-"
+        matched, lag = "-", "-"
         if member.HasField("match_index"):
-            holds, lag = str(member.match_index), str(newest.status.last_log_index - member.match_index)
-        table.add_row(member.node_id, member.address, role, term, commit, applied, holds, lag, snapshot)
+            matched, lag = str(member.match_index), str(newest.status.last_log_index - member.match_index)
+        table.add_row(member.node_id, member.address, role, term, commit, applied, matched, lag, snapshot)
     for node_id in cluster.nodes.keys() - {member.node_id for member in newest.members}:
-        table.add_row(node_id, cluster.nodes[node_id][0], "[yellow]no member[/]", *("-" for _ in numbers))
+        table.add_row(node_id, cluster.nodes[node_id][0], "[yellow]not a member[/]", *("-" for _ in numbers))
     print_table(table)
     leader = newest.status.leader_id
     Console().print(f"{leader} leads in term {newest.status.term}." if leader else "[red]No leader is known.[/]")

@@ -1,4 +1,4 @@
-"""What `db`, `cluster` and `orders` have in common: their parser, and the nodes that they call."""
+"""Shared by the commands that call a cluster: the --nodes option, and the reporting of errors."""
 
 import argparse
 import sys
@@ -10,17 +10,17 @@ from bookstore.cli import hints
 from bookstore.launcher.certificates import call_as
 from bookstore.launcher.state import read_state
 from bookstore.launcher.system import HOST
+from bookstore.shop.errors import ShopError
 from utils.config import ConfigError, from_environment
 from utils.identity.config import TlsConfig
 from utils.rpc.transport import credentials_from, use_credentials
 
 Commands: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"  # noqa: SLF001
-# Takes the data directory and the arguments.
 Run = Callable[[Path, argparse.Namespace], None]
 
 
 def add_command(commands: Commands, name: str, summary: str, description: str | None, run: Run) -> Commands:
-    """Adds a command to `python -m bookstore`, which `run` carries out. Its actions are added to what this returns."""
+    """Registers a command, which calls `run(data_directory, arguments)`. Returns the subparsers for its actions."""
     parser = commands.add_parser(
         name,
         help=summary,
@@ -35,10 +35,9 @@ def add_command(commands: Commands, name: str, summary: str, description: str | 
 
 
 def addressed_nodes(data_directory: Path, arguments: argparse.Namespace, cluster: str) -> list[str]:
-    """Returns host:port of each node that --nodes names, or of the nodes of `cluster` in the bookstore that runs here.
+    """Returns the addresses from --nodes, or else those of `cluster` in the local shop. Exits if there are none.
 
-    It also loads the operator's certificate: from TLS_DIR for named nodes, else from the running bookstore. If there
-    are no nodes, it exits with a message.
+    Also loads the operator's certificate: from TLS_DIR with --nodes, else from the local shop.
     """
     try:
         if arguments.nodes:
@@ -47,13 +46,26 @@ def addressed_nodes(data_directory: Path, arguments: argparse.Namespace, cluster
         system = read_state(data_directory)
         if system is None:
             start = hints.command(data_directory, "up")
-            sys.exit(f"No bookstore runs here: `{start}` starts one, or name the nodes of another with --nodes.")
+            sys.exit(f"No bookstore runs here: `{start}` starts one, or use --nodes for a remote one.")
         if not system.processes:
             sys.exit("The bookstore is starting: try again in a moment.")
         call_as(system.tls_dir)
     except ConfigError as error:
         sys.exit(str(error))
     return [f"{HOST}:{system.process(node).port}" for node in system.nodes(cluster)]
+
+
+def error_text(error: ShopError) -> str:
+    """Returns the message, followed by the gRPC status or by the option that can fix the error."""
+    detail = f"--{error.argument.replace('_', '-')}" if error.argument else error.code
+    return f"{error} ({detail})" if detail else str(error)
+
+
+def write_export(path: Path, content: bytes) -> None:
+    try:
+        path.write_bytes(content)
+    except OSError as error:
+        sys.exit(f"{path} cannot be written: {error.strerror}")
 
 
 def _addresses(text: str) -> list[str]:

@@ -6,162 +6,206 @@
     python -m bookstore orders unsend ORDER_ID
     python -m bookstore orders erase ada@example.com
     python -m bookstore orders show ORDER_ID
-    python -m bookstore orders refund ORDER_ID --reason "Came back unopened."
+    python -m bookstore orders refund ORDER_ID --reason "Returned unopened."
     python -m bookstore orders refund ORDER_ID --reason "The parcel was lost." --no-restock
 
-A refund takes back an approved order. The customer gets the whole amount and reads the reason. The copies return to the
-stock, unless they are lost. Once requested, the refund goes on even if you stop this command. Repeat the command to see
-whether it is done.
+`refund` returns the full amount of an approved order, and shows the reason to the customer. The copies are restocked
+unless you pass --no-restock. A requested refund continues even if you stop the command; repeat it to see the status.
 
-`pack` writes a page with a packing slip for each order that is to be sent, and marks these orders as sent. `erase`
-removes what the orders of one customer hold of that person: name, contact, address, message and comment.
+`pack` writes a page of packing slips for the unshipped orders, and marks them as shipped. `erase` removes a customer's
+name, contact, address, gift message and comment from their orders.
 
-It calls the bookstore that runs here, or the nodes of order_queue that --nodes names. Compose publishes them at
-127.0.0.1:50071 to 50073.
+It calls the local shop, or the order_queue nodes given by --nodes. Compose publishes them at 127.0.0.1:50071 to 50073.
 """
 
 import argparse
-import asyncio
-import contextlib
 import getpass
 import sys
-from datetime import UTC, datetime
+from dataclasses import dataclass
+from datetime import UTC, date, datetime
 from pathlib import Path
-from typing import Any
 
-from bookstore.cli import order_history
-from bookstore.cli.nodes import Commands, add_command, addressed_nodes
+from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, write_export
 from bookstore.launcher.system import ORCHESTRATOR, PORTS
-from bookstore.shop import order_list, packing
-from bookstore.shop.order_list import STATES, local_time
-from bookstore.shop.packing_slips import address_lines
-from bookstore.shop.privacy import CustomerData
-from utils.config import ConfigError
+from bookstore.shop import order_history, orders, packing, privacy, refunds
+from bookstore.shop.connection import Shop
+from bookstore.shop.customers import CustomerData, address_lines
+from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
+from bookstore.shop.orders import STATES, OrderOutcome, local_time
+from utils.config import ConfigError, from_environment, variable
 from utils.domain.money import format_cents
-from utils.pb import fulfilment_pb2_grpc, order_queue_pb2, order_queue_pb2_grpc, refund_pb2, refund_pb2_grpc
-from utils.rpc.cluster import ClusterChannel
-from utils.rpc.errors import DeadlineExceeded, ServiceError, Unavailable
+from utils.pb.order_queue_pb2 import OrderRecord
 
-TIMEOUT_S = 10.0
-_REPEAT = " Repeat the command: it goes on where it stopped."
+_RESUME = " Repeat the command to resume."
+_RETRY_HINTS = {"refund": " The refund may have been requested: repeat the command.", "pack": _RESUME, "erase": _RESUME}
+
+
+@dataclass(frozen=True)
+class _Keys:
+    order_id_key: str = variable("ORDER_ID_KEY", default="", secret=True)
+    delivery_key: str = variable("DELIVERY_KEY", default="", secret=True)
 
 
 def add_parser(commands: Commands) -> None:
     actions = add_command(commands, "orders", "list, pack, refund and export orders", __doc__, run)
-    actions.add_parser("show", help="show an order, where it goes, and what happened to it").add_argument("order_id")
-    order_list.add_filters(actions.add_parser("list", help="list orders, the earliest first"))
-    export = actions.add_parser("export", help="write orders to a file for the accounts")
+    actions.add_parser("show", help="show an order, its address and its history").add_argument("order_id")
+    _add_filters(actions.add_parser("list", help="list orders, oldest first"))
+    export = actions.add_parser("export", help="export orders for accounting")
     export.add_argument("file", type=Path, help="CSV, or an Excel workbook if its name ends in .xlsx")
-    order_list.add_filters(export)
-    pack = actions.add_parser("pack", help="write packing slips for the orders to be sent, and mark them as sent")
+    _add_filters(export)
+    pack = actions.add_parser("pack", help="write packing slips for unshipped orders, and mark them as shipped")
     pack.add_argument("order_id", nargs="*", help="pack only these orders")
-    pack.add_argument("--again", metavar="PACKING_LIST", help="only write the page of this packing list again")
-    pack.add_argument("--operator", help="who packs (default: your user name)")
-    unsend = actions.add_parser("unsend", help="orders were marked as sent by mistake: they are to be sent")
+    pack.add_argument("--again", metavar="PACKING_LIST", help="only reprint the slips of this packing list")
+    pack.add_argument("--operator", help="who is packing (default: your user name)")
+    unsend = actions.add_parser("unsend", help="mark orders as not shipped")
     unsend.add_argument("order_id", nargs="*")
     unsend.add_argument("--packing-list", default="", help="all orders of this packing list")
-    unsend.add_argument("--operator", help="who corrects it (default: your user name)")
+    unsend.add_argument("--operator", help="who is making the correction (default: your user name)")
     erase = actions.add_parser("erase", help="erase the personal data of one customer")
     erase.add_argument("contact", help="the customer's email address or phone number, as on the order")
-    refund = actions.add_parser("refund", help="take back an approved order, and refund all of it")
+    refund = actions.add_parser("refund", help="refund an approved order in full")
     refund.add_argument("order_id")
-    refund.add_argument("--reason", required=True, help="the customer reads it")
-    refund.add_argument("--no-restock", action="store_true", help="the copies are lost, and do not return to the stock")
-    refund.add_argument("--operator", help="who requests it (default: your user name)")
-    refund.add_argument("--wait", type=float, default=30.0, metavar="SECONDS", help="wait so long for it (default: 30)")
+    refund.add_argument("--reason", required=True, help="shown to the customer")
+    refund.add_argument("--no-restock", action="store_true", help="do not return the copies to stock")
+    refund.add_argument("--operator", help="who is issuing the refund (default: your user name)")
+    refund.add_argument("--wait", type=float, default=30.0, metavar="SECONDS", help="how long to wait (default: 30)")
+
+
+def _add_filters(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--state", choices=STATES.values())
+    sent = parser.add_mutually_exclusive_group()
+    sent.add_argument("--sent", action="store_const", const=True, help="only shipped orders")
+    sent.add_argument("--unsent", action="store_const", const=False, dest="sent", help="only orders waiting to ship")
+    parser.add_argument("--day", type=_day, metavar="YYYY-MM-DD", help="the day on which the order was placed")
+    parser.add_argument("--title", help="part of a book's title")
+    parser.add_argument("--id", help="the start of the order id")
+    parser.add_argument("--customer", metavar="CONTACT", help="the customer's email address or phone number")
+
+
+def _day(text: str) -> date:
+    try:
+        return date.fromisoformat(text)
+    except ValueError:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a date like 2026-12-24") from None
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
-    """If the command fails, or a refund is not done after the wait, exits with a message."""
     nodes = addressed_nodes(data_directory, arguments, "order_queue")
     if arguments.action == "unsend" and not (arguments.order_id or arguments.packing_list):
-        sys.exit("Name the orders that are not sent, or their --packing-list: `orders list --sent` shows them.")
+        sys.exit("Give order ids or a --packing-list: `orders list --sent` shows the shipped orders.")
     try:
-        customers = CustomerData.of(data_directory, is_elsewhere=bool(arguments.nodes))
+        with Shop(queue_nodes=nodes, customers=_customers(data_directory, arguments)) as shop:
+            _act(shop, data_directory / "packing", arguments)
+        if arguments.action == "show":
+            _show_history(data_directory, arguments)
+    except UnavailableError as error:
+        sys.exit(f"{error_text(error)}.{_RETRY_HINTS.get(arguments.action, '')}")
+    except ShopError as error:
+        sys.exit(error_text(error))
+    except KeyboardInterrupt:
+        can_resume = arguments.action in ("pack", "erase")
+        sys.exit(f"Stopped.{_RESUME}" if can_resume else "Stopped. A requested refund continues in the background.")
+
+
+def _customers(data_directory: Path, arguments: argparse.Namespace) -> CustomerData | None:
+    """Loads the keys from the local shop or the environment. Exits if they are missing and the action needs them."""
+    try:
+        keys, file = from_environment(_Keys), data_directory / "secrets" / "order_id_key"
+        if order_id_key := keys.order_id_key if arguments.nodes or not file.exists() else file.read_text():
+            return CustomerData(order_id_key, keys.delivery_key)
+        raise ConfigError("ORDER_ID_KEY_FILE must name a copy of the orchestrator's key (docs/containers.md)")
     except ConfigError as error:
         if arguments.action in ("pack", "erase") or getattr(arguments, "customer", None):
             sys.exit(str(error))
-        customers = None
-    try:
-        asyncio.run(_act(nodes, arguments, customers, data_directory / "packing"))
-        if arguments.action == "show":
-            order_history.show(_orchestrator(data_directory, arguments), arguments.order_id)
-    except (Unavailable, DeadlineExceeded) as error:
-        unknown = {
-            "refund": " The refund may be requested or not: repeat the command.",
-            "pack": _REPEAT,
-            "erase": _REPEAT,
-        }
-        sys.exit(f"{error.message} ({error.code}).{unknown.get(arguments.action, '')}")
-    except ServiceError as error:
-        sys.exit(f"{error.message} ({error.code})")
-    except KeyboardInterrupt:
-        can_go_on = arguments.action in ("pack", "erase")
-        sys.exit(f"Stopped.{_REPEAT}" if can_go_on else "Stopped. A refund that is requested goes on by itself.")
+        return None
 
 
-def _orchestrator(data_directory: Path, arguments: argparse.Namespace) -> str:
-    """Returns its host:port. Beside the nodes that --nodes names, it has the port that every deployment gives it."""
-    if arguments.nodes:
-        host, _, _ = arguments.nodes[0].rpartition(":")
-        return f"{host}:{PORTS[ORCHESTRATOR]}"
-    (address,) = addressed_nodes(data_directory, arguments, ORCHESTRATOR)
-    return address
-
-
-async def _act(nodes: list[str], arguments: argparse.Namespace, customers: CustomerData | None, pages: Path) -> None:
-    async with contextlib.aclosing(ClusterChannel(nodes)) as channel:
-        stub: Any = fulfilment_pb2_grpc.FulfilmentServiceStub(channel)  # type: ignore[arg-type]
-        match arguments.action:
-            case "refund":
-                await _refund(channel, arguments)
-            case "show":
-                queue = order_queue_pb2_grpc.OrderQueueServiceStub(channel)  # type: ignore[arg-type]
-                request = order_queue_pb2.GetOrderRequest(order_id=arguments.order_id, with_delivery=True)
-                record = (await queue.GetOrder(request, timeout=TIMEOUT_S)).record
-                _show(record)
-                _show_delivery(record, customers)
-            case "list":
-                order_list.show(await order_list.filtered(stub, arguments, customers))
-            case "export":
-                records = await order_list.filtered(stub, arguments, customers)
-                order_list.export(records, arguments.file)
-                print(f"{len(records)} orders are in {arguments.file}")
-            case "pack" if arguments.again:
-                assert customers is not None
-                if not await packing.write_page(stub, customers, pages, arguments.again):
-                    print(f"No parcel is on a packing list {arguments.again}: `orders show` names an order's list.")
-            case "pack":
-                assert customers is not None
-                await packing.pack(stub, customers, pages, _operator(arguments), arguments.order_id)
-            case "unsend":
-                await packing.take_back(stub, _operator(arguments), arguments.order_id, arguments.packing_list)
-            case "erase":
-                assert customers is not None
-                await customers.erase(stub, order_list.orders(stub), arguments.contact)
-                packing.remove_pages(pages)
-
-
-async def _refund(channel: ClusterChannel, arguments: argparse.Namespace) -> None:
-    stub = refund_pb2_grpc.RefundServiceStub(channel)  # type: ignore[arg-type]
-    request = refund_pb2.RequestRefundRequest(
-        order_id=arguments.order_id,
-        operator=_operator(arguments),
-        reason=arguments.reason,
-        restock=not arguments.no_restock,
-        wait_ms=max(0, int(arguments.wait * 1_000)),
-    )
-    record = (await stub.RequestRefund(request, timeout=arguments.wait + TIMEOUT_S)).record
-    _show(record)
-    if not record.refund.refund_code:
-        sys.exit(f"Requested, and not done after {arguments.wait:g} s: it goes on by itself.")
+def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
+    match arguments.action:
+        case "show":
+            record = orders.get_order(shop, arguments.order_id)
+            _show(record)
+            _show_delivery(record, shop.customers)
+        case "list":
+            _show_list(_filtered(shop, arguments))
+        case "export":
+            records = _filtered(shop, arguments)
+            write_export(arguments.file, orders.export_orders(records, arguments.file.suffix))
+            print(f"Exported {len(records)} orders to {arguments.file}")
+        case "pack" if arguments.again:
+            if_empty = f"Packing list {arguments.again} has no parcels: `orders show` names an order's list."
+            _show_packing(packing.reprint(shop, slips_folder, arguments.again), if_empty)
+        case "pack":
+            result = packing.pack(shop, slips_folder, operator=_operator(arguments), only=arguments.order_id or None)
+            _show_packing(result, "There is nothing to pack.")
+        case "unsend":
+            ids, name, operator = arguments.order_id, arguments.packing_list, _operator(arguments)
+            if not packing.mark_not_shipped(shop, ids, packing_list=name, operator=operator, on_progress=_show_unsent):
+                print("No shipped order is on this packing list.")
+        case "erase":
+            outcomes = privacy.erase_customer(shop, arguments.contact, slips_folder, _show_erased)
+            print(f"Orders of this customer: {len(outcomes)}")
+        case "refund":
+            operator, reason, restock = _operator(arguments), arguments.reason, not arguments.no_restock
+            record = refunds.refund_order(
+                shop, arguments.order_id, operator=operator, reason=reason, restock=restock, wait_s=arguments.wait
+            )
+            _show(record)
+            if not record.refund.refund_code:
+                sys.exit(f"The refund is not complete after {arguments.wait:g} s. It continues in the background.")
 
 
 def _operator(arguments: argparse.Namespace) -> str:
     return arguments.operator or getpass.getuser()
 
 
-def _show(record: order_queue_pb2.OrderRecord) -> None:
+def _filtered(shop: Shop, given: argparse.Namespace) -> list[OrderRecord]:
+    wanted = orders.OrderFilter(given.state, given.sent, given.day, given.title, given.id, given.customer)
+    return orders.list_orders(shop, wanted)
+
+
+def _show_list(records: list[OrderRecord]) -> None:
+    line = "{:32}  {:10}  {:8}  {:>10}  {:10}  {}"
+    print(line.format("order", "placed", "state", "total", "sent", "books"))
+    for record in records:
+        row = orders.summary(record)
+        state = "refunded" if record.HasField("refund") else row["state"]
+        print(line.format(row["order"], row["placed"][:10], state, row["total"], row["sent"][:10], row["books"]))
+
+
+def _show_packing(result: packing.PackingResult, if_empty: str) -> None:
+    last = f"The packing slips are ready. Open and print {result.page.as_uri()}" if result.page else if_empty
+    print(*result.notes, last, sep="\n")
+
+
+def _show_unsent(outcome: OrderOutcome) -> None:
+    state = "marked as not shipped" if outcome.packing_list is None else f"now on packing list {outcome.packing_list}"
+    prefix = f"“{outcome.order_id}” is invalid: " if isinstance(outcome.error, InvalidInputError) else ""
+    print(f"{prefix}{outcome.error}" if outcome.error else f"Order {outcome.order_id} is {state}.")
+
+
+def _show_erased(outcome: OrderOutcome) -> None:
+    refusal = f"{outcome.error}: nothing was erased. Ship or refund it, and repeat this command."
+    print(refusal if outcome.error else f"order {outcome.order_id}: erased")
+
+
+def _show_history(data_directory: Path, arguments: argparse.Namespace) -> None:
+    # With --nodes, the orchestrator is assumed to be on the first node's host, at its default port.
+    address = addressed_nodes(data_directory, arguments, ORCHESTRATOR)[0]
+    if arguments.nodes:
+        address = f"{address.rpartition(':')[0]}:{PORTS[ORCHESTRATOR]}"
+    try:
+        history = order_history.get_history(address, arguments.order_id)
+    except ShopError as error:
+        print(f"  {error}")
+        return
+    lines = [f"{number:3}. {event}" for number, event in enumerate(history.events, 1)]
+    lines += [f"   Pending: {step}." for step in history.pending]
+    lines += [f"   {service} is unavailable, so its events are missing." for service in history.unavailable]
+    print("  History:", *lines, sep="\n  ")
+
+
+def _show(record: OrderRecord) -> None:
     print(f"order {record.order_id}: {STATES.get(record.state, 'unknown')}")
     if record.HasField("order"):
         books = ", ".join(f"{item.quantity} × {item.title}" for item in record.order.items)
@@ -174,22 +218,22 @@ def _show(record: order_queue_pb2.OrderRecord) -> None:
     if record.HasField("refund"):
         refund = record.refund
         at = datetime.fromtimestamp(refund.requested_at_ms / 1_000, UTC)
-        copies = "the copies return to the shelf" if refund.restock else "the copies are lost"
+        copies = "the copies return to stock" if refund.restock else "the copies are lost"
         print(f"  refund requested by {refund.operator} at {at:%Y-%m-%d %H:%M:%S} UTC: {refund.reason}")
         print(f"  {copies}; " + (f"done, {refund.refund_code}" if refund.refund_code else "not done yet"))
     if record.HasField("sent"):
         print(f"  sent by {record.sent.operator} at {local_time(record.sent.sent_at_ms)}: {record.sent.packing_list}")
 
 
-def _show_delivery(record: order_queue_pb2.OrderRecord, customers: CustomerData | None) -> None:
+def _show_delivery(record: OrderRecord, customers: CustomerData | None) -> None:
     if record.erased:
         print("  the customer's data is erased")
     elif not record.delivery:
         return
     elif customers is None or (delivery := customers.delivery(record)) is None:
-        print("  the address is sealed with another key")
+        print("  the address is encrypted with another key")
     else:
-        print(f"  {delivery.shipping_method} to {address_lines(delivery).replace(chr(10), ', ')}")
+        print(f"  {delivery.shipping_method} to {', '.join(address_lines(delivery))}")
         print(f"  contact: {delivery.customer.contact}" + ("; wrap it as a gift" if delivery.gift_wrapping else ""))
         for name, text in (("message", delivery.gift_message), ("comment", delivery.comment)):
             if text:

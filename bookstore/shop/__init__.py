@@ -1,1 +1,1 @@
-"""Shop operations as a library: they take typed arguments, return values and raise errors."""
+"""Shop operations as a library. They block, may be called from any thread, and raise `errors.ShopError`."""

@@ -1,86 +1,157 @@
-"""Reads and writes the books of a running shop."""
+"""Lists, adds, edits and removes books, and adjusts their stock."""
 
 import asyncio
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Final
+from typing import Final, TypedDict, Unpack
 
-from bookstore.shop.book_lists.changes import Change, ShopBook
+from msgspec.structs import replace
+
+from bookstore.shop.book_lists.changes import Change, Comparison, ShopBook, merged
+from bookstore.shop.book_lists.problems import CellError
+from bookstore.shop.book_lists.rows import BookRow, read_fields, read_isbn
+from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from utils.catalogue import load_catalogue
 from utils.catalogue.details import BookDetails, details_of, encode, read_details
-from utils.db_client.client import DatabaseClient, DatabaseEntry
-from utils.db_client.keys import (
-    DETAILS_CHANGED,
-    DETAILS_PREFIX,
-    LAB_EDITION,
-    PRICE_PREFIX,
-    STOCK_PREFIX,
-    details_key,
-    price_key,
-    stock_key,
-)
+from utils.db_client import keys
+from utils.db_client.client import DatabaseClient
+from utils.domain import spelling
 from utils.rpc.errors import PermissionDenied, Unimplemented
 
-TIMEOUT_S: Final = 30.0
-# Each takes three of the database's 100,000 keys.
+# Each book uses three of the database's 100,000 keys.
 BOOKS_MAX: Final = 30_000
-# One call writes so many books. Their texts have at most 3,000 characters, and a call takes 1 MiB.
-_IN_CALL: Final = 40
-_CALLS_AT_ONCE: Final = 4
+_BULK_TIMEOUT_S: Final = 30.0
+# A book has at most 3,000 characters of text, so a batch stays below the request limit of 1 MiB.
+_BATCH_BOOKS: Final = 40
+_CONCURRENT_BATCHES: Final = 4
+_MATCHES_NAMED: Final = 20
 
 
-async def read_shop(database: DatabaseClient) -> list[ShopBook]:
-    """Returns all books, removed ones too, sorted by title. Raises ServiceError."""
+class BookFields(TypedDict, total=False):
+    """Values as a person types them, such as price="12,50 €". They are parsed like the cells of an imported file."""
+
+    price: str
+    copies: str
+    author: str
+    isbn: str
+    year: str
+    subjects: str
+    description: str
+
+
+def list_books(shop: Shop, *, include_removed: bool = False) -> list[ShopBook]:
+    """Returns the books, sorted by title."""
     details, prices, stock = [
-        await database.read_all(prefix, timeout_s=TIMEOUT_S) for prefix in (DETAILS_PREFIX, PRICE_PREFIX, STOCK_PREFIX)
+        shop.run(shop.database.read_all, prefix, timeout_s=_BULK_TIMEOUT_S)
+        for prefix in (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFIX)
     ]
     known = {book.title: details_of(book) for book in load_catalogue()}
     known |= read_details({entry.key: str(entry.value) for entry in details})
-    prices_cents, copies = _by_title(prices, PRICE_PREFIX), _by_title(stock, STOCK_PREFIX)
-    return [
+    prices_cents = {entry.key.removeprefix(keys.PRICE_PREFIX): int(entry.value) for entry in prices}
+    copies = {entry.key.removeprefix(keys.STOCK_PREFIX): int(entry.value) for entry in stock}
+    books = [
         ShopBook(title, known.get(title, BookDetails()), price, copies[title])
         for title, price in prices_cents.items()
-        if title in copies and (title in known or not title.startswith(LAB_EDITION))
+        if title in copies and (title in known or not title.startswith(keys.LAB_EDITION))
     ]
+    return [book for book in books if include_removed or not book.details.removed]
 
 
-async def write_changes(
-    database: DatabaseClient, changes: Sequence[Change], on_progress: Callable[[int], None] = lambda _: None
-) -> None:
-    """Raises ServiceError. Then some books may be changed, and the same call completes the others.
+def search(books: Sequence[ShopBook], query: str) -> list[ShopBook]:
+    """Returns the books whose title, author and ISBN together contain every word of the query."""
+    # Splitting at dots lets "J.R.R." match "J. R. R.".
+    words = [isbn] if (isbn := _isbn(query)) else re.split(r"[\s.-]+", spelling.without_accents(query).casefold())
+    texts = (spelling.without_accents(f"{b.title} {b.details.author} {b.details.isbn}").casefold() for b in books)
+    return [book for book, text in zip(books, texts, strict=True) if all(word in text for word in words)]
 
-    Nothing is new in the shop before the details of all books are written.
-    """
-    slots = asyncio.Semaphore(_CALLS_AT_ONCE)
 
-    async def write(some: Sequence[Change]) -> None:
-        async with slots:
-            values = {key: value for change in some for key, value in _changed_values(change)}
-            await _write(database, values)
-        on_progress(len(some))
+def get_book(shop: Shop, name: str) -> ShopBook:
+    """Finds a book by title, ISBN or part of its title. Raises NotFoundError, or InvalidInputError if several match."""
+    books, isbn = list_books(shop), _isbn(name)
+    found = [book for book in books if name == book.title or isbn == book.details.isbn]
+    found = found or [book for book in books if spelling.key(name) in spelling.key(book.title)]
+    if not found:
+        raise NotFoundError(f"no book is called “{name}”")
+    if len(found) > 1:
+        raise InvalidInputError(f"several books match: {', '.join(f'“{b.title}”' for b in found[:_MATCHES_NAMED])}")
+    return found[0]
 
-    await asyncio.gather(*(write(changes[start : start + _IN_CALL]) for start in range(0, len(changes), _IN_CALL)))
-    await database.write(DETAILS_CHANGED, 1, timeout_s=TIMEOUT_S)
+
+def add_book(shop: Shop, title: str, **fields: Unpack[BookFields]) -> ShopBook:
+    """Adds a book, which needs `price` and `copies`. Raises RefusedError if the shop already sells it."""
+    compared = compare(shop, [read_fields({"title": title, **fields})])
+    if compared.problems:
+        raise InvalidInputError(f"“{title}” {compared.problems[0].message}")
+    if not any(change.is_new for change in compared.changes):
+        raise RefusedError(f"the shop already sells “{title}”")
+    write_changes(shop, compared.changes)
+    return compared.changes[0].after
+
+
+def edit_book(shop: Shop, name: str, **fields: Unpack[BookFields]) -> Change:
+    """Updates the non-empty fields of the book that `get_book` finds. `after` equals `before` if nothing changed."""
+    book = get_book(shop, name)
+    # A row needs a title to be valid, but `merged` ignores it.
+    change = Change(book, merged(book, read_fields({"title": "unused", **fields})))
+    if change.after != book:
+        write_changes(shop, [change])
+    return change
+
+
+def remove_book(shop: Shop, name: str) -> ShopBook:
+    """Stops selling the book that `get_book` finds. Existing orders still refer to it."""
+    book = get_book(shop, name)
+    write_changes(shop, [Change(book, replace(book, details=replace(book.details, removed=True)))])
+    return book
+
+
+def take_copies(shop: Shop, title: str, copies: int) -> int:
+    """Atomically decrements the stock and returns what is left. Raises RefusedError if too few are unreserved."""
+    return shop.run(shop.database.decrement_stock, title, copies, timeout_s=TIMEOUT_S)
+
+
+def compare(shop: Shop, rows: Sequence[BookRow]) -> Comparison:
+    """Returns what the rows would change. Raises RefusedError if the catalogue would exceed BOOKS_MAX."""
+    books = list_books(shop, include_removed=True)
+    compared = Comparison(rows, books)
+    if len(books) + sum(change.before is None for change in compared.changes) > BOOKS_MAX:
+        raise RefusedError(f"this would exceed the shop's limit of {BOOKS_MAX:,} books")
+    return compared
+
+
+def write_changes(shop: Shop, changes: Sequence[Change], on_progress: Callable[[int], None] = lambda _: None) -> None:
+    """Writes in batches, and reports the number of books written so far. After an error, a retry writes the rest."""
+    batches = [changes[start : start + _BATCH_BOOKS] for start in range(0, len(changes), _BATCH_BOOKS)]
+    for start in range(0, len(batches), _CONCURRENT_BATCHES):
+        values = [dict(_changed_values(batch)) for batch in batches[start : start + _CONCURRENT_BATCHES]]
+        shop.run(lambda group: asyncio.gather(*(_write(shop.database, batch) for batch in group)), values)
+        on_progress(min(len(changes), (start + _CONCURRENT_BATCHES) * _BATCH_BOOKS))
+    # Services reload the details only when this key changes, so all new books appear together.
+    shop.run(shop.database.write, keys.DETAILS_CHANGED, 1, timeout_s=_BULK_TIMEOUT_S)
 
 
 async def _write(database: DatabaseClient, values: Mapping[str, int | str]) -> None:
     try:
-        await database.write_all(values, timeout_s=TIMEOUT_S)
+        await database.write_all(values, timeout_s=_BULK_TIMEOUT_S)
     except (Unimplemented, PermissionDenied):
-        # During an upgrade, the primary can be of a version that does not know this call.
+        # During a rolling upgrade, the primary may still run a version without WriteAll.
         for key, value in values.items():
-            await database.write(key, value, timeout_s=TIMEOUT_S)
+            await database.write(key, value, timeout_s=_BULK_TIMEOUT_S)
 
 
-def _changed_values(change: Change) -> Iterator[tuple[str, int | str]]:
-    """Yields what is to be written, by key."""
-    before, after = change.before, change.after
-    if before is None or before.details != after.details:
-        yield details_key(after.title), encode(after.details)
-    if before is None or before.copies != after.copies:
-        yield stock_key(after.title), after.copies
-    if before is None or before.price_cents != after.price_cents:
-        yield price_key(after.title), after.price_cents
+def _changed_values(changes: Sequence[Change]) -> Iterator[tuple[str, int | str]]:
+    for before, after in ((change.before, change.after) for change in changes):
+        if before is None or before.details != after.details:
+            yield keys.details_key(after.title), encode(after.details)
+        if before is None or before.copies != after.copies:
+            yield keys.stock_key(after.title), after.copies
+        if before is None or before.price_cents != after.price_cents:
+            yield keys.price_key(after.title), after.price_cents
 
 
-def _by_title(entries: Sequence[DatabaseEntry], prefix: str) -> dict[str, int]:
-    return {entry.key.removeprefix(prefix): int(entry.value) for entry in entries}
+def _isbn(text: str) -> str | None:
+    try:
+        return read_isbn(text)
+    except CellError:
+        return None

@@ -1,127 +1,154 @@
-"""Packs orders: marks them as sent, and writes a page with their packing slips.
+"""Marks orders as shipped, and saves their packing slips as an HTML page. File errors are raised as OSError.
 
-The first mark of an order counts, and names the packing list that has its slip. So of two people who pack at the same
-time, each gets other orders. The page is written from the marks. If this command dies before that, the next one finds
-the name of the unfinished list, and finishes it.
+Each mark names a packing list, and the first mark of an order wins, so two people who pack concurrently get different
+orders. The page is built from the marks. After a crash, the next call resumes the unfinished packing list.
 """
 
 import contextlib
 import fcntl
 import secrets
-import sys
+import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Sequence
 from datetime import datetime
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
-from bookstore.launcher.system import write_durably
-from bookstore.shop.order_list import TIMEOUT_S, orders
-from bookstore.shop.packing_slips import Parcel, page
-from bookstore.shop.privacy import CustomerData
+import jinja2
+import msgspec
+
+from bookstore.shop.connection import Shop
+from bookstore.shop.customers import address_lines
+from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
+from bookstore.shop.orders import FULFILMENT_TIMEOUT_S, OrderOutcome, iter_orders, local_time
+from utils.domain.delivery import Delivery
 from utils.domain.money import SHIPPING_CENTS
-from utils.pb import fulfilment_pb2 as pb
+from utils.identity.files import write_file
+from utils.pb.fulfilment_pb2 import MarkSentRequest, TakeBackSentRequest
+from utils.pb.order_queue_pb2 import QueuedOrder
 from utils.raft.io.files import OsFiles
-from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound
 
-# Pages hold names and addresses in clear text. `--again` makes them anew.
-_PAGE_KEPT_S: Final = 86_400.0
-
-
-async def pack(stub: Any, customers: CustomerData, folder: Path, operator: str, only: list[str]) -> None:
-    """Packs all orders that are to be sent, or only those that `only` names."""
-    with _unfinished_list(folder) as packing_list:
-        await _mark(stub, customers, packing_list, operator, only)
-        if not await write_page(stub, customers, folder, packing_list):
-            print("There is nothing to pack.")
+# Slips contain names and addresses in clear text, so they are deleted after a day. `reprint` recreates them.
+_SLIPS_KEPT_S: Final = 86_400.0
+_FILES_LOCK: Final = threading.Lock()
+_TEMPLATES: Final = jinja2.Environment(
+    loader=jinja2.PackageLoader("bookstore.shop"), autoescape=True, undefined=jinja2.StrictUndefined
+)
 
 
-async def write_page(stub: Any, customers: CustomerData, folder: Path, packing_list: str) -> bool:
-    """Writes the page of a packing list, also again. Returns whether there are parcels on it."""
-    parcels: list[Parcel] = []
-    async for record in orders(stub, packing_list=packing_list):
+class PackingResult(msgspec.Struct, frozen=True):
+    """`page` is the saved HTML file, or None if there are no parcels. `notes` tell the packer what was skipped."""
+
+    packing_list: str
+    page: Path | None
+    notes: Sequence[str]
+
+
+def pack(shop: Shop, folder: Path, *, operator: str, only: Collection[str] | None = None) -> PackingResult:
+    """Packs all unshipped orders, or those in `only`. Raises RefusedError while another call uses `folder`."""
+    customers = shop.require_customers()
+    with _open_packing_list(folder) as (name, is_resumed):
+        notes = [f"Resumed the interrupted packing list {name}. Discard any earlier printout."] if is_resumed else []
+        waiting = {record.order_id: record for record in iter_orders(shop, to_be_sent=True)}
+        notes += [f"Order {order_id} is not waiting to be shipped." for order_id in set(only or ()) - waiting.keys()]
+        for order_id, record in waiting.items():
+            if only is not None and order_id not in only:
+                continue
+            if customers.delivery(record) is None:
+                notes.append(f"Order {order_id} was not packed: its address cannot be decrypted with this key.")
+                continue
+            request = MarkSentRequest(order_id=order_id, operator=operator, packing_list=name)
+            try:
+                shop.run(shop.fulfilment.MarkSent, request, timeout=FULFILMENT_TIMEOUT_S)
+            except RefusedError as error:
+                # The order was refunded after it was listed.
+                notes.append(str(error))
+        result = reprint(shop, folder, name)
+    return PackingResult(name, result.page, [*notes, *result.notes])
+
+
+def reprint(shop: Shop, folder: Path, packing_list: str) -> PackingResult:
+    """Saves the slips of an existing packing list, without changing any order."""
+    customers, parcels, notes = shop.require_customers(), [], []
+    for record in iter_orders(shop, packing_list=packing_list) if packing_list else ():
         if record.HasField("refund"):
-            print(f"Order {record.order_id} has no slip: it was refunded.")
+            notes.append(f"Order {record.order_id} has no slip: it was refunded.")
         elif (delivery := customers.delivery(record)) is not None:
             parcels.append((record.order, delivery))
         else:
-            print(f"Order {record.order_id} has no slip: the customer's data was erased.")
+            notes.append(f"Order {record.order_id} has no slip: the customer's data was erased.")
     if not parcels:
-        return False
-    # The fastest delivery first.
+        return PackingResult(packing_list, None, notes)
+    # The most expensive shipping method is the fastest, so it is packed first.
     parcels.sort(key=lambda parcel: -SHIPPING_CENTS.get(parcel[1].shipping_method, 0))
-    _save(folder / f"{packing_list}.html", page(packing_list, parcels))
-    return True
+    page = folder / f"{packing_list}.html"
+    folder.mkdir(parents=True, exist_ok=True, mode=0o700)
+    delete_slips(folder, older_than_s=_SLIPS_KEPT_S)
+    _write_durably(page, render_slips(packing_list, parcels))
+    return PackingResult(packing_list, page, notes)
 
 
-async def take_back(stub: Any, operator: str, order_ids: Sequence[str], packing_list: str) -> None:
-    """These orders, and those of the packing list, were marked as sent by mistake."""
-    listed = [record.order_id async for record in orders(stub, packing_list=packing_list)] if packing_list else []
+def render_slips(packing_list: str, parcels: Sequence[tuple[QueuedOrder, Delivery]]) -> str:
+    """Returns self-contained HTML: a pick list, then one slip per parcel."""
+    copies = Counter[str]()
+    for order, _ in parcels:
+        copies.update({item.title: item.quantity for item in order.items})
+    pick_list = [{"title": title, "quantity": quantity} for title, quantity in sorted(copies.items())]
+    return _TEMPLATES.get_template("packing_slips.html").render(
+        name=packing_list, pick_list=pick_list, parcels=parcels, address_lines=address_lines, local_time=local_time
+    )
+
+
+def mark_not_shipped(
+    shop: Shop,
+    order_ids: Sequence[str] = (),
+    *,
+    packing_list: str = "",
+    operator: str,
+    on_progress: Callable[[OrderOutcome], None] = lambda _: None,
+) -> list[OrderOutcome]:
+    """Undoes `pack` for these orders and for all orders of `packing_list`. A refused order does not stop the rest."""
+    listed = [record.order_id for record in iter_orders(shop, packing_list=packing_list)] if packing_list else []
+    outcomes = []
     for order_id in dict.fromkeys((*order_ids, *listed)):
-        # Somebody else may have packed a listed order again in the meantime.
-        only = "" if order_id in order_ids else packing_list
-        request = pb.TakeBackSentRequest(order_id=order_id, operator=operator, packing_list=only)
+        # Naming the list protects an order that someone else has put on another list in the meantime.
+        expected = "" if order_id in order_ids else packing_list
+        request = TakeBackSentRequest(order_id=order_id, operator=operator, packing_list=expected)
         try:
-            record = (await stub.TakeBackSent(request, timeout=TIMEOUT_S)).record
-            state = (
-                f"is on the packing list {record.sent.packing_list} now" if record.HasField("sent") else "is to be sent"
-            )
-            print(f"Order {order_id} {state}.")
-        except (FailedPrecondition, NotFound) as error:
-            print(error.message)
-        except InvalidArgument as error:
-            print(f"“{order_id}” is no order: {error.message}")
-    if not order_ids and not listed:
-        print("No order is marked as sent with this packing list.")
+            record = shop.run(shop.fulfilment.TakeBackSent, request, timeout=FULFILMENT_TIMEOUT_S).record
+            outcomes.append(OrderOutcome(order_id, None, record.sent.packing_list if record.HasField("sent") else None))
+        except (InvalidInputError, NotFoundError, RefusedError) as error:
+            outcomes.append(OrderOutcome(order_id, error))
+        on_progress(outcomes[-1])
+    return outcomes
+
+
+def delete_slips(folder: Path, *, older_than_s: float = 0) -> None:
+    with _FILES_LOCK:
+        for path in folder.glob("*.html"):
+            if path.stat().st_mtime <= time.time() - older_than_s:
+                path.unlink()
 
 
 @contextlib.contextmanager
-def _unfinished_list(folder: Path) -> Iterator[str]:
-    """Gives the name of a new packing list, or of one that was interrupted. It is kept until the block ends well."""
+def _open_packing_list(folder: Path) -> Iterator[tuple[str, bool]]:
+    """Yields the list's name, and whether it is being resumed. The name stays on disk unless the block succeeds."""
     folder.mkdir(parents=True, exist_ok=True, mode=0o700)
     with (folder / "lock").open("ab") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            sys.exit("Another `orders pack` runs here: wait until it has ended.")
-        name = folder / "unfinished"
-        if name.exists():
-            packing_list = name.read_text()
-            print(f"Packing list {packing_list} was interrupted. Its new page replaces an earlier one of that name.")
-        else:
-            packing_list = f"{datetime.now().astimezone():%Y-%m-%d}-{secrets.token_hex(3)}"
-            write_durably(name, packing_list)
-        yield packing_list
-        name.unlink()
+            raise RefusedError("Orders are already being packed here: wait until that has finished.") from None
+        marker = folder / "unfinished"
+        if not (is_resumed := marker.exists()):
+            _write_durably(marker, f"{datetime.now().astimezone():%Y-%m-%d}-{secrets.token_hex(3)}")
+        yield marker.read_text(), is_resumed
+        marker.unlink()
         OsFiles().sync_directory(folder)
 
 
-def _save(path: Path, text: str) -> None:
-    path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-    remove_pages(path.parent, older_than_s=_PAGE_KEPT_S)
-    write_durably(path, text)
-    print(f"The packing slips are ready. Open and print {path.as_uri()}")
-
-
-def remove_pages(folder: Path, *, older_than_s: float = 0) -> None:
-    for path in folder.glob("*.html"):
-        if path.stat().st_mtime <= time.time() - older_than_s:
-            path.unlink()
-
-
-async def _mark(stub: Any, customers: CustomerData, packing_list: str, operator: str, only: list[str]) -> None:
-    to_be_sent = [record async for record in orders(stub, to_be_sent=True)]
-    for order_id in set(only) - {record.order_id for record in to_be_sent}:
-        print(f"Order {order_id} is not to be sent.")
-    for record in to_be_sent:
-        if only and record.order_id not in only:
-            continue
-        if customers.delivery(record) is None:
-            print(f"Order {record.order_id} cannot be read with this key, and stays unsent.")
-            continue
-        request = pb.MarkSentRequest(order_id=record.order_id, operator=operator, packing_list=packing_list)
-        try:
-            await stub.MarkSent(request, timeout=TIMEOUT_S)
-        except FailedPrecondition as error:
-            # It was refunded a moment ago.
-            print(error.message)
+def _write_durably(path: Path, text: str) -> None:
+    with _FILES_LOCK:
+        write_file(path, text.encode(), mode=0o600)
+    OsFiles().sync_directory(path.parent)

@@ -33,9 +33,9 @@ def run(system: RunningSystem, *arguments: str) -> str:
 
 def approved(http: httpx.Client) -> str:
     body = {**order_body((TITLE, 1)), "user": GRACE, "userComment": "Ring twice.", "giftWrapping": True}
-    answer = http.post("/checkout", json=body).json()
-    assert answer["status"] == "Order Approved", answer
-    order_id: str = answer["orderId"]
+    response = http.post("/checkout", json=body).json()
+    assert response["status"] == "Order Approved", response
+    order_id: str = response["orderId"]
     return order_id
 
 
@@ -47,7 +47,7 @@ def row(system: RunningSystem, order_id: str) -> tuple[bytes, str, int]:
         return found or (b"", "", 0)
 
 
-def test_an_order_is_packed_sent_and_its_customer_forgotten(
+def test_an_order_is_packed_sent_and_its_customer_erased(
     system: RunningSystem, http: httpx.Client, tmp_path: Path
 ) -> None:
     order_id = approved(http)
@@ -69,7 +69,7 @@ def test_an_order_is_packed_sent_and_its_customer_forgotten(
     assert b"Hopper" not in row(system, order_id)[0]
     assert f"order {order_id}: erased" in run(system, "erase", f" {GRACE['contact'].upper()}")
     assert not page.exists()
-    eventually(lambda: row(system, order_id)[:2] == (b"", ""), "PostgreSQL has forgotten the customer")
+    eventually(lambda: row(system, order_id)[:2] == (b"", ""), "the customer is erased from PostgreSQL")
     assert row(system, order_id)[2] > 0
     assert "data is erased" in run(system, "show", order_id)
-    eventually(lambda: system.pid(killed) != 0, "the killed node is back")
+    eventually(lambda: system.pid(killed) != 0, "the killed node has restarted")

@@ -89,8 +89,9 @@ def test_an_imported_book_is_sold(shopkeeper: Shopkeeper, orchestrator: str) -> 
         assert http.get("/books").json()["books"] == []
         shopkeeper.run("books", "import", "books.csv", "--yes")
         eventually(lambda: len(http.get("/books").json()["books"]) == 2, "the page has the books")
-        answer = http.post("/checkout", json=order_body(("solaris", 2))).json()
-        assert answer["status"] == "Order Approved", answer
+        response = http.post("/checkout", json=order_body(("solaris", 2))).json()
+        assert response["status"] == "Order Approved", response
+        assert "packing slips are ready" in shopkeeper.run("orders", "pack")
         assert "1 changed, 1 unchanged" in shopkeeper.run("books", "import", "books.csv")
 
 

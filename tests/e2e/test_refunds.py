@@ -21,7 +21,7 @@ from tests.support.waiting import eventually
 pytestmark = pytest.mark.system
 
 TITLE = "Harry Potter"
-REASON = "Came back unopened."
+REASON = "Returned unopened."
 
 
 def command(system: RunningSystem, *arguments: str) -> list[str]:
@@ -40,19 +40,19 @@ def refund(system: RunningSystem, order_id: str, *more: str) -> "subprocess.Pope
     )
 
 
-def ended(process: "subprocess.Popen[str]") -> tuple[int, str, str]:
-    output, complaint = process.communicate(timeout=150)
-    return process.returncode, output, complaint
+def wait_for(process: "subprocess.Popen[str]") -> tuple[int, str, str]:
+    output, stderr = process.communicate(timeout=150)
+    return process.returncode, output, stderr
 
 
 def approved(http: httpx.Client, copies: int = 1) -> str:
-    answer = http.post("/checkout", json=order_body((TITLE, copies))).json()
-    assert answer["status"] == "Order Approved", answer
-    order_id: str = answer["orderId"]
+    response = http.post("/checkout", json=order_body((TITLE, copies))).json()
+    assert response["status"] == "Order Approved", response
+    order_id: str = response["orderId"]
     return order_id
 
 
-def told(http: httpx.Client, order_id: str) -> dict[str, Any]:
+def refund_status(http: httpx.Client, order_id: str) -> dict[str, Any]:
     refund: dict[str, Any] = http.get(f"/v2/orders/{order_id}").json().get("refund", {})
     return refund
 
@@ -69,30 +69,32 @@ def test_a_refund_is_carried_out_once_though_the_executors_leader_dies_twice(
     before = stock(system)[TITLE]
     order_id = approved(http, copies=3)
     assert stock(system)[TITLE] == before - 3
-    still = [system.pid(node) for node in (PAYMENT, *DB_NODES)]
-    for pid in still:
+    paused = [system.pid(node) for node in (PAYMENT, *DB_NODES)]
+    for pid in paused:
         os.kill(pid, signal.SIGSTOP)
-    asking = refund(system, order_id)
+    process = refund(system, order_id)
     try:
-        eventually(lambda: told(http, order_id).get("status") == "REQUESTED", "the queue keeps the request")
+        eventually(
+            lambda: refund_status(http, order_id).get("status") == "REQUESTED", "the queue has stored the request"
+        )
         # Kill one executor leader before the payment is refunded, and the next before the copies are restocked.
         os.kill(system.pid(leader(system, "order_executor")), signal.SIGKILL)
-        os.kill(still[0], signal.SIGCONT)
+        os.kill(paused[0], signal.SIGCONT)
         eventually(lambda: order_id in refunds(system), "payment refunds")
         os.kill(system.pid(leader(system, "order_executor")), signal.SIGKILL)
     finally:
-        for pid in still:
+        for pid in paused:
             os.kill(pid, signal.SIGCONT)
-    status, output, complaint = ended(asking)
-    assert (status, complaint) == (0, "")
+    status, output, stderr = wait_for(process)
+    assert (status, stderr) == (0, "")
     code = refunds(system)[order_id]
     assert f"done, {code}" in output
-    assert told(http, order_id)["status"] == "REFUNDED"
-    assert (told(http, order_id)["reason"], told(http, order_id)["refundCode"]) == (REASON, code)
+    assert refund_status(http, order_id)["status"] == "REFUNDED"
+    assert (refund_status(http, order_id)["reason"], refund_status(http, order_id)["refundCode"]) == (REASON, code)
     assert stock(system)[TITLE] == before
     eventually(lambda: bool(row(system, order_id) == ("approved", "ada", code)), "PostgreSQL has the refund")
     # A second refund by another operator has no effect.
-    assert ended(refund(system, order_id, "--operator", "bob", "--no-restock")) == (0, output, "")
+    assert wait_for(refund(system, order_id, "--operator", "bob", "--no-restock")) == (0, output, "")
     assert (stock(system)[TITLE], refunds(system)[order_id]) == (before, code)
     trace = http.get(f"/v2/orders/{order_id}/trace").json()
     happened = [(each["host"], each["event"]) for each in trace["events"]][-4:]
@@ -105,45 +107,49 @@ def test_a_refund_is_carried_out_once_though_the_executors_leader_dies_twice(
     assert (trace["status"], trace["pending"]) == ("Order Approved", [])
 
 
-def test_a_command_that_is_stopped_stops_no_refund_and_lost_copies_stay_lost(
+def test_a_refund_without_restocking_completes_after_the_command_is_interrupted(
     system: RunningSystem, http: httpx.Client
 ) -> None:
     before = stock(system)[TITLE]
     order_id = approved(http)
     payment = system.pid(PAYMENT)
     os.kill(payment, signal.SIGSTOP)
-    asking = refund(system, order_id, "--no-restock")
+    process = refund(system, order_id, "--no-restock")
     try:
-        eventually(lambda: told(http, order_id).get("status") == "REQUESTED", "the queue keeps the request")
-        asking.send_signal(signal.SIGINT)
-        status, _, complaint = ended(asking)
-        assert (status, complaint) == (1, "Stopped. A refund that is requested goes on by itself.\n")
+        eventually(
+            lambda: refund_status(http, order_id).get("status") == "REQUESTED", "the queue has stored the request"
+        )
+        process.send_signal(signal.SIGINT)
+        status, _, stderr = wait_for(process)
+        assert (status, stderr) == (1, "Stopped. A requested refund continues in the background.\n")
         shown = subprocess.run(command(system, "show", order_id), capture_output=True, text=True, check=True)
         assert "the copies are lost; not done yet" in shown.stdout
         assert "Traceback" not in shown.stderr
     finally:
         os.kill(payment, signal.SIGCONT)
-    eventually(lambda: told(http, order_id)["status"] == "REFUNDED", "the refund ends by itself")
+    eventually(lambda: refund_status(http, order_id)["status"] == "REFUNDED", "the refund completes in the background")
     assert stock(system)[TITLE] == before - 1
 
 
-def test_what_cannot_be_refunded_is_said_in_a_line(system: RunningSystem, http: httpx.Client) -> None:
+def test_a_refused_refund_prints_a_one_line_error(system: RunningSystem, http: httpx.Client) -> None:
     rejected = http.post("/checkout", json=bank_transfer_body((TITLE, 1))).json()["orderId"]
     before = stock(system), refunds(system)
-    for order_id, complaint in (
+    for order_id, stderr in (
         (rejected, f"order {rejected} is rejected: only an approved order is refunded (failed_precondition)\n"),
         ("f" * 32, f"order {'f' * 32} is not known (not_found)\n"),
         ("42", "order_id must be 32 lower-case hexadecimal digits (invalid_argument)\n"),
     ):
-        assert ended(refund(system, order_id)) == (1, "", complaint)
+        assert wait_for(refund(system, order_id)) == (1, "", stderr)
     assert (stock(system), refunds(system)) == before
 
 
-async def test_two_operators_at_once_ask_for_one_refund(system: RunningSystem, http: httpx.Client) -> None:
+async def test_concurrent_requests_by_two_operators_refund_once(system: RunningSystem, http: httpx.Client) -> None:
     before = stock(system)[TITLE]
     order_id = approved(http)
     processes = [refund(system, order_id, "--operator", name) for name in ("ada", "bob")]
-    (first, output, _), (second, other, _) = await asyncio.gather(*(asyncio.to_thread(ended, one) for one in processes))
+    (first, output, _), (second, other, _) = await asyncio.gather(
+        *(asyncio.to_thread(wait_for, one) for one in processes)
+    )
     assert (first, second) == (0, 0)
     assert output == other
     assert stock(system)[TITLE] == before

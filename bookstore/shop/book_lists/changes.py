@@ -6,14 +6,14 @@ from typing import Final
 
 import msgspec
 
-from bookstore.shop.book_lists.problems import Remark
+from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.rows import BookRow
 from utils.catalogue.details import SAID, BookDetails
 from utils.domain import spelling
 from utils.domain.order import TITLE_LENGTH_MAX
 
 # Titles are compared without punctuation, except + and #: C, C++ and C# are different books.
-_MARKS: Final = re.compile(r"[^\w+#]+")
+_PUNCTUATION: Final = re.compile(r"[^\w+#]+")
 
 
 class ShopBook(msgspec.Struct, frozen=True):
@@ -36,7 +36,7 @@ class Change(msgspec.Struct, frozen=True):
         return self.before is None or self.before.details.removed
 
 
-class KnownBooks:
+class BookIndex:
     """Finds a book by its ISBN, else by its title and author."""
 
     def __init__(self, books: Iterable[ShopBook]) -> None:
@@ -59,7 +59,7 @@ class KnownBooks:
         # The book may be listed as "Title (Author)" or "Title (ISBN)" because another book has the plain title.
         names = {_key(title) for title in _titles(row)} if row.author or row.isbn else {_key(row.title)}
         same = [book for name in names for book in self._by_title.get(name, ())]
-        return [book for book in same if _may_be(row, book)]
+        return [book for book in same if _may_match(row, book)]
 
     def with_title(self, title: str) -> Sequence[ShopBook]:
         """Returns the books with this title, by any author."""
@@ -75,31 +75,31 @@ class Comparison:
     """The changes that the rows would make to a catalogue. Nothing is written."""
 
     def __init__(self, rows: Sequence[BookRow], shop: Iterable[ShopBook]) -> None:
-        self._known = KnownBooks(shop)
+        self._known = BookIndex(shop)
         self._rows_by_title: dict[str, int] = {}
         self.changes: list[Change] = []
-        self.problems: list[Remark] = []
+        self.problems: list[RowProblem] = []
         self.notes: list[str] = []
         self.unchanged = 0
         for row in rows:
-            self._take(row)
+            self._compare(row)
 
-    def _take(self, row: BookRow) -> None:
+    def _compare(self, row: BookRow) -> None:
         found = self._known.find(row)
         if len(found) > 1:
-            self._refuse(row, f"can be {' or '.join(map(_named, found))}: add the author or the ISBN")
+            self._reject(row, f"could be {' or '.join(map(_describe, found))}: add the author or the ISBN")
         elif found and (earlier := self._rows_by_title.get(found[0].title)):
-            self._refuse(row, f"is the same book as row {earlier}: keep one row for it")
+            self._reject(row, f"is the same book as row {earlier}: keep one row for it")
         elif found:
             self._change(row, found[0])
         elif missing := _missing(row):
-            others = "".join(f". The shop has {_named(book)}" for book in self._known.with_title(row.title)[:1])
-            self._refuse(row, f"is not in the shop, and a new book needs {missing}{others}")
+            others = "".join(f". The shop has {_describe(book)}" for book in self._known.with_title(row.title)[:1])
+            self._reject(row, f"is not in the shop, and a new book needs {missing}{others}")
         else:
             self._add(row)
 
-    def _refuse(self, row: BookRow, message: str) -> None:
-        self.problems.append(Remark(row.row, "", message))
+    def _reject(self, row: BookRow, message: str) -> None:
+        self.problems.append(RowProblem(row.row, "", message))
 
     def _change(self, row: BookRow, before: ShopBook) -> None:
         self._rows_by_title[before.title] = row.row
@@ -112,7 +112,7 @@ class Comparison:
     def _add(self, row: BookRow) -> None:
         title = self._known.free_title(row)
         if title is None:
-            self._refuse(row, f"has the title “{row.title}” of another book: give it another one")
+            self._reject(row, f"has the title “{row.title}” of another book: give it a different title")
             return
         if title != row.title:
             self.notes.append(f"Row {row.row}: another book is called “{row.title}”, so this one is sold as “{title}”.")
@@ -134,9 +134,9 @@ def merged(book: ShopBook, row: BookRow) -> ShopBook:
     )
 
 
-def _named(book: ShopBook) -> str:
+def _describe(book: ShopBook) -> str:
     isbn = f", ISBN {book.details.isbn}" if book.details.isbn else ""
-    return f"“{book.title}” by {book.details.author or 'nobody'}{isbn}"
+    return f"“{book.title}” by {book.details.author or 'an unknown author'}{isbn}"
 
 
 def _missing(row: BookRow) -> str:
@@ -148,14 +148,14 @@ def _titles(row: BookRow) -> list[str]:
     return [row.title, *(f"{row.title} ({more})" for more in (row.author, row.isbn) if more)]
 
 
-def _may_be(row: BookRow, book: ShopBook) -> bool:
+def _may_match(row: BookRow, book: ShopBook) -> bool:
     if row.isbn and book.details.isbn:
         return row.isbn == book.details.isbn
     return not row.author or not book.details.author or _author_key(row.author) == _author_key(book.details.author)
 
 
 def _key(title: str) -> str:
-    return _MARKS.sub("", spelling.without_accents(title).casefold())
+    return _PUNCTUATION.sub("", spelling.without_accents(title).casefold())
 
 
 def _author_key(author: str) -> str:

@@ -28,14 +28,14 @@ _SCRIPTS: Final = tuple(map(frozenset, (
     map(chr, range(0x5D0, 0x5EB)), map(chr, range(0x621, 0x64B)),
 )))  # fmt: skip
 _LANGUAGES: Final = (*_WESTERN, *_OTHER, *_SCRIPTS)
-_NO_WORD: Final = frozenset({"no word"})
+_NOT_A_WORD: Final = frozenset({"no word"})
 _WORD: Final = re.compile(r"[^\W\d_]*[^\W\d_\x00-\x7f][^\W\d_]*")
-_SIGN: Final = re.compile(r"(.?)([^\w\x00-\x7f]|[²³¹ºª¼½¾])(?=(.?))", re.DOTALL)
-_SIGNS: Final = frozenset("’“”„«»–—…€©®™°§·№\xa0")
+_SYMBOL: Final = re.compile(r"(.?)([^\w\x00-\x7f]|[²³¹ºª¼½¾])(?=(.?))", re.DOTALL)
+_SYMBOLS: Final = frozenset("’“”„«»–—…€©®™°§·№\xa0")
 _OPENING: Final = frozenset("“„«©№§")
 # The Windows euro sign decodes to one of these letters in DOS and Mac code pages.
-_NO_EURO: Final = re.compile(r"\d ?[ÇÄА](?!\w)")
-_PLACES_MAX: Final = 2_000
+_GARBLED_EURO: Final = re.compile(r"\d ?[ÇÄА](?!\w)")
+_SAMPLES_MAX: Final = 2_000
 # Penalties: high for an impossible word or a misplaced symbol, low for a less common language.
 _WRONG, _UNCOMMON = 8.0, 0.5
 _WRONG_SHARE_MAX: Final = 0.5
@@ -58,11 +58,11 @@ def guess(data: bytes) -> tuple[str, str] | None:
 
 def _cost(text: str) -> float:
     """Scores how implausible the decoded text is. Infinity means that the code page is certainly wrong."""
-    words = [_letters(word) for word in _WORD.findall(text)[:_PLACES_MAX]]
-    signs = [sign for sign in _SIGN.findall(text)[:_PLACES_MAX] if not _fits(*sign)]
-    wrong = len(signs) + sum(not any(word <= letters for letters in _LANGUAGES) for word in words)
-    wrong += len(_NO_EURO.findall(text)[:_PLACES_MAX])
-    if wrong > (len(words) + len(signs)) * _WRONG_SHARE_MAX:
+    words = [_letters(word) for word in _WORD.findall(text)[:_SAMPLES_MAX]]
+    symbols = [symbol for symbol in _SYMBOL.findall(text)[:_SAMPLES_MAX] if not _fits(*symbol)]
+    wrong = len(symbols) + sum(not any(word <= letters for letters in _LANGUAGES) for word in words)
+    wrong += len(_GARBLED_EURO.findall(text)[:_SAMPLES_MAX])
+    if wrong > (len(words) + len(symbols)) * _WRONG_SHARE_MAX:
         return math.inf
     # Assume one main language, and penalize each word that does not fit it.
     foreign = {word: 1 if any(word <= letters for letters in _WESTERN) else 1 + _UNCOMMON for word in words}
@@ -73,14 +73,15 @@ def _cost(text: str) -> float:
 
 
 def _letters(word: str) -> frozenset[str]:
-    """Returns the word's non-ASCII letters, or _NO_WORD if the word mixes scripts or has irregular case."""
+    """Returns the word's non-ASCII letters, or _NOT_A_WORD if the word mixes scripts or has irregular case."""
     letters = frozenset(letter for letter in word.lower() if not letter.isascii())
     scripts = {unicodedata.name(letter, "?").split()[0] for letter in word}
     has_wrong_case = not (word.islower() or word.isupper() or word[1:].islower() or word.isascii())
     if len(scripts) > 1 or (has_wrong_case and word.lower() != word.upper()):
-        return _NO_WORD
+        return _NOT_A_WORD
     return letters
 
 
-def _fits(before: str, sign: str, after: str) -> bool:
-    return sign in _SIGNS and not (before.isalpha() and sign in _OPENING) and not (sign == "§" and after.isalpha())
+def _fits(before: str, symbol: str, after: str) -> bool:
+    is_misplaced = (before.isalpha() and symbol in _OPENING) or (symbol == "§" and after.isalpha())
+    return symbol in _SYMBOLS and not is_misplaced

@@ -1,10 +1,9 @@
-"""Writes the shop's books to a file that can be imported again."""
+"""Exports books and other tables as CSV, TSV, Excel or JSON."""
 
 import csv
 import io
 from collections.abc import Iterable, Sequence
 from decimal import Decimal
-from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -13,7 +12,7 @@ from openpyxl.cell import WriteOnlyCell
 from stdnum import isbn as isbn_numbers
 
 from bookstore.shop.book_lists.changes import ShopBook
-from bookstore.shop.book_lists.problems import ListError
+from bookstore.shop.errors import InvalidInputError
 
 COLUMNS: Final = ("Title", "Author", "ISBN", "Price", "Copies", "Year", "Subjects", "Description")
 _FORMULA: Final = ("=", "+", "-", "@", "\t", "\r")
@@ -21,28 +20,20 @@ _FORMULA: Final = ("=", "+", "-", "@", "\t", "\r")
 Value = str | int | Decimal
 
 
-def write_books(books: Sequence[ShopBook], path: Path) -> None:
-    """The ending of the file's name says the format. Raises ListError."""
+def export_books(books: Sequence[ShopBook], suffix: str) -> bytes:
+    """Returns a file that can be imported again, in the format for a file name suffix such as ".csv"."""
     rows = [_row(book) for book in books]
-    match path.suffix.lower():
+    match suffix.lower():
         case ".csv":
-            content = _separated(rows, ",")
+            return delimited(COLUMNS, rows, ",")
         case ".tsv" | ".txt":
-            content = _separated(rows, "\t")
+            return delimited(COLUMNS, rows, "\t")
         case ".xlsx":
-            content = workbook("Books", COLUMNS, rows)
+            return workbook("Books", COLUMNS, rows)
         case ".json":
-            content = msgspec.json.format(
-                msgspec.json.Encoder(decimal_format="number").encode(
-                    [dict(zip(COLUMNS, row, strict=True)) for row in rows]
-                )
-            )
-        case _:
-            raise ListError(f"{path}: the name should end in .csv, .tsv, .xlsx or .json")
-    try:
-        path.write_bytes(content)
-    except OSError as error:
-        raise ListError(f"{path} cannot be written: {error.strerror}") from error
+            objects = [dict(zip(COLUMNS, row, strict=True)) for row in rows]
+            return msgspec.json.format(msgspec.json.Encoder(decimal_format="number").encode(objects))
+    raise InvalidInputError("the file name must end in .csv, .tsv, .xlsx or .json")
 
 
 def _row(book: ShopBook) -> tuple[Value, ...]:
@@ -60,16 +51,16 @@ def _row(book: ShopBook) -> tuple[Value, ...]:
     )
 
 
-def _separated(rows: Sequence[tuple[Value, ...]], separator: str) -> bytes:
+def delimited(columns: Sequence[str], rows: Iterable[Iterable[Value]], separator: str) -> bytes:
     text = io.StringIO(newline="")
     writer = csv.writer(text, delimiter=separator)
-    writer.writerow(COLUMNS)
-    writer.writerows([as_text(value) for value in row] for row in rows)
+    writer.writerow(columns)
+    writer.writerows([_escape_formula(value) for value in row] for row in rows)
     # The byte order mark tells Excel that the file is UTF-8.
     return text.getvalue().encode("utf-8-sig")
 
 
-def as_text(value: Value) -> Value:
+def _escape_formula(value: Value) -> Value:
     """Prefixes an apostrophe to text that a spreadsheet would otherwise evaluate as a formula."""
     return f"'{value}" if isinstance(value, str) and value.lstrip("'").startswith(_FORMULA) else value
 

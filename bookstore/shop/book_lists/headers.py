@@ -7,8 +7,8 @@ from typing import Final
 import msgspec
 
 from bookstore.shop.book_lists.numbers import foreign_currency
-from bookstore.shop.book_lists.problems import ListError
 from bookstore.shop.book_lists.tables import FileTable, Row
+from bookstore.shop.errors import InvalidInputError
 from utils.domain import spelling
 
 # The header need not be the first row: headings and notes may precede it.
@@ -33,12 +33,12 @@ _NAMES: Final[Mapping[str, str]] = {
 }
 _FIELDS: Final = {spelling.key(name): field for field, names in _NAMES.items() for name in names.split(",")}
 # Matches the bracketed part of "Price (€)" or "Author(s)".
-_ASIDE: Final = re.compile(r"[(\[].*?[)\]]")
-_SEVERAL: Final = ("author", "isbn")
+_BRACKETED: Final = re.compile(r"[(\[].*?[)\]]")
+_REPEATABLE: Final = ("author", "isbn")
 
 
 class Column(msgspec.Struct, frozen=True):
-    place: int
+    index: int
     name: str
 
 
@@ -51,26 +51,26 @@ class Header(msgspec.Struct, frozen=True):
 
 
 def find_table(tables: Sequence[FileTable], sheet: str | None) -> tuple[FileTable, Header]:
-    """Returns the table that contains the books, and its header. Raises ListError."""
+    """Returns the table that contains the books, and its header. Raises InvalidInputError."""
     if sheet is not None:
         tables = [table for table in tables if table.name.casefold() == sheet.casefold()]
         if not tables:
-            raise ListError(f"there is no sheet {sheet!r}")
+            raise InvalidInputError(f"there is no sheet {sheet!r}")
     found: list[tuple[FileTable, Header]] = []
-    trouble: ListError | None = None
+    failure: InvalidInputError | None = None
     for table in tables:
         try:
             if header := _find_header(table.rows):
                 found.append((table, header))
-        except ListError as error:
-            trouble = error
+        except InvalidInputError as error:
+            failure = error
     if not found:
-        raise trouble or ListError(
-            "no row names the columns: write title, author, price and copies (or title and copies) above the books"
+        raise failure or InvalidInputError(
+            "no header row found: add one with title, author, price and copies (or title and copies)"
         )
     if found[0][0].name and len(found) > 1:
         names = ", ".join(table.name for table, _ in found)
-        raise ListError(f"several sheets have books ({names}): choose one with --sheet")
+        raise InvalidInputError(f"several sheets have books ({names}): choose one", argument="sheet")
     table, header = max(found, key=lambda each: len(each[1].columns))
     _check(header)
     return table, header
@@ -81,10 +81,10 @@ def _find_header(rows: Sequence[Row]) -> Header | None:
     for number, row in enumerate(rows[:ROWS_SEARCHED], 1):
         columns: dict[str, list[Column]] = {}
         unused = []
-        for place, cell in enumerate(row):
+        for index, cell in enumerate(row):
             name = " ".join(str(cell).split())
-            if field := _FIELDS.get(spelling.key(_ASIDE.sub("", name))):
-                columns.setdefault(field, []).append(Column(place, name))
+            if field := _FIELDS.get(spelling.key(_BRACKETED.sub("", name))):
+                columns.setdefault(field, []).append(Column(index, name))
             elif name:
                 unused.append(name)
         has_books = len(columns) > 1 and columns.keys() & {"title", "isbn"}
@@ -95,9 +95,13 @@ def _find_header(rows: Sequence[Row]) -> Header | None:
 
 def _check(header: Header) -> None:
     for field, columns in header.columns.items():
-        if len(columns) > 1 and field not in _SEVERAL:
+        if len(columns) > 1 and field not in _REPEATABLE:
             names = " and ".join(f"{column.name!r}" for column in columns)
-            raise ListError(f"row {header.row}: the columns {names} both look like the {field}: rename one of them")
+            raise InvalidInputError(
+                f"row {header.row}: the columns {names} both look like the {field}: rename one of them"
+            )
     for column in header.columns.get("price", ()):
         if currency := foreign_currency(column.name):
-            raise ListError(f"row {header.row}, {column.name}: the shop's prices are in euros, not in {currency}")
+            raise InvalidInputError(
+                f"row {header.row}, {column.name}: the shop's prices are in euros, not in {currency}"
+            )

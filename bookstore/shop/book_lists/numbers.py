@@ -9,7 +9,7 @@ from bookstore.shop.book_lists.problems import CellError
 from bookstore.shop.book_lists.tables import Cell
 from utils.domain import spelling
 
-Mark = Literal[".", ","]
+DecimalMark = Literal[".", ","]
 
 _EURO: Final = re.compile(r"^\s*(€|euros?|eur)|(€|euros?|eur)\s*$", re.IGNORECASE)
 # Matches the dashes that stand for zero cents in "12,-" and "12.--".
@@ -20,7 +20,7 @@ _EXPONENT: Final = re.compile(r"[+-]?\d+([.,]\d+)?e[+-]?\d{1,2}", re.IGNORECASE)
 _GROUPED: Final = re.compile(r"[+-]?\d{1,3}(?:([.,])\d{3})(?:\1\d{3})*")
 _DECIMAL: Final = re.compile(r"[+-]?(\d+|\d{1,3}(?:([.,])\d{3})(?:\2\d{3})*)?([.,])(\d+)")
 # Matches a space or apostrophe used as a thousands separator, as in 1 234 or 1'234.
-_GAPS: Final = re.compile(r"(?<=\d)[ '](?=\d{3}(?!\d))")
+_THOUSANDS_GAP: Final = re.compile(r"(?<=\d)[ '](?=\d{3}(?!\d))")
 
 
 def foreign_currency(text: str) -> str:
@@ -29,16 +29,16 @@ def foreign_currency(text: str) -> str:
     return found[0] if found else ""
 
 
-def decimal_mark(cells: Iterable[Cell]) -> Mark | None:
+def decimal_mark(cells: Iterable[Cell]) -> DecimalMark | None:
     """Returns the decimal separator that the cells use, or None if they have none or are inconsistent."""
-    marks: set[Mark] = set()
+    marks: set[DecimalMark] = set()
     for cell in cells:
         if isinstance(cell, str) and (mark := _mark_of(_digits(cell))):
             marks.add(mark)
     return marks.pop() if len(marks) == 1 else None
 
 
-def read_number(cell: Cell, mark: Mark | None) -> Decimal:
+def read_number(cell: Cell, mark: DecimalMark | None) -> Decimal:
     """`mark` is the file's decimal separator, if known. Raises CellError."""
     if isinstance(cell, Decimal) and cell.is_finite():
         return cell
@@ -55,10 +55,7 @@ def read_number(cell: Cell, mark: Mark | None) -> Decimal:
             return Decimal(text.replace(separator, ""))
         if mark is None:
             whole = text.replace(separator, "")
-            raise CellError(
-                f"can mean {whole}, or {text[: text.index(separator)]} and a bit: write {whole} without a separator, "
-                "or two decimals"
-            )
+            raise CellError(f"is ambiguous: write {whole} without a separator, or use two decimals")
     found = _DECIMAL.fullmatch(text)
     if found is None or found[2] == found[3]:
         raise CellError("is not a number")
@@ -67,10 +64,10 @@ def read_number(cell: Cell, mark: Mark | None) -> Decimal:
 
 
 def _digits(text: str) -> str:
-    return _NO_CENTS.sub("00", _GAPS.sub("", _EURO.sub("", spelling.code(text))).strip())
+    return _NO_CENTS.sub("00", _THOUSANDS_GAP.sub("", _EURO.sub("", spelling.code(text))).strip())
 
 
-def _mark_of(text: str) -> Mark | None:
+def _mark_of(text: str) -> DecimalMark | None:
     if (grouped := _GROUPED.fullmatch(text)) and not text.lstrip("+-").startswith("0"):
         # In 1.234.567 the point must be a thousands separator, whereas 1.234 is ambiguous.
         if text.count(grouped[1]) == 1:

@@ -1,17 +1,13 @@
-"""Errors in a book list: of the whole file, of a row, or of a cell."""
+"""Errors in the rows and cells of a book list."""
 
 import msgspec
-
-
-class ListError(Exception):
-    """The whole file cannot be taken. The message says why, and what to do."""
 
 
 class CellError(Exception):
     """A cell is invalid. The message continues a sentence that starts with the cell's text."""
 
 
-class Remark(msgspec.Struct, frozen=True):
+class RowProblem(msgspec.Struct, frozen=True):
     """Why a row was rejected. `column` is the heading in the file, or empty if the whole row is at fault."""
 
     row: int

@@ -3,7 +3,7 @@
 import contextlib
 import datetime as dt
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from decimal import ROUND_HALF_UP, Decimal
 from typing import Final, TypeVar
 
@@ -12,9 +12,10 @@ from stdnum import ean, isbn as isbn_numbers
 from stdnum.exceptions import ValidationError
 
 from bookstore.shop.book_lists.headers import Column, Header, find_table
-from bookstore.shop.book_lists.numbers import Mark, decimal_mark, read_number
-from bookstore.shop.book_lists.problems import CellError, ListError, Remark
+from bookstore.shop.book_lists.numbers import DecimalMark, decimal_mark, read_number
+from bookstore.shop.book_lists.problems import CellError, RowProblem
 from bookstore.shop.book_lists.tables import ROWS_MAX, Cell, FileTables, Row, is_empty
+from bookstore.shop.errors import InvalidInputError
 from utils.domain import spelling
 from utils.domain.order import QUANTITY_MAX, TITLE_LENGTH_MAX
 
@@ -30,7 +31,7 @@ _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 _LOST_LETTER: Final = re.compile(r"(.?)\?([^\W\d_])")
 _LOST_WORDS: Final = re.compile(r"\?[? ]*\?")
 # Mojibake is repaired only if the result is Western text. Otherwise a correct "CAFÉ’S" would be "repaired" too.
-_COMMON: Final = re.compile(r"[\x00-\x7f\xa0-\xff\u2010-\u20ac]*")
+_WESTERN_TEXT: Final = re.compile(r"[\x00-\x7f\xa0-\xff\u2010-\u20ac]*")
 _YEAR: Final = re.compile(r"(?<!\d)(1\d{3}|20\d\d)(?!\d)")
 _ANCIENT: Final = re.compile(r"(-?)(\d{1,4})(?:\.0+)?\s*(bce?)?", re.IGNORECASE)
 _BETWEEN_AUTHORS: Final = re.compile(r"\s*(?:[;|\n]|\s&\s)\s*")
@@ -38,11 +39,11 @@ _BETWEEN_SUBJECTS: Final = re.compile(r"\s*[;|,\n>]\s*")
 # Matches a year that a spreadsheet formatted with a thousands separator, such as 1,862.
 _GROUPED_YEAR: Final = re.compile(r"([12])[.,' ](\d{3})")
 # Placeholders for "no value". They apply only to optional fields: "?" can be a title, and "-" can mean 0 copies.
-_NOTHING: Final = frozenset({"-", "--", "–", "—", "?", "n/a", "#n/a", "nan", "null"})
-_MAY_BE_MISSING: Final = ("author", "isbn", "year", "subjects", "description")
+_PLACEHOLDERS: Final = frozenset({"-", "--", "–", "—", "?", "n/a", "#n/a", "nan", "null"})
+_OPTIONAL: Final = ("author", "isbn", "year", "subjects", "description")
 _TOTALS: Final = frozenset({"total", "totals", "subtotal", "grandtotal", "sum", "summe", "kokku"})
-# CSV exports put an apostrophe before text that looks like a formula. See `files.as_text`.
-_MARKED_TEXT: Final = re.compile(r"'+[=+\-@]")
+# CSV exports put an apostrophe before text that looks like a formula. See files.py.
+_ESCAPED_FORMULA: Final = re.compile(r"'+[=+\-@]")
 
 
 class BookRow(msgspec.Struct, frozen=True):
@@ -63,16 +64,16 @@ class BookRows(msgspec.Struct, frozen=True):
     """`rows` holds the valid rows, and `problems` explains each rejected row."""
 
     rows: Sequence[BookRow]
-    problems: Sequence[Remark]
+    problems: Sequence[RowProblem]
     notes: Sequence[str]
+    is_encoding_guessed: bool = False
 
 
 def read_rows(tables: FileTables, sheet: str | None = None) -> BookRows:
-    """Raises ListError."""
     table, header = find_table(tables.tables, sheet)
     if len(table.rows) - header.row > ROWS_MAX:
-        raise ListError(f"the file has more than {ROWS_MAX:,} rows: import it in parts")
-    notes = [tables.doubt] if tables.doubt else []
+        raise InvalidInputError(f"the file has more than {ROWS_MAX:,} rows: import it in parts")
+    notes = [tables.warning] if tables.warning else []
     if header.unused:
         notes.append(f"These columns are not used: {', '.join(header.unused)}.")
     below = [(number, row) for number, row in enumerate(table.rows, 1) if number > header.row and not is_empty(row)]
@@ -84,20 +85,30 @@ def read_rows(tables: FileTables, sheet: str | None = None) -> BookRows:
             notes.append(f"Row {number} looks like a total and is left out.")
         elif (book := reader.read(number, row)) is not None:
             rows.append(book)
-    return BookRows(rows, reader.problems, notes + reader.notes)
+    return BookRows(rows, reader.problems, notes + reader.notes, bool(tables.warning))
+
+
+def read_fields(fields: Mapping[str, object]) -> BookRow:
+    """Parses one book from text by field name, as entered in a form. Raises InvalidInputError."""
+    header = Header(0, {name: [Column(index, name)] for index, name in enumerate(fields)}, [])
+    reader = _RowReader(header, decimal_mark(str(fields.get(name, "")) for name in ("price", "copies")))
+    if (book := reader.read(1, [str(text) for text in fields.values()])) is None:
+        raise InvalidInputError("; ".join(f"{each.column or 'book'}: {each.message}" for each in reader.problems))
+    return book
 
 
 class _RowReader:
-    def __init__(self, header: Header, mark: Mark | None) -> None:
+    def __init__(self, header: Header, mark: DecimalMark | None) -> None:
         self._columns = header.columns
         self._mark = mark
-        self.problems: list[Remark] = []
+        self.problems: list[RowProblem] = []
         self.notes: list[str] = []
         self._has_garbled = False
 
     def is_total(self, row: Row) -> bool:
         texts = [str(cell).strip() for cell in row if not isinstance(cell, Decimal) and str(cell).strip()]
-        return bool(texts) and spelling.key(texts[0]) in _TOTALS and not self._texts(row, "author")
+        authors = (str(_cell(row, column)).strip() for column in self._columns.get("author", ()))
+        return bool(texts) and spelling.key(texts[0]) in _TOTALS and not any(authors)
 
     def read(self, number: int, row: Row) -> BookRow | None:
         """Returns None if the row is invalid, and records why in `problems`."""
@@ -114,15 +125,11 @@ class _RowReader:
             description=self._value(number, row, "description", _line) or "",
         )
         if not book.title and not book.isbn and len(self.problems) == problems:
-            self.problems.append(Remark(number, "", "has neither a title nor an ISBN: add one, or delete the row"))
+            self.problems.append(RowProblem(number, "", "has neither a title nor an ISBN: add one, or delete the row"))
         if len(book.description) > DESCRIPTION_LENGTH_MAX:
             self.notes.append(f"Row {number}: the description is cut off after {DESCRIPTION_LENGTH_MAX:,} characters.")
             book = msgspec.structs.replace(book, description=book.description[: DESCRIPTION_LENGTH_MAX - 1] + "…")
         return book if len(self.problems) == problems else None
-
-    def _texts(self, row: Row, *fields: str) -> list[str]:
-        cells = [_cell(row, column) for field in fields for column in self._columns.get(field, ())]
-        return [str(cell) for cell in cells if str(cell).strip()]
 
     def _values(self, number: int, row: Row, field: str, read: Callable[[Cell], _T]) -> list[_T]:
         """Parses the field's non-empty cells, and records a problem for each invalid one."""
@@ -131,17 +138,17 @@ class _RowReader:
             cell = _cell(row, column)
             if isinstance(cell, str) and not cell.strip(" \0\t\n\xa0"):
                 continue
-            if field in _MAY_BE_MISSING and str(cell).strip().casefold() in _NOTHING:
+            if field in _OPTIONAL and str(cell).strip().casefold() in _PLACEHOLDERS:
                 continue
-            cell = self._ungarbled(number, cell)
+            cell = self._repair_mojibake(number, cell)
             try:
                 values.append(read(cell))
             except CellError as error:
-                self.problems.append(Remark(number, column.name, f"“{str(cell)[:60]}” {error}"))
+                self.problems.append(RowProblem(number, column.name, f"“{str(cell)[:60]}” {error}"))
         return values
 
-    def _ungarbled(self, number: int, cell: Cell) -> Cell:
-        if not isinstance(cell, str) or cell.isascii() or (text := _ungarbled(cell)) == cell:
+    def _repair_mojibake(self, number: int, cell: Cell) -> Cell:
+        if not isinstance(cell, str) or cell.isascii() or (text := _repair_mojibake(cell)) == cell:
             return cell
         if not self._has_garbled:
             self._has_garbled = True
@@ -149,14 +156,13 @@ class _RowReader:
         return text
 
     def _value(self, number: int, row: Row, field: str, read: Callable[[Cell], _T]) -> _T | None:
-        values = self._values(number, row, field, read)
-        return values[0] if values else None
+        return next(iter(self._values(number, row, field, read)), None)
 
     def _isbn(self, number: int, row: Row) -> str:
         found = dict.fromkeys(self._values(number, row, "isbn", read_isbn))
         if len(found) > 1:
             names = " and ".join(column.name for column in self._columns["isbn"])
-            self.problems.append(Remark(number, names, "are numbers of different books: correct one of them"))
+            self.problems.append(RowProblem(number, names, "are numbers of different books: correct one of them"))
         return next(iter(found), "")
 
     def _price_cents(self, number: int, row: Row) -> int | None:
@@ -172,28 +178,28 @@ class _RowReader:
         if abs(exact - cents) > Decimal("0.0001") and not is_computed:
             raise CellError("has more than two decimals: round it")
         if not 1 <= cents <= PRICE_CENTS_MAX:
-            raise CellError(f"is no price from 0.01 to {PRICE_CENTS_MAX // 100:,}")
+            raise CellError(f"is not a price from 0.01 to {PRICE_CENTS_MAX // 100:,}")
         return cents
 
     def _copies(self, cell: Cell) -> int:
         copies = read_number(cell, self._mark)
         if str(cell).strip().startswith("+"):
-            raise CellError("can mean how many came: write how many there are now")
+            raise CellError("looks like a delivery: write the total number in stock")
         if copies != int(copies) or not 0 <= copies <= QUANTITY_MAX:
-            raise CellError(f"is no number of copies from 0 to {QUANTITY_MAX:,}")
+            raise CellError(f"is not a number of copies from 0 to {QUANTITY_MAX:,}")
         return int(copies)
 
 
 def _cell(row: Row, column: Column) -> Cell:
-    return row[column.place] if column.place < len(row) else ""
+    return row[column.index] if column.index < len(row) else ""
 
 
-def _ungarbled(text: str) -> str:
+def _repair_mojibake(text: str) -> str:
     """Repairs mojibake such as "BrontÃ«", which Excel saves after opening UTF-8 in another encoding."""
     for encoding in ("cp1252", "cp1257"):
         with contextlib.suppress(UnicodeError):
             repaired = text.encode(encoding).decode()
-            if _COMMON.fullmatch(repaired):
+            if _WESTERN_TEXT.fullmatch(repaired):
                 return repaired
     return text
 
@@ -201,7 +207,7 @@ def _ungarbled(text: str) -> str:
 def _line(cell: Cell) -> str:
     """Returns the cell as one line of normalized text. Raises CellError."""
     text = format(cell.normalize(), "f") if isinstance(cell, Decimal) and cell.is_finite() else str(cell)
-    if _MARKED_TEXT.match(text):
+    if _ESCAPED_FORMULA.match(text):
         text = text[1:]
     # Exports from fixed-width columns may be padded with NUL.
     line = " ".join(spelling.line(text.rstrip("\0 ")).split())
@@ -244,7 +250,7 @@ def read_isbn(cell: Cell) -> str:
         text = format(Decimal(text.replace(",", ".")).normalize(), "f")
         cause = "has lost its last digits in a spreadsheet: format the column as text, and enter the ISBN again"
     else:
-        cause = "is no ISBN: look for a wrong digit"
+        cause = "is not a valid ISBN: look for a wrong digit"
     # Strip an "ISBN" label, and the ".0" and thousands separators that spreadsheets add.
     digits = re.sub(r"isbn(-?1[03])?:?|\.0+$|,", "", spelling.code(text), flags=re.IGNORECASE)
     digits = spelling.compact(digits).upper()
@@ -269,7 +275,7 @@ def _year(cell: Cell) -> int:
             return -year if ancient[1] or ancient[3] else year
     years = set(_YEAR.findall(text))
     if len(years) != 1:
-        raise CellError("does not show one year: write it with four digits")
+        raise CellError("is not a clear year: write it with four digits")
     return int(years.pop())
 
 

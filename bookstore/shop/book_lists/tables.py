@@ -7,14 +7,13 @@ import json
 import zipfile
 from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal
-from pathlib import Path
-from typing import Any, Final
+from typing import IO, Any, Final
 
 import msgspec
 import python_calamine
 
 from bookstore.shop.book_lists.encodings import decode
-from bookstore.shop.book_lists.problems import ListError
+from bookstore.shop.errors import InvalidInputError
 
 BYTES_MAX: Final = 64 * 1024 * 1024
 # Guards against zip bombs: a small workbook can unpack to a huge size.
@@ -22,7 +21,7 @@ UNPACKED_BYTES_MAX: Final = 1024 * 1024 * 1024
 ROWS_MAX: Final = 100_000
 # Allows for headings above the books, plus one row to detect that the limit is exceeded.
 _ROWS_READ: Final = ROWS_MAX + 32
-_WORKBOOKS: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
+_WORKBOOK_SIGNATURES: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
 _SEPARATORS: Final = ",;\t|"
 
 # A cell is a Decimal or a date only if the file format stores it with that type.
@@ -41,28 +40,23 @@ class FileTables(msgspec.Struct, frozen=True):
     """One table per sheet or per candidate separator. `warning` is set if the encoding was guessed."""
 
     tables: Sequence[FileTable]
-    doubt: str = ""
+    warning: str = ""
 
 
-def read_tables(path: Path, encoding: str | None = None) -> FileTables:
-    """Raises ListError."""
-    try:
-        size = path.stat().st_size
-        if size > BYTES_MAX:
-            raise ListError(f"{path} has {size >> 20} MB, and {BYTES_MAX >> 20} MB are the limit: import it in parts")
-        data = path.read_bytes()
-    except OSError as error:
-        raise ListError(f"{path} cannot be read: {error.strerror}") from error
-    if data.startswith(_WORKBOOKS):
+def read_tables(file: IO[bytes], encoding: str | None = None) -> FileTables:
+    data = file.read(BYTES_MAX + 1)
+    if len(data) > BYTES_MAX:
+        raise InvalidInputError(f"the file exceeds the limit of {BYTES_MAX >> 20} MB: import it in parts")
+    if data.startswith(_WORKBOOK_SIGNATURES):
         return FileTables(_sheets(data))
-    decoded = decode(data, encoding)
-    text = decoded.text.replace("\r\n", "\n").replace("\r", "\n")
+    text, warning = decode(data, encoding)
+    text = text.replace("\r\n", "\n").replace("\r", "\n")
     if text.lstrip()[:1] in ("[", "{"):
-        return FileTables([FileTable(_json_rows(text))], decoded.doubt)
-    return FileTables([FileTable(_Separated(text, separator)) for separator in _SEPARATORS], decoded.doubt)
+        return FileTables([FileTable(_json_rows(text))], warning)
+    return FileTables([FileTable(_DelimitedRows(text, separator)) for separator in _SEPARATORS], warning)
 
 
-class _Separated(Sequence[Row]):
+class _DelimitedRows(Sequence[Row]):
     """Rows of delimited text, parsed lazily because only one of the candidate separators is right."""
 
     def __init__(self, text: str, separator: str) -> None:
@@ -94,8 +88,8 @@ class _Separated(Sequence[Row]):
                 if len(rows) >= rows_max:
                     break
         except csv.Error as error:
-            raise ListError(
-                f"row {len(rows) + 1} cannot be read ({error}): is there a single quotation mark in it? "
+            raise InvalidInputError(
+                f"row {len(rows) + 1} cannot be read ({error}): does it have an unmatched quotation mark? "
                 'Write "" for a quotation mark within quotation marks'
             ) from error
         return rows
@@ -111,7 +105,7 @@ def _sheets(data: bytes) -> list[FileTable]:
         if zipfile.is_zipfile(io.BytesIO(data)):
             with zipfile.ZipFile(io.BytesIO(data)) as archive:
                 if sum(part.file_size for part in archive.infolist()) > UNPACKED_BYTES_MAX:
-                    raise ListError(f"the workbook unpacks to more than {UNPACKED_BYTES_MAX >> 20} MB")
+                    raise InvalidInputError(f"the workbook unpacks to more than {UNPACKED_BYTES_MAX >> 20} MB")
         workbook = python_calamine.load_workbook(io.BytesIO(data))
         sheets = [sheet for sheet in workbook.sheets_metadata if sheet.typ == python_calamine.SheetTypeEnum.WorkSheet]
         return [
@@ -125,9 +119,9 @@ def _sheets(data: bytes) -> list[FileTable]:
             for sheet in sheets
         ]
     except python_calamine.PasswordError:
-        raise ListError("the workbook has a password: save it without one") from None
+        raise InvalidInputError("the workbook has a password: save it without one") from None
     except (python_calamine.CalamineError, zipfile.BadZipFile) as error:
-        raise ListError(f"this is no workbook that can be read ({error}): save it again as .xlsx or .csv") from error
+        raise InvalidInputError(f"the workbook cannot be read ({error}): save it again as .xlsx or .csv") from error
 
 
 def _json_rows(text: str) -> list[Row]:
@@ -140,12 +134,12 @@ def _json_rows(text: str) -> list[Row]:
         try:
             found = [parse(line) for line in text.splitlines() if line.strip()]
         except ValueError:
-            raise ListError(f"this is no JSON: {error}") from error
+            raise InvalidInputError(f"the file is not valid JSON: {error}") from error
     if isinstance(found, dict):
         lists = [value for value in found.values() if isinstance(value, list)]
         found = lists[0] if len(lists) == 1 else [found]
     if not isinstance(found, list) or not all(isinstance(each, dict) for each in found):
-        raise ListError("the JSON should be a list of books, each an object with a title")
+        raise InvalidInputError("the JSON should be a list of books, each an object with a title")
     names = list(dict.fromkeys(name for each in found[:_ROWS_READ] for name in each))
     return [names, *([_cell(each.get(name)) for name in names] for each in found[:_ROWS_READ])]
 

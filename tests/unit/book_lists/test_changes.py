@@ -1,14 +1,14 @@
 """Rows are matched to the catalogue by ISBN, else by title and author. Importing an export changes nothing."""
 
+import io
 from collections.abc import Sequence
-from pathlib import Path
 
 import msgspec
 import pytest
-from hypothesis import HealthCheck, given, settings, strategies as st
+from hypothesis import given, settings, strategies as st
 
 from bookstore.shop.book_lists.changes import Change, Comparison, ShopBook
-from bookstore.shop.book_lists.files import write_books
+from bookstore.shop.book_lists.files import export_books
 from bookstore.shop.book_lists.rows import BookRow, read_rows
 from bookstore.shop.book_lists.tables import FileTable, FileTables, read_tables
 from utils.catalogue.details import BookDetails
@@ -76,7 +76,7 @@ def test_another_edition_is_another_book() -> None:
         ),
     ],
 )
-def test_a_row_that_cannot_be_taken_is_named(rows: Sequence[BookRow], message: str) -> None:
+def test_a_rejected_row_is_reported_with_its_number(rows: Sequence[BookRow], message: str) -> None:
     (problem,) = Comparison(rows, SHOP).problems
     assert problem.row == rows[-1].row
     assert message in problem.message
@@ -88,7 +88,7 @@ def test_a_title_alone_does_not_choose_between_two_books() -> None:
     assert "“Poems” by W. B. Yeats or “POEMS” by W. H. Auden" in problem.message
 
 
-def test_a_removed_book_comes_back() -> None:
+def test_importing_a_removed_book_restores_it() -> None:
     removed = msgspec.structs.replace(EMMA, details=msgspec.structs.replace(EMMA.details, removed=True))
     (change,) = Comparison([row(title="Emma", copies=4)], [removed]).changes
     assert change.is_new
@@ -100,22 +100,19 @@ typed = st.tuples(texts, texts, texts, st.integers(-900, 2100).map(str), texts, 
 
 
 @pytest.mark.parametrize("ending", ["csv", "tsv", "xlsx", "json"])
-@settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=15)
+@settings(max_examples=15)
 @given(cells=st.lists(typed, max_size=5))
-def test_what_was_exported_changes_nothing(tmp_path: Path, ending: str, cells: list[tuple[str, ...]]) -> None:
+def test_importing_an_export_changes_nothing(ending: str, cells: list[tuple[str, ...]]) -> None:
     header = ("title", "author", "subjects", "year", "description", "copies", "price")
     known = ("Solaris", "Stanisław Lem", "space", "1961", "A planet.", "5")
     table = FileTable([header, *((*row, "12.50") for row in (known, *cells))])
     shop = [change.after for change in Comparison(read_rows(FileTables([table])).rows, ()).changes]
-    path = tmp_path / f"books.{ending}"
-    write_books(shop, path)
-    found = read_rows(read_tables(path))
+    found = read_rows(read_tables(io.BytesIO(export_books(shop, f".{ending}"))))
     compared = Comparison(found.rows, shop)
     assert [*found.problems, *compared.problems, *compared.changes] == []
     assert compared.unchanged == len(shop)
 
 
-def test_a_text_that_looks_like_a_formula_stays_text(tmp_path: Path) -> None:
+def test_a_text_that_looks_like_a_formula_stays_text() -> None:
     evil = msgspec.structs.replace(EMMA, title="=1+1")
-    write_books([evil], tmp_path / "books.csv")
-    assert "\n'=1+1," in (tmp_path / "books.csv").read_text(encoding="utf-8-sig")
+    assert "\n'=1+1," in export_books([evil], ".csv").decode("utf-8-sig")

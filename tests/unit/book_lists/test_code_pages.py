@@ -19,12 +19,12 @@ LISTS = {
 
 
 @pytest.mark.parametrize(("text", "code_page"), [(text, page) for text, pages in LISTS.items() for page in pages])
-def test_words_tell_the_code_page(text: str, code_page: str) -> None:
+def test_the_code_page_is_guessed_from_the_words(text: str, code_page: str) -> None:
     found = guess(text.encode(code_page))
     assert found is not None
     assert found[1] == text
 
 
-def test_what_can_be_two_names_is_not_guessed() -> None:
+def test_an_ambiguous_code_page_is_not_guessed() -> None:
     """The byte 0x89 is ë in DOS code pages and â in Mac Roman."""
     assert guess(b"Bront\x89") is None

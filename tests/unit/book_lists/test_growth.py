@@ -1,6 +1,5 @@
 """An import's work and memory grow linearly. Function calls are counted, because timings depend on the machine."""
 
-import asyncio
 import sys
 import tracemalloc
 from collections.abc import Mapping
@@ -9,11 +8,9 @@ from typing import Any
 
 from stdnum import ean
 
-from bookstore.shop.book_lists.changes import Comparison
-from bookstore.shop.book_lists.rows import read_rows
-from bookstore.shop.book_lists.tables import read_tables
-from bookstore.shop.catalogue import write_changes
-from utils.db_client.client import DatabaseClient
+from bookstore.shop import imports
+from bookstore.shop.connection import Shop
+from utils.db_client.client import DatabaseClient, DatabaseEntry
 
 FEW, MANY = 100, 1_000
 # Allows for the fixed overhead of an import.
@@ -24,6 +21,9 @@ class FakeDatabase(DatabaseClient):
     def __init__(self) -> None:
         self.calls = 0
         self.values = 0
+
+    async def read_all(self, prefix: str, *, timeout_s: float) -> tuple[DatabaseEntry, ...]:
+        return ()
 
     async def write_all(self, values: Mapping[str, int | str], *, timeout_s: float) -> None:
         self.calls += 1
@@ -39,9 +39,11 @@ def import_books(folder: Path, books: int) -> FakeDatabase:
         isbns = (f"978{number:09d}" for number in range(books))
         rows = (f"Été {isbn},Zoë {isbn},{isbn}{ean.calc_check_digit(isbn)},12.50,{books}" for isbn in isbns)
         file.write_text("\n".join(["Title,Author,ISBN,Price,Copies", *rows]))
-    compared = Comparison(read_rows(read_tables(file)).rows, [])
-    assert len(compared.changes) == books
-    asyncio.run(write_changes(database, compared.changes))
+    with Shop() as shop, file.open("rb") as opened:
+        shop.database = database
+        preview = imports.preview_import(shop, imports.read_list(opened))
+        assert len(preview.changes) == books
+        imports.apply_import(shop, preview)
     return database
 
 
@@ -71,7 +73,7 @@ def function_calls(folder: Path, books: int) -> int:
 
 
 def test_work_and_memory_of_an_import_grow_no_faster_than_its_rows(tmp_path: Path) -> None:
-    # The first import also loads what all share.
+    # Warm up, so that lazy imports and caches are not measured.
     import_books(tmp_path, FEW)
     for needed in (memory, function_calls):
         assert needed(tmp_path, MANY) < needed(tmp_path, FEW) * MANY / FEW * TOLERANCE, needed.__name__

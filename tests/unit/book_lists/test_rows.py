@@ -2,18 +2,16 @@
 
 import io
 import re
-from collections.abc import Callable
 from decimal import Decimal
-from pathlib import Path
 
 import msgspec
 import openpyxl
 import pytest
 
 from bookstore.shop.book_lists import tables
-from bookstore.shop.book_lists.problems import ListError
 from bookstore.shop.book_lists.rows import BookRow, BookRows, read_rows
-from bookstore.shop.book_lists.tables import read_tables
+from bookstore.shop.errors import InvalidInputError
+from bookstore.shop.imports import read_list
 
 CLEAN = """Title,Author,ISBN,Price,Copies,Year
 Jane Eyre,Charlotte Brontë,9780141441146,7.50,4,1847
@@ -49,16 +47,16 @@ def workbook(text: str) -> bytes:
     return content.getvalue()
 
 
-TWINS: dict[str, bytes] = {
+VARIANTS: dict[str, bytes] = {
     "UTF-8": CLEAN.encode(),
-    "UTF-8 with a mark and Windows line ends": CLEAN.replace("\n", "\r\n").encode("utf-8-sig"),
+    "UTF-8 with a BOM and Windows line ends": CLEAN.replace("\n", "\r\n").encode("utf-8-sig"),
     "old Mac line ends": CLEAN.replace("\n", "\r").encode(),
     "UTF-16, as Excel saves Unicode text": CLEAN.encode("utf-16"),
-    "UTF-16 without a mark": CLEAN.encode("utf-16-le"),
+    "UTF-16 without a BOM": CLEAN.encode("utf-16-le"),
     "Windows code page": CLEAN.encode("cp1252"),
-    "accents as characters of their own": CLEAN.replace("ë", "e\u0308").encode(),
-    "a line that tells the separator": b"sep=,\n" + CLEAN.encode(),
-    "texts that a spreadsheet must not take for numbers": re.sub(r"(97[\d-]+)", r'="\1"', CLEAN).encode(),
+    "combining accents": CLEAN.replace("ë", "e\u0308").encode(),
+    "a sep= line": b"sep=,\n" + CLEAN.encode(),
+    "ISBNs wrapped as formulas": re.sub(r"(97[\d-]+)", r'="\1"', CLEAN).encode(),
     "a total below": CLEAN.encode() + b"Total,,,1232.49,1204,\n",
     "other names of columns": CLEAN.replace(
         "Title,Author,ISBN,Price,Copies", "Book name,Author(s),ISBN-13,Retail price,Qty"
@@ -81,22 +79,14 @@ TWINS: dict[str, bytes] = {
     ),
 }
 
-Read = Callable[[bytes | str], BookRows]
+
+def read(content: bytes | str) -> BookRows:
+    return read_list(io.BytesIO(content if isinstance(content, bytes) else content.encode()))
 
 
-@pytest.fixture
-def read(tmp_path: Path) -> Read:
-    def read(content: bytes | str) -> BookRows:
-        path = tmp_path / "books"
-        path.write_bytes(content if isinstance(content, bytes) else content.encode())
-        return read_rows(read_tables(path))
-
-    return read
-
-
-@pytest.mark.parametrize("twin", TWINS)
-def test_messy_twins_give_the_same_books(read: Read, twin: str) -> None:
-    found = read(TWINS[twin])
+@pytest.mark.parametrize("variant", VARIANTS)
+def test_messy_variants_give_the_same_books(variant: str) -> None:
+    found = read(VARIANTS[variant])
     assert not found.problems
     assert [msgspec.structs.replace(book, row=0) for book in found.rows] == BOOKS
 
@@ -115,19 +105,19 @@ def test_messy_twins_give_the_same_books(read: Read, twin: str) -> None:
         ("N/A", None),
     ],
 )
-def test_years_as_people_write_them(read: Read, cell: str, year: int | None) -> None:
+def test_years_as_people_write_them(cell: str, year: int | None) -> None:
     (book,) = read(f"title\tyear\tauthor\tISBN\nSolaris\t{cell}\t–\tn/a\n").rows
     assert (book.year, book.author, book.isbn) == (year, "", "")
 
 
-def test_an_encoding_that_the_file_does_not_tell_is_shown(read: Read) -> None:
+def test_a_guessed_encoding_is_reported() -> None:
     assert not read(CLEAN).notes
     (note,) = read(CLEAN.encode("cp1252")).notes
     assert "Brontë" in note
 
 
 @pytest.mark.parametrize("encoding", ["cp1252", "cp1257"])
-def test_accents_that_excel_has_damaged_are_repaired(read: Read, encoding: str) -> None:
+def test_accents_that_excel_has_damaged_are_repaired(encoding: str) -> None:
     found = read(CLEAN.encode().decode(encoding))
     assert [book.author for book in found.rows] == [book.author for book in BOOKS]
     (note,) = found.notes
@@ -144,7 +134,7 @@ def test_accents_that_excel_has_damaged_are_repaired(read: Read, encoding: str) 
         ("12,-", 1200), ("1.299,– €", 129_900), ("EUR 12.50", 1250), ("12.50euro", 1250),
     ],
 )  # fmt: skip
-def test_prices_as_people_write_them(read: Read, price: str, cents: int) -> None:
+def test_prices_as_people_write_them(price: str, cents: int) -> None:
     (book,) = read(f"title\tprice\nSolaris\t{price}\n").rows
     assert book.price_cents == cents
 
@@ -152,27 +142,27 @@ def test_prices_as_people_write_them(read: Read, price: str, cents: int) -> None
 @pytest.mark.parametrize(
     ("column", "cell", "message"),
     [
-        ("Price", "1.234", "can mean 1234, or 1 and a bit"),
-        ("Price", "1,234", "can mean 1234, or 1 and a bit"),
-        ("Copies", "1.000", "can mean 1000, or 1 and a bit"),
+        ("Price", "1.234", "is ambiguous: write 1234"),
+        ("Price", "1,234", "is ambiguous: write 1234"),
+        ("Copies", "1.000", "is ambiguous: write 1000"),
         ("Price", "$12.50", "is in $"),
         ("Price", "12.5055", "has more than two decimals"),
-        ("Price", "0", "is no price from 0.01"),
+        ("Price", "0", "is not a price from 0.01"),
         ("Price", "ask", "is not a number"),
         ("Price", "12€50", "is not a number"),
-        ("Copies", "2.5", "is no number of copies"),
-        ("Copies", "-1", "is no number of copies"),
-        ("Copies", "+5", "can mean how many came"),
-        ("ISBN", "9780141441147", "is no ISBN: look for a wrong digit"),
+        ("Copies", "2.5", "is not a number of copies"),
+        ("Copies", "-1", "is not a number of copies"),
+        ("Copies", "+5", "looks like a delivery"),
+        ("ISBN", "9780141441147", "is not a valid ISBN: look for a wrong digit"),
         ("ISBN", "9.78014E+12", "has lost its last digits in a spreadsheet"),
-        ("Year", "03/05/99", "does not show one year"),
+        ("Year", "03/05/99", "is not a clear year"),
         ("Title", "a" * 201, "has more than 200 characters"),
         ("Author", "Stanis?aw Lem", "a letter that was lost"),
         ("Author", "LEM, STANIS?AW", "a letter that was lost"),
         ("Title", "????? ? ???", "a letter that was lost"),
     ],
 )
-def test_what_cannot_be_taken_is_named_with_its_place(read: Read, column: str, cell: str, message: str) -> None:
+def test_an_invalid_cell_is_reported_with_its_row_and_column(column: str, cell: str, message: str) -> None:
     other = "Author" if column == "Title" else "Title"
     found = read(f"{other};{column}\nsomething;{cell}\n")
     (problem,) = found.problems
@@ -182,11 +172,11 @@ def test_what_cannot_be_taken_is_named_with_its_place(read: Read, column: str, c
 
 
 @pytest.mark.parametrize("title", ["?", "Who?What?", "Quoi ??", "What If?"])
-def test_a_title_may_ask(read: Read, title: str) -> None:
+def test_a_title_may_contain_question_marks(title: str) -> None:
     assert [book.title for book in read(f"title;author\n{title};Lem\n").rows] == [title]
 
 
-def test_other_cells_show_what_an_ambiguous_number_means(read: Read) -> None:
+def test_other_cells_show_what_an_ambiguous_number_means() -> None:
     found = read("title;price\nA;1.234\nB;7,50\n")
     assert [book.price_cents for book in found.rows] == [123_400, 750]
     assert read("title;price\nA;1.234\nB;7.50\nC;7,50\n").problems[0].row == 2
@@ -195,27 +185,27 @@ def test_other_cells_show_what_an_ambiguous_number_means(read: Read) -> None:
 @pytest.mark.parametrize(
     ("content", "message"),
     [
-        ("Solaris,Lem,12.50,5\n", "no row names the columns"),
+        ("Solaris,Lem,12.50,5\n", "no header row"),
         ("Title,Price,Sale price\nSolaris,12.50,10\n", "both look like the price"),
         ("Name,Regular price,Sale price\nSolaris,12.50,10\n", "both look like the price"),
         ("Title,Price ($)\nSolaris,12.50\n", "not in \\$"),
         ('Title,Price\n"Solaris,12.50\nDune,10\n', "quotation mark"),
-        (b"PK\x03\x04 and nothing more", "no workbook"),
-        ('{"title": ', "no JSON"),
-        ("", "no row names the columns"),
+        (b"PK\x03\x04 and nothing more", "workbook cannot be read"),
+        ('{"title": ', "not valid JSON"),
+        ("", "no header row"),
     ],
 )
-def test_a_file_that_is_no_list_is_refused(read: Read, content: bytes | str, message: str) -> None:
-    with pytest.raises(ListError, match=message):
+def test_a_file_that_is_not_a_book_list_is_rejected(content: bytes | str, message: str) -> None:
+    with pytest.raises(InvalidInputError, match=message):
         read(content)
 
 
-def test_a_file_beyond_the_limits_is_refused(read: Read, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_beyond_the_limits_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("bookstore.shop.book_lists.rows.ROWS_MAX", 2)
-    with pytest.raises(ListError, match="more than 2 rows"):
+    with pytest.raises(InvalidInputError, match="more than 2 rows"):
         read(CLEAN)
     monkeypatch.setattr(tables, "BYTES_MAX", 10)
-    with pytest.raises(ListError, match="are the limit"):
+    with pytest.raises(InvalidInputError, match="exceeds the limit"):
         read(CLEAN)
 
 

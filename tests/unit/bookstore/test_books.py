@@ -1,20 +1,25 @@
-"""What `bookstore books` writes into the shop."""
+"""Catalogue and import operations, and what `bookstore books` prints."""
 
 import argparse
-from collections.abc import Mapping
+import io
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 import pytest
 
 from bookstore.cli import books
-from utils.catalogue.details import BookDetails, encode
+from bookstore.shop import catalogue, connection, imports
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
 from utils.db_client.client import DatabaseClient, DatabaseEntry
 from utils.db_client.keys import DETAILS_CHANGED, details_key, price_key, stock_key
 from utils.rpc.errors import Unavailable, Unimplemented
 
+SOLARIS = "Title,Price,Copies\nSolaris,12.50,5\n"
+
 
 class FakeDatabase(DatabaseClient):
-    """Keeps what is written. While `is_dying`, it takes no single value; if `is_old`, it takes nothing else."""
+    """An in-memory database. `write` fails while `is_dying`, and `write_all` is unimplemented if `is_old`."""
 
     def __init__(self) -> None:
         self.values: dict[str, int | str] = {}
@@ -42,44 +47,46 @@ class FakeDatabase(DatabaseClient):
 @pytest.fixture
 def database(monkeypatch: pytest.MonkeyPatch) -> FakeDatabase:
     database = FakeDatabase()
-    monkeypatch.setattr(books, "DatabaseClient", lambda _nodes: database)
+    monkeypatch.setattr(connection, "DatabaseClient", lambda _nodes, credentials: database)
     return database
+
+
+@pytest.fixture
+def shop(database: FakeDatabase) -> Iterator[Shop]:
+    with Shop(database_nodes=["fake:1"]) as shop:
+        yield shop
 
 
 def run(folder: Path, *arguments: str) -> None:
     parser = argparse.ArgumentParser()
     books.add_parser(parser.add_subparsers())
-    books.run(folder, parser.parse_args(["books", "--nodes", "127.0.0.1:1", *arguments]))
+    books.run(folder, parser.parse_args(["books", "--nodes", "fake:1", *arguments]))
 
 
-def import_solaris(folder: Path) -> None:
-    file = folder / "books.csv"
-    file.write_text("Title,Price,Copies\nSolaris,12.50,5\n")
-    run(folder, "import", str(file), "--yes")
+def preview(shop: Shop, text: str) -> imports.ImportPreview:
+    return imports.preview_import(shop, imports.read_list(io.BytesIO(text.encode())))
 
 
-def test_the_shop_learns_of_new_books_when_an_interrupted_import_is_repeated(
-    tmp_path: Path, database: FakeDatabase
-) -> None:
+def test_repeating_an_interrupted_import_publishes_the_books(shop: Shop, database: FakeDatabase) -> None:
     database.is_dying = True
-    with pytest.raises(SystemExit, match="the same command goes on"):
-        import_solaris(tmp_path)
+    with pytest.raises(UnavailableError):
+        imports.apply_import(shop, preview(shop, SOLARIS))
     assert details_key("Solaris") in database.values
     assert DETAILS_CHANGED not in database.values
     database.is_dying = False
-    import_solaris(tmp_path)
+    imports.apply_import(shop, preview(shop, SOLARIS))
     assert DETAILS_CHANGED in database.values
 
 
-def test_books_are_imported_while_the_primary_is_not_upgraded_yet(tmp_path: Path, database: FakeDatabase) -> None:
+def test_books_are_imported_while_the_primary_is_not_upgraded_yet(shop: Shop, database: FakeDatabase) -> None:
     database.is_old = True
-    import_solaris(tmp_path)
+    imports.apply_import(shop, preview(shop, SOLARIS))
     written = {key: database.values[key] for key in (stock_key("Solaris"), price_key("Solaris"), DETAILS_CHANGED)}
     assert written == {stock_key("Solaris"): 5, price_key("Solaris"): 1250, DETAILS_CHANGED: 1}
     assert details_key("Solaris") in database.values
 
 
-def test_a_title_is_shown_as_it_is_and_books_of_the_lab_are_not(
+def test_the_list_shows_titles_verbatim_and_hides_the_labs_books(
     tmp_path: Path, database: FakeDatabase, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for title in ("Solaris [paperback] :books:", "Lab Edition 1a2b"):
@@ -91,23 +98,54 @@ def test_a_title_is_shown_as_it_is_and_books_of_the_lab_are_not(
 
 
 @pytest.mark.parametrize("words", ["J.R.R. Tolkien", "978-0-261-10221-7", "0-261-10221-4", "hobbit"])
-def test_a_book_is_found_as_people_write_its_author_and_isbn(
-    tmp_path: Path, database: FakeDatabase, capsys: pytest.CaptureFixture[str], words: str
-) -> None:
-    details = encode(BookDetails(author="J. R. R. Tolkien", isbn="9780261102217"))
-    database.values |= {details_key("The Hobbit"): details, price_key("The Hobbit"): 1250, stock_key("The Hobbit"): 5}
-    run(tmp_path, "list", words)
-    assert "The Hobbit" in capsys.readouterr().out
+def test_search_accepts_any_spelling_of_author_and_isbn(shop: Shop, words: str) -> None:
+    book = catalogue.add_book(
+        shop, "The Hobbit", price="12.50", copies="5", author="J. R. R. Tolkien", isbn="9780261102217"
+    )
+    assert catalogue.search(catalogue.list_books(shop), words) == [book]
 
 
-def test_a_book_is_named_by_the_short_isbn_of_older_editions(tmp_path: Path, database: FakeDatabase) -> None:
-    details = encode(BookDetails(isbn="9780261102217"))
-    database.values |= {details_key("The Hobbit"): details, price_key("The Hobbit"): 1250, stock_key("The Hobbit"): 5}
-    run(tmp_path, "edit", "0-261-10221-4", "--copies", "7")
+def test_a_book_can_be_edited_by_its_isbn_10(shop: Shop, database: FakeDatabase) -> None:
+    catalogue.add_book(shop, "The Hobbit", price="12.50", copies="5", isbn="9780261102217")
+    catalogue.edit_book(shop, "0-261-10221-4", copies="7")
     assert database.values[stock_key("The Hobbit")] == 7
 
 
-def test_a_book_called_total_can_be_changed(tmp_path: Path, database: FakeDatabase) -> None:
-    database.values |= {price_key("Total"): 1250, stock_key("Total"): 5}
-    run(tmp_path, "edit", "Total", "--copies", "7")
-    assert database.values[stock_key("Total")] == 7
+def test_a_book_called_total_can_be_added_and_edited(shop: Shop, database: FakeDatabase) -> None:
+    catalogue.add_book(shop, "Total", price="12,50 €", copies="5")
+    catalogue.edit_book(shop, "Total", copies="7")
+    assert (database.values[price_key("Total")], database.values[stock_key("Total")]) == (1250, 7)
+
+
+def test_invalid_duplicate_and_removed_books_raise_distinct_errors(shop: Shop) -> None:
+    with pytest.raises(InvalidInputError, match="needs a price"):
+        catalogue.add_book(shop, "Solaris", copies="5")
+    catalogue.add_book(shop, "Solaris", price="12.50", copies="5")
+    with pytest.raises(RefusedError, match="already sells"):
+        catalogue.add_book(shop, "solaris", price="1", copies="1")
+    with pytest.raises(InvalidInputError, match="price: “ask” is not a number"):
+        catalogue.edit_book(shop, "Solaris", price="ask")
+    assert catalogue.remove_book(shop, "Solaris").price_cents == 1250
+    with pytest.raises(NotFoundError):
+        catalogue.get_book(shop, "Solaris")
+
+
+def test_an_import_with_problems_is_refused_unless_they_are_skipped(shop: Shop, database: FakeDatabase) -> None:
+    planned, progress = preview(shop, SOLARIS + "Dune,ask,1\n"), []
+    with pytest.raises(RefusedError):
+        imports.apply_import(shop, planned)
+    assert not database.values
+    imports.apply_import(shop, planned, skip_problems=True, on_progress=progress.append)
+    assert ([book.title for book in catalogue.list_books(shop)], progress) == (["Solaris"], [1])
+
+
+def test_the_command_adds_hints_to_errors(tmp_path: Path, database: FakeDatabase) -> None:
+    file = tmp_path / "books.csv"
+    file.write_text(SOLARIS + "Brontë,1,1\n")
+    with pytest.raises(SystemExit, match=r"specify its encoding \(--encoding\)"):
+        run(tmp_path, "import", str(file), "--encoding", "ascii")
+    with pytest.raises(SystemExit, match="cannot be written: No such file"):
+        run(tmp_path, "export", str(tmp_path / "nowhere" / "books.csv"))
+    database.is_dying = True
+    with pytest.raises(SystemExit, match="repeat the command to resume"):
+        run(tmp_path, "import", str(file), "--yes")

@@ -1,38 +1,37 @@
-"""An order's story in words."""
+"""An order's event history as sentences."""
 
-from bookstore.cli.order_history import told
+from bookstore.shop.order_history import describe
 from tests.unit.lab.scenes import trace
 
 
-def test_attempts_that_were_given_up_are_told_once() -> None:
+def test_attempts_that_were_abandoned_share_one_sentence() -> None:
     attempts = [{"epoch": 1, "number": number} for number in (1, 2, 3)]
-    story = trace() | {"attempts": [{**attempt, "state": "given up"} for attempt in attempts[:2]]}
-    told_before = len(list(told(story)))
+    response = trace() | {"attempts": [{**attempt, "state": "given up"} for attempt in attempts[:2]]}
+    before = len(describe(response).events)
     for attempt in attempts:
-        story["events"].append({"host": "database", "event": "prepared", "clock": {}, "attempt": attempt})
-    assert [line[5:] for line in list(told(story))[told_before : told_before + 2]] == [
-        "The shop asked for the copies and the payment, did not get both at once, and tried again.",
-        "The copies were set aside.",
+        response["events"].append({"host": "database", "event": "prepared", "clock": {}, "attempt": attempt})
+    assert describe(response).events[before:] == [
+        "The shop could not reserve both the copies and the payment, and retried.",
+        "The copies were reserved.",
     ]
 
 
-def test_each_event_is_told_in_causal_order() -> None:
-    story = trace()
+def test_events_are_described_in_causal_order() -> None:
+    response = trace()
     for event in ("prepare", "declined", "committed", "something new"):
-        story["events"].append({"host": "payment", "event": event, "clock": {}})
-    story |= {"pending": ["payment has to hear the decision"], "missing": [{"part": "database"}]}
-    lines = list(told(story))
-    assert lines[1:5] == [
-        "  1. The shop received the order.",
-        "  2. A: the items were checked.",
-        "  3. B: the customer's data were checked.",
-        "  4. D: the customer was checked for fraud.",
+        response["events"].append({"host": "payment", "event": event, "clock": {}})
+    response |= {"pending": ["payment has not acknowledged the decision"], "missing": [{"part": "database"}]}
+    history = describe(response)
+    assert history.events[:4] == [
+        "The shop received the order.",
+        "A: the items were checked.",
+        "B: the customer's details were checked.",
+        "D: the customer was checked for fraud.",
     ]
-    assert lines[9:] == [
-        "  9. The shop asked for the copies and the payment.",
-        " 10. The payment was refused.",
-        " 11. The customer was charged.",
-        " 12. Payment: something new.",
-        "   Still to happen: payment has to hear the decision.",
-        "   database did not answer, so its part is not told.",
+    assert history.events[8:] == [
+        "The shop requested the copies and the payment.",
+        "The payment was declined.",
+        "The customer was charged.",
+        "Payment: something new.",
     ]
+    assert (history.pending, history.unavailable) == (["payment has not acknowledged the decision"], ["database"])

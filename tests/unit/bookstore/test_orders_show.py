@@ -1,4 +1,4 @@
-"""`orders show` for a bookstore that --nodes names."""
+"""`orders show` finds the orchestrator of a remote shop and prints the event history."""
 
 import argparse
 import json
@@ -17,13 +17,13 @@ UNKNOWN = "abc"
 
 
 class Orchestrator(BaseHTTPRequestHandler):
-    """Knows every order except UNKNOWN."""
+    """Serves a trace for every order except UNKNOWN."""
 
     def do_GET(self) -> None:
         is_known = self.path != f"/v2/orders/{UNKNOWN}/trace"
         self.send_response(200 if is_known else 404)
         self.end_headers()
-        self.wfile.write(json.dumps(trace()).encode())
+        self.wfile.write(json.dumps(trace() | {"pending": ["payment"], "missing": [{"part": "database"}]}).encode())
 
     def log_message(self, *_: object) -> None:
         pass
@@ -31,12 +31,8 @@ class Orchestrator(BaseHTTPRequestHandler):
 
 @pytest.fixture(autouse=True)
 def shop(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """A queue that shows nothing, and an orchestrator at the port where every deployment has it."""
-
-    async def act(*_: object) -> None:
-        pass
-
-    monkeypatch.setattr(orders, "_act", act)
+    """Skips the call to the queue, and serves a fake orchestrator at the default port."""
+    monkeypatch.setattr(orders, "_act", lambda *_: None)
     with HTTPServer((HOST, 0), Orchestrator) as server:
         monkeypatch.setitem(PORTS, ORCHESTRATOR, server.server_port)
         threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -48,11 +44,13 @@ def show(folder: Path, order_id: str) -> None:
     orders.run(folder, argparse.Namespace(action="show", nodes=[f"{HOST}:50071"], order_id=order_id))
 
 
-def test_the_orchestrator_beside_the_nodes_tells_the_story(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
+def test_the_history_comes_from_the_host_of_the_nodes(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     show(tmp_path, "def")
-    assert "  1. The shop received the order.\n" in capsys.readouterr().out
+    output = capsys.readouterr().out
+    assert "  1. The shop received the order.\n" in output
+    assert output.endswith("Pending: payment.\n     database is unavailable, so its events are missing.\n")
 
 
-def test_if_it_does_not_the_message_says_what_to_ask(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
+def test_a_missing_history_is_reported_with_its_url(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     show(tmp_path, UNKNOWN)
-    assert "GET /v2/orders/abc/trace" in capsys.readouterr().out
+    assert f"GET http://{HOST}:{PORTS[ORCHESTRATOR]}/v2/orders/abc/trace" in capsys.readouterr().out

@@ -1,0 +1,99 @@
+"""A blocking, thread-safe connection to a running shop."""
+
+import asyncio
+import contextlib
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, Final, Self, TypeVar
+
+from bookstore.shop.customers import CustomerData
+from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError, UnavailableError
+from utils.db_client.client import DatabaseClient
+from utils.pb import fulfilment_pb2_grpc, introspection_pb2_grpc, order_queue_pb2_grpc, refund_pb2_grpc
+from utils.rpc.blocking import BlockingRuntime
+from utils.rpc.channel import Channel
+from utils.rpc.cluster import ClusterChannel
+from utils.rpc.errors import ServiceError
+from utils.rpc.transport import Credentials
+
+TIMEOUT_S: Final = 10.0
+_ERRORS: Final = {
+    "invalid_argument": InvalidInputError,
+    "not_found": NotFoundError,
+    "failed_precondition": RefusedError,
+    "unavailable": UnavailableError,
+    "deadline_exceeded": UnavailableError,
+}
+_T = TypeVar("_T")
+
+
+class Shop:
+    """The first argument of every operation. Create one per process, after any fork, and share it between threads.
+
+    Addresses are host:port. Pass only the services that you use: `database_nodes` for books, `queue_nodes` for orders,
+    and `suggestions_node` for the search index. `credentials` default to those of the process.
+    """
+
+    def __init__(
+        self,
+        *,
+        database_nodes: Sequence[str] = (),
+        queue_nodes: Sequence[str] = (),
+        suggestions_node: str = "",
+        customers: CustomerData | None = None,
+        credentials: Credentials | None = None,
+    ) -> None:
+        self.customers = customers
+        self._runtime = BlockingRuntime()
+        self._clients = contextlib.AsyncExitStack()
+        self._runtime.run(self._connect(database_nodes, queue_nodes, suggestions_node, credentials))
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self._runtime.run(self._disconnect())
+        self._runtime.close()
+
+    def run(self, call: Callable[..., Awaitable[_T]], *arguments: Any, **options: Any) -> _T:
+        """Runs an async client call on the connection's event loop and waits for its result. Raises ShopError."""
+
+        async def on_loop() -> _T:
+            return await call(*arguments, **options)
+
+        try:
+            return self._runtime.run(on_loop())
+        except ServiceError as error:
+            raise _ERRORS.get(error.code, ShopError)(error.message, code=error.code) from error
+
+    def require_customers(self) -> CustomerData:
+        if self.customers is None:
+            raise RefusedError("customer data is encrypted, and the shop's key was not given")
+        return self.customers
+
+    async def _connect(
+        self, database: Sequence[str], queue: Sequence[str], suggestions: str, credentials: Credentials | None
+    ) -> None:
+        if database:
+            self.database = DatabaseClient(database, credentials=credentials)
+            self._clients.push_async_callback(self.database.aclose)
+        if queue:
+            channel: Any = ClusterChannel(queue, credentials)
+            self._clients.push_async_callback(channel.aclose)
+            self.queue: Any = order_queue_pb2_grpc.OrderQueueServiceStub(channel)
+            self.fulfilment: Any = fulfilment_pb2_grpc.FulfilmentServiceStub(channel)
+            self.refunds: Any = refund_pb2_grpc.RefundServiceStub(channel)
+        if suggestions:
+            channel = Channel(suggestions, credentials)
+            self._clients.push_async_callback(channel.aclose)
+            self.suggestions: Any = introspection_pb2_grpc.IntrospectionServiceStub(channel)
+
+    async def _disconnect(self) -> None:
+        # Calls are still in flight after Ctrl-C, and would otherwise retry on closed channels.
+        calls = asyncio.all_tasks() - {asyncio.current_task()}
+        for task in calls:
+            task.cancel()
+        await asyncio.gather(*calls, return_exceptions=True)
+        await self._clients.aclose()

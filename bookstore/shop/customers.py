@@ -1,0 +1,36 @@
+"""Decrypts the customer data in orders."""
+
+from orchestrator.identity import Identities
+from utils.domain import spelling
+from utils.domain.delivery import Delivery
+from utils.pb.order_queue_pb2 import OrderRecord
+from utils.sealing import CannotOpenError, Sealer
+
+
+class CustomerData:
+    def __init__(self, order_id_key: str, delivery_key: str = "") -> None:
+        """Takes the orchestrator's ORDER_ID_KEY and DELIVERY_KEY."""
+        self._identities = Identities(order_id_key)
+        self._sealer = Sealer([*delivery_key.split(), order_id_key])
+
+    def delivery(self, record: OrderRecord) -> Delivery | None:
+        """Returns None if the order has no delivery data, or if that was encrypted with another key."""
+        try:
+            return Delivery.decoded(self._sealer.open(record.delivery, record.order_id))
+        except CannotOpenError:
+            return None
+
+    def was_placed_by(self, record: OrderRecord, contact: str) -> bool:
+        """Returns whether the order belongs to the customer with this email address or phone number."""
+        if record.order.customer_hash == self._identities.customer_hash(spelling.code(contact)):
+            return True
+        # The same phone number is often typed with different spacing, which changes its hash.
+        delivery = None if "@" in contact else self.delivery(record)
+        return delivery is not None and spelling.key(delivery.customer.contact) == spelling.key(contact)
+
+
+def address_lines(delivery: Delivery) -> list[str]:
+    address = delivery.address
+    lines = (delivery.customer.name, address.street, f"{address.zip} {address.city}", address.state, address.country)
+    # Many customers repeat the city in the state field.
+    return [line.strip() for line in lines if line.strip() and line != address.city]

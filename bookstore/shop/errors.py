@@ -1,0 +1,26 @@
+"""The errors of shop operations. Their messages are written for the shop's owner."""
+
+
+class ShopError(Exception):
+    """`code` is the gRPC status if a service reported the error. `argument` names an argument that can fix it."""
+
+    def __init__(self, message: str, *, code: str = "", argument: str = "") -> None:
+        super().__init__(message)
+        self.code = code
+        self.argument = argument
+
+
+class InvalidInputError(ShopError):
+    """An argument or an imported file is invalid."""
+
+
+class NotFoundError(ShopError):
+    """The book or order does not exist."""
+
+
+class RefusedError(ShopError):
+    """The current state of the order or the shop does not allow the operation."""
+
+
+class UnavailableError(ShopError):
+    """A service is down or timed out. The operation may have taken effect."""
