@@ -15,8 +15,3 @@ if "grpc_proxy" in os.environ:
     from utils.rpc import transport
 
     transport.PROXY_OPTIONS = []
-
-    from tests.inside import direct as through_proxy
-    from utils.raft.io import direct
-
-    direct.connect = through_proxy.connect

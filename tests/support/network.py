@@ -83,7 +83,7 @@ class _Outlet:
 
         async def enter(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             if target := target_of():
-                await self._carry(reader, writer, target, self.link(target), greeting=b"")
+                await self._carry(reader, writer, target, greeting=b"")
             else:
                 writer.transport.abort()
 
@@ -116,17 +116,14 @@ class _Outlet:
             writer.transport.abort()
             return
         target = head.split()[1].decode()
-        # A direct connection between Raft nodes says to which node it leads (tests/inside/direct.py).
-        _, _, node = head.decode().partition("\r\nNode: ")
         self.is_passed_by = False
-        greeting = b"HTTP/1.1 200 Connection established\r\n\r\n"
-        await self._carry(reader, writer, target, self.link(node.strip() or target), greeting=greeting)
+        await self._carry(reader, writer, target, greeting=b"HTTP/1.1 200 Connection established\r\n\r\n")
 
     async def _carry(
-        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, target: str, link: _Link, *, greeting: bytes
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, target: str, *, greeting: bytes
     ) -> None:
         """Until one side closes, or dies; the other one sees it once the link is open."""
-        writers = [writer]
+        link, writers = self.link(target), [writer]
         try:
             await link.opened()
             host, _, port = target.rpartition(":")

@@ -402,15 +402,10 @@ class MessageBatch(_message.Message):
     CLUSTER_ID_FIELD_NUMBER: _builtins.int
     MESSAGES_FIELD_NUMBER: _builtins.int
     SENDER_ADDRESS_FIELD_NUMBER: _builtins.int
-    DIRECT_PORT_FIELD_NUMBER: _builtins.int
-    DIRECT_VERSION_FIELD_NUMBER: _builtins.int
     cluster_id: _builtins.str
     """The stream ends with INVALID_ARGUMENT if the receiver belongs to another cluster."""
     sender_address: _builtins.str
     """The present host:port of the sender, which may differ from the configuration."""
-    direct_port: _builtins.int
-    """Where the sender takes messages on direct connections (utils/raft/io/direct.py), and in which version."""
-    direct_version: _builtins.int
     @_builtins.property
     def messages(self) -> _containers.RepeatedCompositeFieldContainer[Global___Message]: ...
     def __init__(
@@ -419,12 +414,10 @@ class MessageBatch(_message.Message):
         cluster_id: _builtins.str = ...,
         messages: _abc.Iterable[Global___Message] | None = ...,
         sender_address: _builtins.str = ...,
-        direct_port: _builtins.int = ...,
-        direct_version: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cluster_id", b"cluster_id", "direct_port", b"direct_port", "direct_version", b"direct_version", "messages", b"messages", "sender_address", b"sender_address"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cluster_id", b"cluster_id", "messages", b"messages", "sender_address", b"sender_address"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

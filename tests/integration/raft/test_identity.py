@@ -19,8 +19,6 @@ from tests.support.raft_cluster import WAIT_S_MAX
 from tests.support.waiting import eventually_async
 from utils.pb import raft_pb2 as pb, raft_pb2_grpc
 from utils.raft.config import RaftConfig
-from utils.raft.core.messages import AppendEntriesRequest, RaftMessage
-from utils.raft.io.direct import Hello, connect
 from utils.raft.io.node import RaftNode
 from utils.rpc.channel import Channel
 from utils.rpc.errors import InvalidArgument, PermissionDenied
@@ -63,29 +61,13 @@ async def test_a_node_speaks_for_itself_and_nobody_else_for_it(target: Target, i
     await target.until(lambda status: (status.term, status.leader_id) == (7, "order_queue_2"))
 
 
-async def test_a_node_speaks_for_itself_alone_on_a_direct_connection(target: Target, identities: Identities) -> None:
+async def test_a_caller_without_a_certificate_cannot_deliver_messages(target: Target) -> None:
     before = target.node.status
-    port = target.node._addresses.own_direct_port
-    says = RaftMessage("order_queue_2", NODES[0], AppendEntriesRequest(7, 0, 0, (), 0))
-    for caller, cluster_id in (
-        ("order_queue/order_queue_3", CLUSTER),
-        ("db_node/order_queue_2", CLUSTER),
-        ("order_queue/order_queue_2", "db_node"),
-    ):
-        hello = Hello(cluster_id, "127.0.0.1:1", 0)
-        connection = await connect(hello, target.address, port, identities.of(caller))
-        connection.send([says])
-        await asyncio.wait_for(connection.lost.wait(), WAIT_S_MAX)
-        assert target.node.status == before, caller
-    hello = Hello(CLUSTER, "127.0.0.1:1", 0)
-    # Without a certificate there is no connection, or none that lasts.
-    with contextlib.suppress(OSError):
-        connection = await connect(hello, target.address, port, CLEAR_TEXT)
-        await asyncio.wait_for(connection.lost.wait(), WAIT_S_MAX)
-    connection = await connect(hello, target.address, port, identities.of("order_queue/order_queue_2"))
-    connection.send([says])
-    await target.until(lambda status: (status.term, status.leader_id) == (7, "order_queue_2"))
-    connection.abort()
+    heartbeat = leader_says("order_queue_2", recipient=NODES[0], term=7, cluster_id=CLUSTER)
+    with pytest.raises(grpc.aio.AioRpcError):
+        await target.deliver(heartbeat, credentials=CLEAR_TEXT)
+    await target.has_heard()
+    assert target.node.status == before
 
 
 async def test_a_node_joins_under_its_own_name_alone(target: Target, identities: Identities) -> None:

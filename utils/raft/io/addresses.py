@@ -16,18 +16,12 @@ class Addresses:
         self._environment = environment
         self._heard: dict[str, str] = {node_id: self.own}
         self.configured: Mapping[str, str] = environment
-        # Where this node and others take direct connections (direct.py). 0 if they do not.
-        self.own_direct_port = 0
-        self.direct_ports: dict[str, int] = {}
 
-    def heard(self, node_id: str, address: str, direct_port: int = 0) -> None:
-        """`node_id` has sent this address and this direct port as its own."""
+    def heard(self, node_id: str, address: str) -> None:
+        """`node_id` has sent this address as its own."""
         if node_id not in self._heard and len(self._heard) >= NODES_HEARD_MAX:
-            forgotten = next(other for other in self._heard if other != self._node_id)
-            del self._heard[forgotten]
-            self.direct_ports.pop(forgotten, None)
+            del self._heard[next(other for other in self._heard if other != self._node_id)]
         self._heard[node_id] = address
-        self.direct_ports[node_id] = direct_port
 
     def of(self, node_id: str) -> str | None:
         """Returns the most likely address, or None if there is none."""

@@ -16,7 +16,6 @@ from utils.raft.core.replication import CoreLimits
 from utils.raft.errors import MembershipBusyError, RaftError, TransferFailedError
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.admin_servicer import RaftAdminServicer
-from utils.raft.io.direct import DirectListener
 from utils.raft.io.failure import INVARIANT_BROKEN, end_process
 from utils.raft.io.joining import join_cluster
 from utils.raft.io.owner import Owner
@@ -28,7 +27,7 @@ from utils.raft.io.suspicion import Suspicion
 from utils.raft.io.transport import GrpcTransport, Transport
 from utils.raft.state_machine import StateMachine
 from utils.rpc.server import RpcServer
-from utils.rpc.transport import Credentials, own_credentials
+from utils.rpc.transport import Credentials
 
 log = get_logger()
 
@@ -71,12 +70,10 @@ class RaftNode:
             limits=limits,
         )
         self._suspicion = Suspicion(lambda peer: self._owner.tell(lambda core: core.suspect(peer)))
-        self._listener: DirectListener | None = None
         self._joining: asyncio.Task[None] | None = None
 
     def add_to(self, server: RpcServer) -> None:
-        """Serves RaftService and RaftAdminService on `server`. The node will also listen for direct connections."""
-        self._listener = DirectListener(self._servicer, self._credentials or own_credentials())
+        """Serves RaftService and RaftAdminService on `server`."""
         raft_pb2_grpc.add_RaftServiceServicer_to_server(self._servicer, server)  # type: ignore[arg-type]
         raft_pb2_grpc.add_RaftAdminServiceServicer_to_server(RaftAdminServicer(self), server)  # type: ignore[arg-type]
 
@@ -90,8 +87,6 @@ class RaftNode:
         stored = await asyncio.to_thread(self._storage.open)
         if self._config.join and stored.is_empty:
             self._joining = asyncio.create_task(self._join())
-        if self._listener is not None:
-            self._addresses.own_direct_port = self._listener.start(self._config.bind_host)
         self._transport.start(self._addresses)
         self._owner.start(stored)
 
@@ -99,8 +94,6 @@ class RaftNode:
         """Hands leadership over if this node leads. Proposals that are still in flight end with OutcomeUnknownError."""
         await self._hand_over()
         self._servicer.stop()
-        if self._listener is not None:
-            await self._listener.stop()
         if self._joining is not None:
             self._joining.cancel()
             await asyncio.gather(self._joining, return_exceptions=True)
@@ -203,7 +196,7 @@ class RaftNode:
         """See `RaftCore.latest_terms`."""
         return self._owner.core.latest_terms(count) if self._owner.core is not None else []
 
-    def receive(self, messages: list[RaftMessage], address: str = "", direct_port: int = 0) -> None:
+    def receive(self, messages: list[RaftMessage], address: str = "") -> None:
         """Takes messages from a peer that is reached at `address`. Never blocks.
 
         A node ignores messages before it has read its log, and while it joins.
@@ -214,7 +207,7 @@ class RaftNode:
         for message in messages:
             self._transport.heard(message.sender)
             if address:
-                self._addresses.heard(message.sender, address, direct_port)
+                self._addresses.heard(message.sender, address)
         self._owner.receive(messages)
 
     def is_stranger(self, sender: str) -> bool:

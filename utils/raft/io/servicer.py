@@ -14,7 +14,6 @@ from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.configuration import is_address, is_node_id
 from utils.raft.core.messages import PreVoteRequest, RaftMessage, Response
 from utils.raft.io.codec import check_message, message_from_proto
-from utils.raft.io.direct import VERSION
 from utils.raft.io.status import RaftStatus
 from utils.rpc.errors import PermissionDenied
 from utils.rpc.gate import certificate_of, check_sender
@@ -30,7 +29,7 @@ class Receiver(Protocol):
 
     @property
     def status(self) -> RaftStatus: ...
-    def receive(self, messages: list[RaftMessage], address: str = "", direct_port: int = 0) -> None: ...
+    def receive(self, messages: list[RaftMessage], address: str = "") -> None: ...
     def is_stranger(self, sender: str) -> bool: ...
     def stream_ended(self, peer: str) -> None: ...
 
@@ -68,7 +67,8 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
             reader.cancel()
             stopped.cancel()
             await asyncio.gather(reader, stopped, return_exceptions=True)
-            self.ended(senders)
+            for sender in senders:
+                self._node.stream_ended(sender)
         return raft_pb2.StreamEnd()
 
     async def GetRaftStatus(
@@ -76,16 +76,26 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
     ) -> raft_pb2.GetRaftStatusResponse:
         return status_to_proto(self._node.status, self._cluster_id)
 
-    def take(
-        self, cluster_id: str, messages: list[RaftMessage], address: str, direct_port: int, peer: Certificate | None
+    async def _read(
+        self, batches: AsyncIterator[raft_pb2.MessageBatch], senders: set[str], peer: Certificate | None
     ) -> None:
-        """Gives messages from one peer to the node.
+        """Passes each valid batch to the node, and adds the senders of its messages to `senders`."""
+        async for batch in batches:
+            messages = self._validate(batch, peer)
+            self._node.receive(messages, batch.sender_address)
+            senders.update(message.sender for message in messages)
 
-        Raises ValueError for messages that are not for this node or make no sense. Raises PermissionDenied if `peer` is
-        the certificate of another node than the sender.
+    def _validate(self, batch: raft_pb2.MessageBatch, peer: Certificate | None) -> list[RaftMessage]:
+        """Returns the batch's messages.
+
+        Raises ValueError if one is malformed or is not for this node. Raises PermissionDenied if the certificate `peer`
+        has expired or is not the sender's.
         """
-        if cluster_id != self._cluster_id:
-            raise ValueError(f"a message for cluster {cluster_id!r} came to {self._cluster_id!r}")
+        if peer is not None and (trouble := peer.trouble(datetime.now(UTC))):
+            raise PermissionDenied(trouble)
+        messages = [message_from_proto(proto) for proto in batch.messages]
+        if batch.cluster_id != self._cluster_id:
+            raise ValueError(f"a message for cluster {batch.cluster_id!r} came to {self._cluster_id!r}")
         for message in messages:
             if peer is not None:
                 check_sender(peer.identity, message.sender)
@@ -96,26 +106,9 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
             if not isinstance(message.body, _OF_STRANGERS) and self._node.is_stranger(message.sender):
                 raise ValueError(f"{message.sender!r} is no member of {self._cluster_id!r}")
             check_message(message)
-        if address and not is_address(address):
-            raise ValueError(f"{address!r} is no address")
-        self._node.receive(messages, address, direct_port)
-
-    def ended(self, senders: set[str]) -> None:
-        """A stream or connection that carried messages of `senders` has ended."""
-        for sender in senders:
-            self._node.stream_ended(sender)
-
-    async def _read(
-        self, batches: AsyncIterator[raft_pb2.MessageBatch], senders: set[str], peer: Certificate | None
-    ) -> None:
-        """Adds the senders of all messages to `senders`. Raises what `take` raises, and DecodeError."""
-        async for batch in batches:
-            if peer is not None and (trouble := peer.trouble(datetime.now(UTC))):
-                raise PermissionDenied(trouble)
-            messages = [message_from_proto(proto) for proto in batch.messages]
-            direct_port = batch.direct_port if batch.direct_version == VERSION else 0
-            self.take(batch.cluster_id, messages, batch.sender_address, direct_port, peer)
-            senders.update(message.sender for message in messages)
+        if batch.sender_address and not is_address(batch.sender_address):
+            raise ValueError(f"{batch.sender_address!r} is no address")
+        return messages
 
 
 def status_to_proto(status: RaftStatus, cluster_id: str) -> raft_pb2.GetRaftStatusResponse:

@@ -1,11 +1,10 @@
-"""Messages between nodes. Each node has a direct connection to each other node (direct.py), or else a gRPC stream.
+"""Sends Raft messages in batches, on one gRPC stream to each peer.
 
 Raft copes with lost, late and repeated messages. So nothing here waits for a peer, and messages that do not fit are
 dropped.
 """
 
 import asyncio
-import contextlib
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any, Protocol
 
@@ -16,7 +15,6 @@ from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.messages import RaftMessage
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.codec import message_to_proto
-from utils.raft.io.direct import VERSION, DirectConnection, Hello, connect
 from utils.rpc.outbox import BATCH_BYTES_MAX, Outbox
 from utils.rpc.transport import Credentials, backoff_s, open_channel, own_credentials
 
@@ -26,8 +24,6 @@ log = get_logger()
 MESSAGES_WAITING_MAX = 128
 # A peer that is stopped or cut off accepts writes for a long time. After this much silence it gets a new connection.
 _SILENCE_S_MAX = 1.5
-# Between two direct connections to one peer. Meanwhile, messages use the gRPC stream.
-_DIRECT_PAUSE_S = 1.0
 # For the members, and for nodes that have asked something and are not members, or not yet.
 LINKS_MAX = 64
 
@@ -64,12 +60,9 @@ class GrpcTransport:
         self._addresses = addresses
 
     def send(self, messages: Sequence[RaftMessage]) -> None:
-        by_peer: dict[str, list[RaftMessage]] = {}
         for message in messages:
-            by_peer.setdefault(message.recipient, []).append(message)
-        for peer, its_messages in by_peer.items():
-            if link := self._links.get(peer) or self._open(peer):
-                link.send(its_messages)
+            if link := self._links.get(message.recipient) or self._open(message.recipient):
+                link.send(message)
 
     def keep(self, peers: Collection[str]) -> None:
         for peer in self._links.keys() - set(peers):
@@ -105,23 +98,9 @@ class _PeerLink:
         self._failures = 0
         self._has_written = False
         self._streaming = asyncio.create_task(self._stream())
-        self._direct: DirectConnection | None = None
-        self._version: object = None
-        # How many direct connections were lost. A gRPC stream that is older than the last loss may hang, too.
-        self._losses = 0
-        self._connecting: asyncio.Task[None] | None = None
 
-    def send(self, messages: Sequence[RaftMessage]) -> None:
-        if self._direct is not None:
-            is_sound = self._version is self._credentials.version and not self._is_silent()
-            if is_sound and self._direct.send(messages):
-                return
-            self._direct.abort()
-            self._direct = None
-            self._losses += 1
-        if self._connecting is None and self._addresses.direct_ports.get(self._peer):
-            self._connecting = asyncio.create_task(self._connect())
-        for message in messages[: MESSAGES_WAITING_MAX - len(self._outbox)]:
+    def send(self, message: RaftMessage) -> None:
+        if len(self._outbox) < MESSAGES_WAITING_MAX:
             self._outbox.put(message)
 
     def heard(self) -> None:
@@ -131,29 +110,8 @@ class _PeerLink:
             log.info("this node can reach a peer again", peer=self._peer)
 
     async def close(self) -> None:
-        tasks = [task for task in (self._streaming, self._connecting) if task is not None]
-        for task in tasks:
-            task.cancel()
-        await asyncio.wait(tasks)
-
-    async def _connect(self) -> None:
-        """Ends when the direct connection is lost or impossible, and it is time for the next one."""
-        addresses = self._addresses
-        hello = Hello(self._cluster_id, addresses.own, addresses.own_direct_port)
-        address, direct_port = addresses.candidates(self._peer)[0], addresses.direct_ports[self._peer]
-        self._version = self._credentials.version
-        with contextlib.suppress(OSError):
-            async with asyncio.timeout(_SILENCE_S_MAX):
-                direct = await connect(hello, address, direct_port, self._credentials)
-            self._direct, self._unanswered_since = direct, None
-            try:
-                await direct.lost.wait()
-            finally:
-                direct.abort()
-        # A peer that has restarted has another port. Its next message tells it.
-        addresses.direct_ports.pop(self._peer, None)
-        await asyncio.sleep(_DIRECT_PAUSE_S)
-        self._connecting = None
+        self._streaming.cancel()
+        await asyncio.wait((self._streaming,))
 
     async def _stream(self) -> None:
         task = asyncio.current_task()
@@ -164,12 +122,15 @@ class _PeerLink:
             candidates = self._addresses.candidates(self._peer)
             address = candidates[attempts % len(candidates)]
             # A partition may have left the old connection hanging, so each attempt opens a new one.
-            version, losses = self._credentials.version, self._losses
+            version = self._credentials.version
             channel = open_channel(address, self._credentials)
             stream = raft_pb2_grpc.RaftServiceStub(channel).Deliver()
             self._unanswered_since = None
             try:
-                while version is self._credentials.version and losses == self._losses:
+                while version is self._credentials.version:
+                    if stream.done():
+                        # A write would lose the queued messages, such as the first vote for a peer that has restarted.
+                        raise ConnectionError(await stream.details() or "the peer closed the stream")
                     await self._write(stream, await self._outbox.take())
                     self._has_written = True
                     # Two followers may have nothing to say to each other for longer than a certificate is valid.
@@ -185,17 +146,13 @@ class _PeerLink:
             if self._failures > 0:
                 await asyncio.sleep(backoff_s(self._failures))
 
-    def _is_silent(self) -> bool:
-        """Returns whether the peer has not answered for too long. Call it before each write."""
+    async def _write(self, stream: Any, messages: Sequence[RaftMessage]) -> None:
         now = asyncio.get_running_loop().time()
         if self._unanswered_since is None or now - self._written_at > _SILENCE_S_MAX:
             self._unanswered_since = now
-        self._written_at = now
-        return now - self._unanswered_since > _SILENCE_S_MAX
-
-    async def _write(self, stream: Any, messages: Sequence[RaftMessage]) -> None:
-        if self._is_silent():
+        elif now - self._unanswered_since > _SILENCE_S_MAX:
             raise TimeoutError(f"silent for {_SILENCE_S_MAX} s")
+        self._written_at = now
         for batch in self._batches(messages):
             async with asyncio.timeout(_SILENCE_S_MAX):
                 await stream.write(batch)
@@ -212,12 +169,7 @@ class _PeerLink:
         yield batch
 
     def _empty_batch(self) -> raft_pb2.MessageBatch:
-        return raft_pb2.MessageBatch(
-            cluster_id=self._cluster_id,
-            sender_address=self._addresses.own,
-            direct_port=self._addresses.own_direct_port,
-            direct_version=VERSION,
-        )
+        return raft_pb2.MessageBatch(cluster_id=self._cluster_id, sender_address=self._addresses.own)
 
 
 def _why(error: Exception) -> str:

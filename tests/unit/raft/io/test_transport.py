@@ -2,8 +2,6 @@
 
 import asyncio
 import contextlib
-import hashlib
-import socket
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -11,32 +9,19 @@ import grpc
 import pytest
 import structlog
 
+from bookstore.launcher.ports import reserve_ports
 from tests.support.waiting import eventually_async
 from utils.pb import raft_pb2, raft_pb2_grpc
-from utils.raft.core.messages import (
-    AppendEntriesRequest,
-    AppendEntriesResponse,
-    EntryKind,
-    InstallSnapshotRequest,
-    InstallSnapshotResponse,
-    LogEntry,
-    PreVoteRequest,
-    PreVoteResponse,
-    RaftMessage,
-    RequestVoteRequest,
-    RequestVoteResponse,
-    TimeoutNowRequest,
-)
+from utils.raft.core.messages import PreVoteRequest, PreVoteResponse, RaftMessage, TimeoutNowRequest
 from utils.raft.core.ready import RaftRole
 from utils.raft.io import transport as module
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.codec import message_to_proto
-from utils.raft.io.direct import VERSION, DirectListener, Hello, _frame
 from utils.raft.io.servicer import RaftServicer
 from utils.raft.io.status import RaftStatus
 from utils.raft.io.transport import GrpcTransport
 from utils.rpc.server import RpcServer
-from utils.rpc.transport import CLEAR_TEXT, Credentials
+from utils.rpc.transport import Credentials
 
 _WAIT_S_MAX = 20.0
 
@@ -50,7 +35,7 @@ class Inbox:
         self.heard_from: set[str] = set()
         self.status = RaftStatus("node_2", RaftRole.FOLLOWER, 3, "node_1", "host:1", 4, 5, 6, ready=False)
 
-    def receive(self, messages: list[RaftMessage], address: str = "", direct_port: int = 0) -> None:
+    def receive(self, messages: list[RaftMessage], address: str = "") -> None:
         self.heard_from.add(address)
         for message in messages:
             self.messages.put_nowait(message)
@@ -210,91 +195,36 @@ async def test_no_message_goes_over_a_connection_that_is_older_than_the_certific
         assert servicer.streams == 2
 
 
-@contextlib.asynccontextmanager
-async def _listening(inbox: Inbox) -> AsyncIterator[int]:
-    listener = DirectListener(_servicer(inbox), CLEAR_TEXT)
-    try:
-        yield listener.start("127.0.0.1")
-    finally:
-        await listener.stop()
-
-
-async def test_a_peer_that_has_told_its_port_gets_messages_directly_while_that_is_possible(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(module, "_DIRECT_PAUSE_S", 0.01)
-    streamed, direct = Inbox(), Inbox()
-    async with _served(_servicer(streamed)) as port, _transport(port) as transport:
-        assert transport._addresses is not None
-        async with _listening(direct) as direct_port:
-            transport._addresses.heard("node_2", f"127.0.0.1:{port}", direct_port)
-            await _deliver(_message(1), transport, direct)
-            sent = [_message(term) for term in range(2, 102)]
-            transport.send(sent)
-            received = [await direct.next()]
-            while received[-1] != sent[-1]:
-                received.append(await direct.next())
-            assert received[-len(sent) :] == sent
-            assert direct.heard_from == {"127.0.0.1:1"}
-        assert await direct.ended.get() == "node_1"
-        # Nobody listens there any more.
-        await _deliver(_message(102), transport, streamed)
-
-
-@pytest.mark.parametrize(
-    "said",
-    [
-        (2**31).to_bytes(4, "little"),
-        b"\1\0\0\0\xc1",
-        _frame(Hello("other", "h:1", 0)) + _frame(_message(1)),
-        _frame(Hello("c", "h:1", 0)) + _frame(_message(0)),
-        _frame(Hello("c", "h:1", 0)) + _frame(_message(1, recipient="node_3")),
-    ],
-    ids=["too long", "no MessagePack", "another cluster", "no sense", "for another node"],
-)
-async def test_what_no_node_would_send_ends_a_direct_connection(said: bytes) -> None:
+async def test_the_receiver_learns_the_senders_address_and_that_its_stream_has_ended() -> None:
     inbox = Inbox()
-    async with _listening(inbox) as direct_port:
-        reader, writer = await asyncio.open_connection("127.0.0.1", direct_port)
-        writer.write(said)
-        with contextlib.suppress(ConnectionError):
-            assert await asyncio.wait_for(reader.read(), _WAIT_S_MAX) == b""
-        writer.close()
-        assert inbox.messages.empty()
+    async with _served(_servicer(inbox)) as port:
+        async with _transport(port) as transport:
+            await _deliver(_message(1), transport, inbox)
+        assert inbox.heard_from == {"127.0.0.1:1"}
+        assert await asyncio.wait_for(inbox.ended.get(), _WAIT_S_MAX) == "node_1"
 
 
-@pytest.mark.parametrize("steps", range(6))
-async def test_a_node_that_stops_closes_the_connection_that_a_peer_is_just_opening(steps: int) -> None:
-    """Python warns about a socket that is left open, and pytest makes it an error."""
-    async with _listening(Inbox()) as direct_port:
-        peer = socket.create_connection(("127.0.0.1", direct_port))
-        for _ in range(steps):
-            await asyncio.sleep(0)
-    peer.settimeout(_WAIT_S_MAX)
-    with contextlib.suppress(ConnectionError):
-        assert await asyncio.to_thread(peer.recv, 1) == b""
-    peer.close()
+async def test_the_first_message_to_a_restarted_peer_is_not_lost(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The stream between two followers is idle until an election, and a lost vote would cost an election timeout."""
+    streams: list[Any] = []
 
+    class RecordingStub(raft_pb2_grpc.RaftServiceStub):
+        def __init__(self, channel: grpc.aio.Channel) -> None:
+            super().__init__(channel)
+            streams.append(stream := self.Deliver())
+            self.Deliver = lambda: stream
 
-def test_messages_on_direct_connections_are_encoded_as_their_version_says() -> None:
-    """Nodes of different versions would misunderstand each other. After any change, raise `direct.VERSION`."""
-    entries = (LogEntry(5, 2, EntryKind.COMMAND, b"data"),)
-    bodies = (
-        PreVoteRequest(1, 2, 3),
-        PreVoteResponse(1, granted=True),
-        RequestVoteRequest(1, 2, 3, leadership_transfer=True),
-        RequestVoteResponse(1, granted=True),
-        AppendEntriesRequest(1, 2, 3, entries, 4, 5, 6),
-        AppendEntriesResponse(1, True, 2, 3, 4, 5, 6, 7),
-        InstallSnapshotRequest(1, 2, 3, b"configuration", 4, b"data", done=True),
-        InstallSnapshotResponse(1, 2, 3, done=True),
-        TimeoutNowRequest(1),
-    )
-    frames = [_frame(Hello("c", "h:1", 2)), *(_frame(RaftMessage("node_1", "node_2", body)) for body in bodies)]
-    assert (VERSION, hashlib.sha256(b"".join(frames)).hexdigest()) == (
-        1,
-        "951a07ab801e165b88cb333fd91ad6b7e7e196a8c9b978cd6949dc26f6dffbdd",
-    )
+    monkeypatch.setattr(raft_pb2_grpc, "RaftServiceStub", RecordingStub)
+    inbox = Inbox()
+    [port] = reserve_ports(1)
+    async with _transport(port) as transport:
+        async with _served(_servicer(inbox), port):
+            transport.send([_message(1)])
+            await inbox.next()
+        await eventually_async(streams[-1].done, "the sender sees that the stream is closed")
+        async with _served(_servicer(inbox), port):
+            transport.send([_message(2)])
+            assert await inbox.next() == _message(2)
 
 
 @pytest.mark.parametrize(
