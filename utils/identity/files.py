@@ -1,7 +1,6 @@
 """Loads a process's TLS files, `ca.pem`, `cert.pem` and `key.pem`, which may be renewed while it runs."""
 
 import os
-import ssl
 import threading
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -51,17 +50,6 @@ class TlsFiles:
             with self._lock:
                 self._read_again(stamp)
         return self._material
-
-    def context(self, *, server_side: bool) -> ssl.SSLContext:
-        """For one connection, on which both sides show their certificates.
-
-        Raises OSError while the files are being replaced, because Python's ssl reads them itself.
-        """
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if server_side else ssl.PROTOCOL_TLS_CLIENT)
-        context.verify_mode = ssl.CERT_REQUIRED
-        context.load_verify_locations(cadata=self.current().trusted_pem.decode())
-        context.load_cert_chain(self._certificate, self._directory / KEY)
-        return context
 
     def trouble(self) -> str | None:
         """Returns the reason why peers would reject the certificate that `current` last returned, or None."""

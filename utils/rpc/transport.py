@@ -2,7 +2,6 @@
 
 import random
 import socket
-import ssl
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -57,10 +56,6 @@ class Credentials:
     def server(self) -> grpc.ServerCredentials | None:
         return None
 
-    def context(self, *, server_side: bool) -> ssl.SSLContext | None:
-        """For connections without gRPC. Raises OSError while the files are being replaced."""
-        return None
-
     def trouble(self) -> str | None:
         """Returns the reason why peers would reject these credentials, or None if they are valid."""
         return None
@@ -87,9 +82,6 @@ class MutualTls(Credentials):
     def server(self) -> grpc.ServerCredentials:
         """gRPC reads the certificate again for each new connection."""
         return grpc.dynamic_ssl_server_credentials(self._server(), self._server, require_client_authentication=True)
-
-    def context(self, *, server_side: bool) -> ssl.SSLContext:
-        return self._files.context(server_side=server_side)
 
     def trouble(self) -> str | None:
         return self._files.trouble()
