@@ -65,7 +65,7 @@ def allowed_by_the_table() -> set[tuple[str, str]]:
 
 
 def allowed_by_policies(directory: Path) -> set[tuple[str, str]]:
-    """Returns the pairs that both ends allow, at the ports of the callee. Nodes of one cluster may use any port."""
+    """Returns the (caller, callee) pairs that both ends allow, and asserts that each rule opens exactly the callee's ports."""
     sends, takes = set(), set()
     everybody = pods(directory)
     for policy in of_kind(directory, "NetworkPolicy").values():
@@ -73,19 +73,19 @@ def allowed_by_policies(directory: Path) -> set[tuple[str, str]]:
         assert subjects, f"{policy['metadata']['name']} selects nobody"
         for rule in policy["spec"].get("egress", ()):
             for subject, peer in itertools.product(subjects, _peers(rule.get("to", ()), everybody)):
-                assert _ports(rule, subject, peer) == set(peer.ports.values())
+                assert _ports(rule) == set(peer.ports.values())
                 sends.add((subject.workload, peer.workload))
         for rule in policy["spec"].get("ingress", ()):
             for subject, peer in itertools.product(subjects, _peers(rule.get("from", ()), everybody)):
-                assert _ports(rule, peer, subject) == set(subject.ports.values())
+                assert _ports(rule) == set(subject.ports.values())
                 takes.add((peer.workload, subject.workload))
     assert sends == takes, "allowed at one end only"
     return sends
 
 
-def _ports(rule: Object, caller: Pod, callee: Pod) -> set[int]:
-    if "ports" not in rule and caller.workload == callee.workload:
-        return set(callee.ports.values())
+def _ports(rule: Object) -> set[int]:
+    assert rule.get("ports"), "a rule without ports opens all of them"
+    assert not any("endPort" in port for port in rule["ports"])
     return {port["port"] for port in rule["ports"]}
 
 
@@ -99,6 +99,22 @@ def _peers(listed: Sequence[Object], everybody: tuple[Pod, ...]) -> list[Pod]:
 @everywhere
 def test_network_policies_match_the_table_of_callers(directory: Path) -> None:
     assert allowed_by_policies(directory) == allowed_by_the_table() | _TO_POSTGRES
+
+
+@everywhere
+@pytest.mark.parametrize("cluster", ["order-queue", "order-executor", "db-node"])
+def test_raft_peers_reach_each_other_only_at_the_grpc_port(directory: Path, cluster: str) -> None:
+    node = next(pod for pod in pods(directory) if pod.workload == cluster)
+    for direction, peers in (("ingress", "from"), ("egress", "to")):
+        open_ports = {
+            port
+            for policy in of_kind(directory, "NetworkPolicy").values()
+            if node.selected_by(policy["spec"]["podSelector"])
+            for rule in policy["spec"].get(direction, ())
+            if node in _peers(rule.get(peers, ()), pods(directory))
+            for port in _ports(rule)
+        }
+        assert open_ports == {node.ports["grpc"]}, direction
 
 
 @everywhere

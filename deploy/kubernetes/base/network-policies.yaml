@@ -1,6 +1,5 @@
-# All connections are refused, except those that the table in utils/identity/permissions.py needs. These policies do not
-# affect `kubectl exec` and `port-forward`. The nodes of a cluster reach each other at any port, because the kernel
-# chooses those of their direct connections (utils/raft/io/direct.py).
+# All connections are denied, except those that the table in utils/identity/permissions.py needs. These policies do not
+# affect `kubectl exec` and `port-forward`.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: nobody}
@@ -52,14 +51,13 @@ spec:
     - from:
         - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-queue, order-executor, orchestrator]}]}
       ports: [{port: 50054}]
-    - from:
-        - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-queue]}]}
   egress:
     - to:
         - podSelector: {matchExpressions: [{key: app, operator: In, values: [postgres]}]}
       ports: [{port: 5432}]
     - to:
         - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-queue]}]}
+      ports: [{port: 50054}]
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -72,11 +70,10 @@ spec:
         - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-executor, db-node, orchestrator]}]}
         - podSelector: {matchLabels: {participant: "true"}}
       ports: [{port: 50051}]
-    - from:
-        - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-executor]}]}
   egress:
     - to:
         - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-executor]}]}
+      ports: [{port: 50051}]
     - to:
         - podSelector: {matchExpressions: [{key: app, operator: In, values: [db-node]}]}
       ports: [{port: 50052}]
@@ -97,14 +94,13 @@ spec:
     - from:
         - podSelector: {matchExpressions: [{key: app, operator: In, values: [db-node, order-executor, suggestions, orchestrator]}]}
       ports: [{port: 50052}]
-    - from:
-        - podSelector: {matchExpressions: [{key: app, operator: In, values: [db-node]}]}
   egress:
     - to:
         - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-executor]}]}
       ports: [{port: 50051}]
     - to:
         - podSelector: {matchExpressions: [{key: app, operator: In, values: [db-node]}]}
+      ports: [{port: 50052}]
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
