@@ -1,4 +1,4 @@
-"""Keeps the machine busy with a bookstore that takes orders until standard input ends. Then it prints the orders/s."""
+"""Background load: runs a bookstore and places orders until standard input closes, then prints the orders/s."""
 
 import asyncio
 import contextlib
@@ -15,7 +15,7 @@ _ROUND_S = 1.0
 
 @contextlib.asynccontextmanager
 async def busy_machine() -> AsyncIterator[None]:
-    """Keeps the machine busy while it is entered."""
+    """Runs the background load for the duration of the `async with` block."""
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "-m", "benchmarks.raft.busy"), stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE
     )
@@ -33,7 +33,7 @@ def main() -> None:
     orders, seconds = 0, 0.0
     with running_bookstore() as system:
         port = system.state.process(ORCHESTRATOR).port
-        # Standard input becomes readable when it ends.
+        # Standard input becomes readable at end of file.
         while not select.select([sys.stdin], [], [], 0)[0]:
             phase = drive(port, _CLIENTS, _ROUND_S)
             if phase.latencies_ms and not orders:

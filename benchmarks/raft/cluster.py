@@ -15,12 +15,12 @@ import msgspec
 
 from benchmarks.raft.load import Figures, Load, drive
 from benchmarks.raft.our_node import METHOD
-from benchmarks.raft.worker import Answer, Order
+from benchmarks.raft.worker import Request, Response
 from bookstore.launcher.ports import reserve_ports
 
 WAIT_S_MAX = 60.0
 SNAPSHOT_ENTRIES = 10_000
-# No load has so many entries.
+# A snapshot threshold that no benchmark run reaches.
 NEVER = 10**6
 
 _T = TypeVar("_T")
@@ -31,14 +31,14 @@ class LostLeadershipError(Exception):
 
 
 class Worker:
-    """A process that carries out orders (worker.py) and can be started again."""
+    """A restartable node process that executes requests (worker.py)."""
 
     def __init__(self, *command: str, **environment: str) -> None:
         self._command = (sys.executable, "-m", *command)
         self._environment = {**os.environ, **environment}
         self._process: asyncio.subprocess.Process | None = None
         self._number = 0
-        # A paused process does not count.
+        # False while the process is paused, too.
         self.is_running = False
 
     async def start(self) -> None:
@@ -52,25 +52,25 @@ class Worker:
         )
         self.is_running = True
 
-    async def order(self, what: str, in_flight: int = 0, **limit: float) -> Answer:
-        """Raises LostLeadershipError if the node fails or ends."""
+    async def request(self, action: str, in_flight: int = 0, **limit: float) -> Response:
+        """Raises LostLeadershipError if the request fails or the process exits."""
         assert self._process is not None
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         self._number += 1
-        order = Order(self._number, what, in_flight, limit)
-        self._process.stdin.write(msgspec.json.encode(order) + b"\n")
+        request = Request(self._number, action, in_flight, limit)
+        self._process.stdin.write(msgspec.json.encode(request) + b"\n")
         async for line in self._process.stdout:
-            answer = msgspec.json.decode(line, type=Answer)
-            # An earlier order may have ended before this one could cancel it.
-            if answer.number != order.number:
+            response = msgspec.json.decode(line, type=Response)
+            # Skip the response to an earlier request that completed before this one could cancel it.
+            if response.number != request.number:
                 continue
-            if answer.error:
-                raise LostLeadershipError(answer.error)
-            return answer
+            if response.error:
+                raise LostLeadershipError(response.error)
+            return response
         raise LostLeadershipError("the process ended")
 
-    def strike(self, number: signal.Signals) -> None:
+    def send_signal(self, number: signal.Signals) -> None:
         assert self._process is not None
         self._process.send_signal(number)
         self.is_running = False
@@ -90,7 +90,7 @@ class WorkerCluster:
     proposers = "in the leader's process"
 
     def __init__(self, workers: dict[str, Worker]) -> None:
-        """`workers` are by address."""
+        """`workers` maps each node's address to its process."""
         self._workers = workers
         self._leader = ""
 
@@ -102,7 +102,7 @@ class WorkerCluster:
         """Proposes a command to every node, and returns when one is committed."""
 
         async def commit(address: str) -> str:
-            await self._workers[address].order("commit")
+            await self._workers[address].request("commit")
             return address
 
         self._leader = await first_of(commit(address) for address, node in self._workers.items() if node.is_running)
@@ -110,17 +110,17 @@ class WorkerCluster:
     async def settled(self) -> None:
         """Waits until every node knows a leader."""
         async with asyncio.timeout(WAIT_S_MAX):
-            await asyncio.gather(*(worker.order("settle") for worker in self._workers.values()))
+            await asyncio.gather(*(worker.request("settle") for worker in self._workers.values()))
 
     async def load(self, in_flight: int, **limit: float) -> Figures:
         """Loads the leader that `first_commit` found. For `limit` see Load. Raises LostLeadershipError."""
-        figures = (await self._workers[self._leader].order("load", in_flight, **limit)).figures
+        figures = (await self._workers[self._leader].request("load", in_flight, **limit)).figures
         assert figures is not None
         return figures
 
-    async def strike_leader(self, number: signal.Signals) -> float:
-        """Sends SIGKILL or SIGSTOP to the leader. Returns the time. A paused process keeps its connections open."""
-        self._workers[self._leader].strike(number)
+    async def signal_leader(self, number: signal.Signals) -> float:
+        """Sends SIGKILL or SIGSTOP to the leader, and returns the `perf_counter` time at which it did."""
+        self._workers[self._leader].send_signal(number)
         return time.perf_counter()
 
     async def kill(self) -> None:

@@ -33,14 +33,14 @@ class EtcdCluster:
 
     def __init__(self, directory: Path, *, snapshots: bool) -> None:
         directory.mkdir(parents=True)
-        # The members inherit this.
+        # The etcd processes inherit this variable.
         os.environ["ETCD_SNAPSHOT_COUNT"] = str(SNAPSHOT_ENTRIES if snapshots else NEVER)
         self._members = EtcdMembers(directory)
         self._stopped = set(self._members.endpoints)
 
     async def start(self) -> None:
         for name in self._stopped:
-            # Paused members still run.
+            # A paused member's process still exists, so kill it before the restart.
             with contextlib.suppress(KeyError):
                 await self._members.kill(name)
             await self._members.start(name)
@@ -57,15 +57,15 @@ class EtcdCluster:
         address = self._members.endpoints[await self._members.leader()]
         return await unary_load(address, _PUT, put_request, in_flight, Load(**limit))
 
-    async def strike_leader(self, number: signal.Signals) -> float:
+    async def signal_leader(self, number: signal.Signals) -> float:
         leader = await self._members.leader()
-        struck_at = time.perf_counter()
+        signalled_at = time.perf_counter()
         if number == signal.SIGSTOP:
             self._members.pause(leader)
         else:
             await self._members.kill(leader)
         self._stopped.add(leader)
-        return struck_at
+        return signalled_at
 
     async def kill(self) -> None:
         await self._members.close()
@@ -73,7 +73,7 @@ class EtcdCluster:
 
 
 async def _put_until_it_is_committed(address: str) -> None:
-    """Tries again soon, because a dead leader does not answer."""
+    """Uses short timeouts and retries, because requests that are forwarded to a dead leader hang."""
     request = put_request(bytes(COMMAND_BYTES))
     async with asyncio.timeout(WAIT_S_MAX), grpc.aio.insecure_channel(address, options=_EAGER) as channel:
         put: Any = channel.unary_unary(_PUT)

@@ -10,7 +10,7 @@ import msgspec
 
 COMMAND_BYTES = 100
 _KEY_BYTES = 8
-# So many commands of 100 bytes make a state, and a snapshot, of about a megabyte.
+# With this many keys and 100-byte commands, the state and its snapshot are about a megabyte.
 _KEYS = 10_000
 
 
@@ -29,7 +29,7 @@ def key_of(command: bytes) -> bytes:
 
 
 class Load:
-    """Ends after `seconds` or `count` commands. Commands that have begun by then still count."""
+    """A load that ends after `seconds` or after `count` commands. Commands still in flight then are counted."""
 
     def __init__(self, *, seconds: float = math.inf, count: float = math.inf) -> None:
         self._started_at = time.perf_counter()

@@ -6,7 +6,7 @@ import grpc
 import msgspec
 
 from benchmarks.raft.load import Load, drive, key_of
-from benchmarks.raft.worker import obey
+from benchmarks.raft.worker import serve_requests
 from utils.config import from_environment
 from utils.observe.logging import configure_logging
 from utils.raft.config import RaftConfig
@@ -41,7 +41,7 @@ class OurNode:
         self._node = node
 
     async def propose(self, command: bytes, _context: object = None) -> bytes:
-        """Also answers the unary RPC."""
+        """Also serves as the handler of the unary RPC."""
         await self._node.propose(command, timeout_s=_TIMEOUT_S)
         return b""
 
@@ -75,8 +75,8 @@ async def main(stopping: asyncio.Event) -> None:
     server.add_registered_method_handlers(service, {method: handler})
     await node.start()
     await server.start()
-    orders = asyncio.create_task(obey(ours))
-    await asyncio.wait((orders, asyncio.create_task(stopping.wait())), return_when=asyncio.FIRST_COMPLETED)
+    requests = asyncio.create_task(serve_requests(ours))
+    await asyncio.wait((requests, asyncio.create_task(stopping.wait())), return_when=asyncio.FIRST_COMPLETED)
     await node.stop()
     await server.stop(grace_s=0)
 

@@ -1,4 +1,4 @@
-"""Measures how long a cluster is without a leader, and how long it takes to start again."""
+"""Measures how long a cluster takes to fail over and to restart."""
 
 import asyncio
 import random
@@ -15,8 +15,8 @@ from benchmarks.raft.rates import Cluster, steady_load
 # The pause before each failover is random, so that the leader dies at any time between two heartbeats.
 _REST_S = (0.5, 1.0)
 _FILL_IN_FLIGHT = 256
-# The part of failovers that is repeated with a paused leader. Their times vary little.
-_PAUSED_PART = 0.25
+# The fraction of failovers that is repeated with a paused leader. Few are needed, as their times vary little.
+_PAUSED_FRACTION = 0.25
 
 
 @dataclass
@@ -32,7 +32,7 @@ class Runner:
         results: dict[str, Any] = {}
         try:
             await cluster.start()
-            paused = max(1, round(self.failovers * _PAUSED_PART))
+            paused = max(1, round(self.failovers * _PAUSED_FRACTION))
             results["failover_s"] = await self.failover(cluster, "quiet machine", self.failovers)
             results["failover_stopped_s"] = await self.failover(cluster, "quiet machine", paused, signal.SIGSTOP)
             async with busy_machine():
@@ -53,9 +53,9 @@ class Runner:
         for _ in range(times):
             await cluster.first_commit()
             await asyncio.sleep(random.uniform(*_REST_S))
-            struck_at = await cluster.strike_leader(number)
+            signalled_at = await cluster.signal_leader(number)
             await cluster.first_commit()
-            gaps_s.append(time.perf_counter() - struck_at)
+            gaps_s.append(time.perf_counter() - signalled_at)
             await cluster.start()
             await cluster.settled()
         median_s, max_s = statistics.median(gaps_s), max(gaps_s)

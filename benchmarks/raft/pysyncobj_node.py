@@ -1,6 +1,7 @@
-"""A node of pysyncobj that runs its own proposers.
+"""A pysyncobj node that runs its own proposers.
 
-Its journal is on, but pysyncobj never syncs it. So it is faster than the others, and not safe against power cuts.
+Its journal is enabled, but pysyncobj never fsyncs it. So its commits do not wait for the disk, and a power cut can lose
+them.
 """
 
 import asyncio
@@ -13,10 +14,10 @@ import uvloop
 from pysyncobj import FAIL_REASON, SyncObj, SyncObjConf, SyncObjConsumer, replicated
 
 from benchmarks.raft.load import Load, key_of
-from benchmarks.raft.worker import obey
+from benchmarks.raft.worker import serve_requests
 
 _POLL_S = 0.001
-# The fastest settings. Elections have their default times.
+# The settings with the highest throughput. Election timeouts keep their defaults.
 _TUNED = {
     "autoTickPeriod": 0.001,
     "appendEntriesPeriod": 0.001,
@@ -29,7 +30,7 @@ _TUNED = {
 
 
 class NotCommittedError(Exception):
-    """Has the number that pysyncobj gives as the reason."""
+    """The argument is pysyncobj's FAIL_REASON code."""
 
 
 class LatestCommands(SyncObjConsumer):  # type: ignore[misc]
@@ -99,7 +100,7 @@ async def main() -> None:
     replica = SyncObj(
         own, others.split(","), SyncObjConf(**_TUNED, **files, **json.loads(settings)), consumers=[latest]
     )
-    await obey(PySyncObjNode(replica, latest))
+    await serve_requests(PySyncObjNode(replica, latest))
     replica.destroy_synchronous()
 
 

@@ -1,6 +1,6 @@
 """Compares how many commands each system commits per second.
 
-The systems take turns, because the speed of a machine changes within minutes. So a ratio compares neighbours in time.
+A machine's speed drifts within minutes. So the systems take turns, and each ratio compares runs of the same round.
 """
 
 import statistics
@@ -27,14 +27,14 @@ _TRIES = 10
 
 
 class Rate(Figures, frozen=True):
-    # What all processes of the cluster used. It varies less than the rate on a machine that has other work, too.
+    # The CPU time of all nodes together. On a busy machine it varies less than the commit rate.
     cpu_us_per_commit: float
 
 
 async def compare(systems: Sequence[type[Cluster]], directory: Path, seconds: float) -> dict[str, Any]:
-    """Returns each system's medians by load, and the commits/s of the first system divided by those of each rival.
+    """Returns each system's medians by load, and the first system's commits/s divided by those of each rival.
 
-    Each load takes `seconds` of each system, all rounds together.
+    Each system runs each load for `seconds` in total, split over the rounds.
     """
     rounds: dict[str, list[dict[str, Rate]]] = {system.name: [] for system in systems}
     for number in range(1, ROUNDS + 1):
@@ -53,7 +53,7 @@ async def compare(systems: Sequence[type[Cluster]], directory: Path, seconds: fl
             print(
                 f"{name}, {load} in flight: {rate['commits_per_s']:.0f} commits/s, p50 {rate['p50_ms']} ms, "
                 f"p99 {rate['p99_ms']} ms, {rate['cpu_us_per_commit']:.0f} µs of CPU for a commit"
-                + (f"; under the same kind of load, {ours} does {ratio:.2f} times as many" if ratio else "")
+                + (f"; under the same kind of load, {ours} has {ratio:.2f} times this rate" if ratio else "")
             )
     return results
 
@@ -61,14 +61,14 @@ async def compare(systems: Sequence[type[Cluster]], directory: Path, seconds: fl
 async def steady_load(
     cluster: Cluster, load: Callable[..., Awaitable[Figures]], in_flight: int, **limit: float
 ) -> Rate:
-    """Begins the load again if an election interrupts it."""
+    """Measures a load, and restarts it if an election interrupts it."""
     for _ in range(_TRIES):
         await cluster.first_commit()
         cpu_before_s = _cpu_s()
         try:
             figures = await load(in_flight, **limit)
         except LostLeadershipError as error:
-            print(f"{cluster.name}: an election during a load, which begins again ({error})", flush=True)
+            print(f"{cluster.name}: an election interrupted the load, so it restarts ({error})", flush=True)
         else:
             cpu_us = (_cpu_s() - cpu_before_s) * 1_000_000
             return Rate(**msgspec.structs.asdict(figures), cpu_us_per_commit=round(cpu_us / figures.commits, 1))
@@ -101,9 +101,9 @@ def _medians(rounds: Sequence[dict[str, Rate]]) -> dict[str, dict[str, float]]:
 
 
 def ratios(ours: Sequence[dict[str, Rate]], rival: Sequence[dict[str, Rate]], rival_name: str) -> dict[str, float]:
-    """Returns the median over the rounds, for each load of the rival that our cluster got in the same way.
+    """Returns the median ratio of commits/s for each load that both systems received in the same way.
 
-    An RPC costs more than a commit, so a load of RPCs is never compared with calls inside a process.
+    An RPC costs more than a commit, so a load of RPCs is never compared with in-process calls.
     """
     alike = {str(_RPCS_IN_FLIGHT): _RPC_LOAD} if rival_name == EtcdCluster.name else {load: load for load in rival[0]}
     return {

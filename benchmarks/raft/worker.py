@@ -1,6 +1,6 @@
-"""Lets a node carry out orders from standard input, one line of JSON each.
+"""Executes the benchmark's requests in a node process. Each request is one line of JSON on standard input.
 
-A new order cancels the one before, which may still wait for leadership.
+A new request cancels the previous one, which may still be waiting for leadership.
 """
 
 import asyncio
@@ -12,8 +12,8 @@ import msgspec
 from benchmarks.raft.load import Figures, Load
 
 
-class Order(msgspec.Struct, frozen=True):
-    """`what` is one of these:
+class Request(msgspec.Struct, frozen=True):
+    """`action` is one of these:
 
     - `settle`: wait until the node knows a leader
     - `commit`: wait until the node leads and has committed a new command
@@ -21,26 +21,26 @@ class Order(msgspec.Struct, frozen=True):
     """
 
     number: int
-    what: str
+    action: str
     in_flight: int
     limit: dict[str, float]
 
 
-class Answer(msgspec.Struct, frozen=True):
+class Response(msgspec.Struct, frozen=True):
     number: int
     figures: Figures | None = None
     error: str = ""
 
 
 class Node(Protocol):
-    """What each system implements."""
+    """The interface that each benchmarked system implements."""
 
     async def settle(self) -> None: ...
     async def commit(self) -> None: ...
     async def load(self, in_flight: int, load: Load) -> None: ...
 
 
-async def obey(node: Node) -> None:
+async def serve_requests(node: Node) -> None:
     """Runs until standard input ends."""
     reader = asyncio.StreamReader()
     await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
@@ -48,21 +48,21 @@ async def obey(node: Node) -> None:
     while line := await reader.readline():
         if task is not None:
             task.cancel()
-        task = asyncio.create_task(_carry_out(node, msgspec.json.decode(line, type=Order)))
+        task = asyncio.create_task(_execute(node, msgspec.json.decode(line, type=Request)))
 
 
-async def _carry_out(node: Node, order: Order) -> None:
-    answer = Answer(order.number)
+async def _execute(node: Node, request: Request) -> None:
+    response = Response(request.number)
     try:
-        if order.what == "settle":
+        if request.action == "settle":
             await node.settle()
-        elif order.what == "commit":
+        elif request.action == "commit":
             await node.commit()
         else:
-            load = Load(**order.limit)
-            await node.load(order.in_flight, load)
-            answer = Answer(order.number, load.figures())
+            load = Load(**request.limit)
+            await node.load(request.in_flight, load)
+            response = Response(request.number, load.figures())
     except Exception as error:  # noqa: BLE001 the caller handles it
-        answer = Answer(order.number, error=repr(error))
-    sys.stdout.buffer.write(msgspec.json.encode(answer) + b"\n")
+        response = Response(request.number, error=repr(error))
+    sys.stdout.buffer.write(msgspec.json.encode(response) + b"\n")
     sys.stdout.buffer.flush()

@@ -128,7 +128,9 @@ class RequestVoteRequest(_message.Message):
     last_log_index: _builtins.int
     last_log_term: _builtins.int
     leadership_transfer: _builtins.bool
-    """The leader asked the sender to take over (dissertation, section 3.10), so a node votes even if it hears the leader."""
+    """Set if the leader asked the sender to take over (dissertation, section 3.10). The recipient then votes even if it
+    is in contact with the leader.
+    """
     def __init__(
         self,
         *,
@@ -183,9 +185,9 @@ class AppendEntriesRequest(_message.Message):
     prev_log_term: _builtins.int
     leader_commit: _builtins.int
     read_id: _builtins.int
-    """An answer to this message confirms the leadership for all reads up to this one (dissertation, section 6.4)."""
+    """A response to this request confirms leadership for all reads up to this id (dissertation, section 6.4)."""
     probe_id: _builtins.int
-    """Set if there are no entries. It grows with each such message to this peer, so that late answers are recognised."""
+    """Set if there are no entries. It increases with each such request to a peer, so stale responses can be detected."""
     @_builtins.property
     def entries(self) -> _containers.RepeatedCompositeFieldContainer[Global___Entry]: ...
     def __init__(
@@ -224,11 +226,11 @@ class AppendEntriesResponse(_message.Message):
     match_index: _builtins.int
     """Only with success: the last index that is known to match the leader's log."""
     conflict_index: _builtins.int
-    """Where the leader should continue: at the first index of the conflicting term, or at the end of a short log."""
+    """On rejection, where the leader should retry: the first index of the conflicting term, or the end of a short log."""
     conflict_term: _builtins.int
     read_id: _builtins.int
     rejected_index: _builtins.int
-    """The prev_log_index of the request. It tells a late rejection from a current one."""
+    """The prev_log_index of the rejected request. The leader uses it to detect stale rejections."""
     probe_id: _builtins.int
     def __init__(
         self,
@@ -405,7 +407,7 @@ class MessageBatch(_message.Message):
     cluster_id: _builtins.str
     """The stream ends with INVALID_ARGUMENT if the receiver belongs to another cluster."""
     sender_address: _builtins.str
-    """The present host:port of the sender, which may differ from the configuration."""
+    """The sender's current host:port, which may differ from the one in the configuration."""
     @_builtins.property
     def messages(self) -> _containers.RepeatedCompositeFieldContainer[Global___Message]: ...
     def __init__(
@@ -492,9 +494,9 @@ class Member(_message.Message):
     address: _builtins.str
     voter: _builtins.bool
     match_index: _builtins.int
-    """Only from the leader: the last index that is known to be on its disk."""
+    """Set only by the leader: the last index that is known to be durable on this member."""
     active: _builtins.bool
-    """Only from the leader: whether the node has answered lately."""
+    """Set only by the leader: whether this member has responded recently."""
     def __init__(
         self,
         *,
@@ -639,7 +641,7 @@ class TransferLeadershipRequest(_message.Message):
 
     NODE_ID_FIELD_NUMBER: _builtins.int
     node_id: _builtins.str
-    """If it is empty, the node that is most caught up takes over."""
+    """If empty, the most up-to-date voter takes over."""
     def __init__(
         self,
         *,
@@ -709,7 +711,7 @@ class WatchNodeRequest(_message.Message):
     AFTER_FIELD_NUMBER: _builtins.int
     WAIT_MS_FIELD_NUMBER: _builtins.int
     after: _builtins.int
-    """The number of the last change that the caller knows, or 0."""
+    """The number of the last change that the caller has seen, or 0."""
     wait_ms: _builtins.int
     def __init__(
         self,
@@ -727,7 +729,7 @@ Global___WatchNodeRequest: _TypeAlias = WatchNodeRequest  # noqa: Y015
 
 @_typing.final
 class NodeChange(_message.Message):
-    """The node has got another role, term, leader or vote."""
+    """A change of the node's role, term, leader or vote."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -738,14 +740,14 @@ class NodeChange(_message.Message):
     LEADER_ID_FIELD_NUMBER: _builtins.int
     VOTED_FOR_FIELD_NUMBER: _builtins.int
     number: _builtins.int
-    """Counts from the start of the process."""
+    """A sequence number, which restarts with the process."""
     at_ms: _builtins.int
-    """Unix milliseconds by the node's clock. Only for people."""
+    """Unix milliseconds by the node's clock. For display only."""
     role: _builtins.str
     term: _builtins.int
     leader_id: _builtins.str
     voted_for: _builtins.str
-    """The node that got the vote of this node in this term."""
+    """The candidate that this node voted for in this term."""
     def __init__(
         self,
         *,
@@ -775,11 +777,11 @@ class WatchNodeResponse(_message.Message):
     def cluster(self) -> Global___DescribeClusterResponse: ...
     @_builtins.property
     def changes(self) -> _containers.RepeatedCompositeFieldContainer[Global___NodeChange]:
-        """The last ones, the newest at the end."""
+        """The most recent changes, oldest first."""
 
     @_builtins.property
     def latest_terms(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
-        """The terms of the last entries in the node's log, the newest at the end."""
+        """The terms of the last entries in the node's log, oldest first."""
 
     def __init__(
         self,

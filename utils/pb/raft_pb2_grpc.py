@@ -50,7 +50,7 @@ class RaftServiceServicer:
     """Missing associated documentation comment in .proto file."""
 
     def Deliver(self, request_iterator, context):
-        """Carries the messages from one node to another. The answers come on the stream of the other direction.
+        """Carries messages from one node to another. Responses travel on a separate stream in the opposite direction.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -142,7 +142,7 @@ class RaftService:
 
 
 class RaftAdminServiceStub:
-    """For operators and for nodes that join. Only the leader changes the cluster. Other nodes answer with a redirect to it.
+    """For operators and for joining nodes. Only the leader changes the membership; other nodes redirect to it.
     """
 
     def __init__(self, channel):
@@ -189,19 +189,19 @@ class RaftAdminServiceStub:
 
 
 class RaftAdminServiceServicer:
-    """For operators and for nodes that join. Only the leader changes the cluster. Other nodes answer with a redirect to it.
+    """For operators and for joining nodes. Only the leader changes the membership; other nodes redirect to it.
     """
 
     def Join(self, request, context):
         """Called by a node with an empty disk. It becomes a learner, and a voter once it has caught up. FAILED_PRECONDITION
-        if a voter has its name: a voter that lost its disk has also lost its votes, so it must be removed first.
+        if a voter has the same id: a voter that lost its disk has also lost its votes, so it must be removed first.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def DescribeCluster(self, request, context):
-        """Answers from what the called node knows.
+        """Returns the called node's local view, which may be stale.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -228,14 +228,14 @@ class RaftAdminServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def TakeSnapshot(self, request, context):
-        """The called node takes a snapshot. It answers when the snapshot is durable.
+        """Makes the called node take a snapshot, and returns when the snapshot is durable.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def WatchNode(self, request, context):
-        """Answers when the called node has a change that the caller does not know, or after `wait_ms`.
+        """Long poll: returns when the called node has a status change newer than `after`, or after `wait_ms`.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -288,7 +288,7 @@ def add_RaftAdminServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class RaftAdminService:
-    """For operators and for nodes that join. Only the leader changes the cluster. Other nodes answer with a redirect to it.
+    """For operators and for joining nodes. Only the leader changes the membership; other nodes redirect to it.
     """
 
     @staticmethod

@@ -15,7 +15,7 @@ GRPC_VERSION: str
 class RaftServiceStub:
     def __init__(self, channel: _aio.Channel) -> None: ...
     Deliver: _aio.StreamUnaryMultiCallable[_raft_pb2.MessageBatch, _raft_pb2.StreamEnd]
-    """Carries the messages from one node to another. The answers come on the stream of the other direction."""
+    """Carries messages from one node to another. Responses travel on a separate stream in the opposite direction."""
     GetRaftStatus: _aio.UnaryUnaryMultiCallable[_raft_pb2.GetRaftStatusRequest, _raft_pb2.GetRaftStatusResponse]
 
 class RaftServiceServicer(metaclass=_abc_1.ABCMeta):
@@ -25,7 +25,7 @@ class RaftServiceServicer(metaclass=_abc_1.ABCMeta):
         request_iterator: _abc.AsyncIterator[_raft_pb2.MessageBatch],
         context: _aio.ServicerContext[_abc.AsyncIterator[_raft_pb2.MessageBatch], _abc.Awaitable[_raft_pb2.StreamEnd]],
     ) -> _abc.Awaitable[_raft_pb2.StreamEnd]:
-        """Carries the messages from one node to another. The answers come on the stream of the other direction."""
+        """Carries messages from one node to another. Responses travel on a separate stream in the opposite direction."""
 
     @_abc_1.abstractmethod
     def GetRaftStatus(
@@ -37,27 +37,27 @@ class RaftServiceServicer(metaclass=_abc_1.ABCMeta):
 def add_RaftServiceServicer_to_server(servicer: RaftServiceServicer, server: _aio.Server) -> None: ...
 
 class RaftAdminServiceStub:
-    """For operators and for nodes that join. Only the leader changes the cluster. Other nodes answer with a redirect to it."""
+    """For operators and for joining nodes. Only the leader changes the membership; other nodes redirect to it."""
 
     def __init__(self, channel: _aio.Channel) -> None: ...
     Join: _aio.UnaryUnaryMultiCallable[_raft_pb2.JoinRequest, _raft_pb2.JoinResponse]
     """Called by a node with an empty disk. It becomes a learner, and a voter once it has caught up. FAILED_PRECONDITION
-    if a voter has its name: a voter that lost its disk has also lost its votes, so it must be removed first.
+    if a voter has the same id: a voter that lost its disk has also lost its votes, so it must be removed first.
     """
     DescribeCluster: _aio.UnaryUnaryMultiCallable[_raft_pb2.DescribeClusterRequest, _raft_pb2.DescribeClusterResponse]
-    """Answers from what the called node knows."""
+    """Returns the called node's local view, which may be stale."""
     AddNode: _aio.UnaryUnaryMultiCallable[_raft_pb2.AddNodeRequest, _raft_pb2.AddNodeResponse]
     """Adds a learner, which becomes a voter once it has caught up. The node may start later."""
     RemoveNode: _aio.UnaryUnaryMultiCallable[_raft_pb2.RemoveNodeRequest, _raft_pb2.RemoveNodeResponse]
     """The leader can remove itself. Succeeds without effect if there is no such node."""
     TransferLeadership: _aio.UnaryUnaryMultiCallable[_raft_pb2.TransferLeadershipRequest, _raft_pb2.TransferLeadershipResponse]
     TakeSnapshot: _aio.UnaryUnaryMultiCallable[_raft_pb2.TakeSnapshotRequest, _raft_pb2.TakeSnapshotResponse]
-    """The called node takes a snapshot. It answers when the snapshot is durable."""
+    """Makes the called node take a snapshot, and returns when the snapshot is durable."""
     WatchNode: _aio.UnaryUnaryMultiCallable[_raft_pb2.WatchNodeRequest, _raft_pb2.WatchNodeResponse]
-    """Answers when the called node has a change that the caller does not know, or after `wait_ms`."""
+    """Long poll: returns when the called node has a status change newer than `after`, or after `wait_ms`."""
 
 class RaftAdminServiceServicer(metaclass=_abc_1.ABCMeta):
-    """For operators and for nodes that join. Only the leader changes the cluster. Other nodes answer with a redirect to it."""
+    """For operators and for joining nodes. Only the leader changes the membership; other nodes redirect to it."""
 
     @_abc_1.abstractmethod
     def Join(
@@ -66,7 +66,7 @@ class RaftAdminServiceServicer(metaclass=_abc_1.ABCMeta):
         context: _aio.ServicerContext[_raft_pb2.JoinRequest, _abc.Awaitable[_raft_pb2.JoinResponse]],
     ) -> _abc.Awaitable[_raft_pb2.JoinResponse]:
         """Called by a node with an empty disk. It becomes a learner, and a voter once it has caught up. FAILED_PRECONDITION
-        if a voter has its name: a voter that lost its disk has also lost its votes, so it must be removed first.
+        if a voter has the same id: a voter that lost its disk has also lost its votes, so it must be removed first.
         """
 
     @_abc_1.abstractmethod
@@ -75,7 +75,7 @@ class RaftAdminServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _raft_pb2.DescribeClusterRequest,
         context: _aio.ServicerContext[_raft_pb2.DescribeClusterRequest, _abc.Awaitable[_raft_pb2.DescribeClusterResponse]],
     ) -> _abc.Awaitable[_raft_pb2.DescribeClusterResponse]:
-        """Answers from what the called node knows."""
+        """Returns the called node's local view, which may be stale."""
 
     @_abc_1.abstractmethod
     def AddNode(
@@ -106,7 +106,7 @@ class RaftAdminServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _raft_pb2.TakeSnapshotRequest,
         context: _aio.ServicerContext[_raft_pb2.TakeSnapshotRequest, _abc.Awaitable[_raft_pb2.TakeSnapshotResponse]],
     ) -> _abc.Awaitable[_raft_pb2.TakeSnapshotResponse]:
-        """The called node takes a snapshot. It answers when the snapshot is durable."""
+        """Makes the called node take a snapshot, and returns when the snapshot is durable."""
 
     @_abc_1.abstractmethod
     def WatchNode(
@@ -114,6 +114,6 @@ class RaftAdminServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _raft_pb2.WatchNodeRequest,
         context: _aio.ServicerContext[_raft_pb2.WatchNodeRequest, _abc.Awaitable[_raft_pb2.WatchNodeResponse]],
     ) -> _abc.Awaitable[_raft_pb2.WatchNodeResponse]:
-        """Answers when the called node has a change that the caller does not know, or after `wait_ms`."""
+        """Long poll: returns when the called node has a status change newer than `after`, or after `wait_ms`."""
 
 def add_RaftAdminServiceServicer_to_server(servicer: RaftAdminServiceServicer, server: _aio.Server) -> None: ...

@@ -1,4 +1,4 @@
-"""Settings of a Raft node. A service that is one inherits from them."""
+"""Settings of a Raft node. The settings of each replicated service inherit from them."""
 
 from dataclasses import dataclass
 
@@ -8,24 +8,24 @@ from utils.raft.core.configuration import is_address
 
 @dataclass(frozen=True, kw_only=True)
 class RaftConfig:
-    """A service may define a field again to read it from another variable.
+    """A service may redefine a field to read it from another variable.
 
-    With the default times, a leader that falls silent is replaced in about half a second. They suit machines whose
-    event loops lag by up to 35 ms and whose disks sync in up to 20 ms.
+    With the default timeouts, an unresponsive leader is replaced in about half a second. They suit machines whose event
+    loops lag by up to 35 ms and whose fsyncs take up to 20 ms.
     """
 
     node_id: str = variable("NODE_ID")
     bind_host: str = variable("BIND_HOST", default="0.0.0.0")
     port: int = variable("PORT", minimum=1, maximum=65535)
-    # Maps the node ids of a new cluster to host:port. All its nodes have the same value. After the first change of
-    # membership, the log says who belongs to the cluster. Peers and clients reach this node at its own address here.
+    # Maps the initial members' ids to host:port, identically on all of them. After the first membership change, the log
+    # defines the members instead. This node advertises its own address from this map to peers and clients.
     peers: dict[str, str] = variable("RAFT_PEERS")
-    # The host:port of one or more members, for a node that did not found its cluster. It joins while its disk is empty.
+    # The host:port of one or more members of an existing cluster. A node with an empty disk joins through them.
     join: tuple[str, ...] = variable("RAFT_JOIN", default=())
-    # A node refuses messages and files of another cluster.
+    # A node rejects messages and files that have another cluster id.
     cluster_id: str = variable("CLUSTER_ID", default="bookstore")
     data_dir: str = variable("DATA_DIR")
-    # The shortest election timeout. Each one is drawn from there to twice that.
+    # The minimum election timeout. Each timeout is random, between this value and twice this value.
     election_timeout_ms: int = variable("ELECTION_TIMEOUT_MS", default=300, minimum=50, maximum=60_000)
     heartbeat_interval_ms: int = variable("HEARTBEAT_INTERVAL_MS", default=75, minimum=10, maximum=10_000)
     # A snapshot is due after this many entries, or this many bytes of commands (io/snapshots.py).

@@ -1,6 +1,6 @@
-"""The part of a node that services use.
+"""The interface through which services use a consensus node.
 
-`utils.raft.io.node.RaftNode` and `utils.etcd.node.EtcdNode` have it. RaftNode describes the methods.
+`utils.raft.io.node.RaftNode` and `utils.etcd.node.EtcdNode` implement it. RaftNode documents the methods.
 """
 
 from collections.abc import Coroutine
@@ -35,14 +35,14 @@ class Consensus(Protocol):
 
 
 class TermConsensus(Consensus, Protocol):
-    """For a service that acts in the name of a term."""
+    """For a service that uses the leader's term as a fencing token."""
 
     async def propose(self, command: bytes, *, term: int | None = None, timeout_s: float) -> Any: ...
     async def transfer_leadership(self, *, timeout_s: float) -> None: ...
 
 
 class ConsensusNode(TermConsensus, Protocol):
-    """For the process that runs the node."""
+    """Adds the lifecycle methods, for the process that runs the node."""
 
     def add_to(self, server: RpcServer) -> None: ...
     async def start(self) -> None: ...

@@ -2,11 +2,11 @@
 
 
 class RaftError(Exception):
-    """The base of what callers of a node get."""
+    """The base class of the errors that a node raises to its callers."""
 
 
 class NotLeaderError(RaftError):
-    """This node does not lead, or not in the requested term. Nothing was proposed. The caller may ask another node."""
+    """This node is not the leader, or not in the requested term. Nothing was proposed, so a retry is safe."""
 
     def __init__(self, leader_id: str | None, leader_address: str | None) -> None:
         super().__init__(f"not the leader; the leader is {leader_id or 'not known'}")
@@ -15,11 +15,11 @@ class NotLeaderError(RaftError):
 
 
 class ProposalDroppedError(RaftError):
-    """Another entry has the place of the command, which will never be applied. The caller may send it again."""
+    """Another entry was committed at the command's index. The command will never be applied, so a retry is safe."""
 
 
 class OutcomeUnknownError(RaftError):
-    """Time is up, leadership was lost, or the node stops. The command may still be committed."""
+    """The call timed out, leadership was lost, or the node is stopping. The command may still be committed."""
 
 
 class ProposalRefusedError(RaftError):
@@ -27,19 +27,19 @@ class ProposalRefusedError(RaftError):
 
 
 class MembershipRefusedError(RaftError):
-    """The cluster cannot change like this, and has not changed. The message says what to do first."""
+    """The membership change is invalid and was not made. The message says what to do first."""
 
 
 class MembershipBusyError(RaftError):
-    """Another change is in flight, or the leader is too new. The cluster has not changed."""
+    """Another change is in flight, or the leader has not yet committed an entry of its term. Nothing was changed."""
 
 
 class TransferFailedError(RaftError):
-    """No node can take over, or none has done so in time."""
+    """No other voter can become the leader, or the target did not win an election in time."""
 
 
 class LogDamagedError(RaftError):
-    """A file is damaged, and not just torn at its end. The node must not start."""
+    """A file is corrupt in a way that a torn last write cannot explain. The node must not start."""
 
     def __init__(self, path: str, offset: int, why: str) -> None:
         super().__init__(

@@ -1,4 +1,4 @@
-"""The state machine that a service brings. All nodes of a cluster apply the same commands to it."""
+"""The state machine that a service implements. All nodes of a cluster apply the same commands to it."""
 
 from typing import Any, Protocol
 
@@ -7,9 +7,9 @@ class StateMachine(Protocol):
     """Must be deterministic: no clock, no randomness, no I/O. One task calls it, in the order of the log."""
 
     def apply(self, index: int, command: bytes) -> Any:
-        """Applies a committed command. The result goes to the caller that proposed it on this node.
+        """Applies a committed command. The result is returned to the caller that proposed it on this node.
 
-        If the command cannot be carried out, the result says so. Raises only FormatTooNewError.
+        Report a command that cannot be executed in the result. Raise only FormatTooNewError.
         """
 
     def snapshot(self) -> bytes:

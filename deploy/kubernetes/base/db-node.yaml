@@ -4,7 +4,7 @@ kind: Service
 metadata: {name: db-node}
 spec:
   clusterIP: None
-  # Nodes must find each other before they are ready, because they are ready only with a leader.
+  # Nodes need each other's DNS names before they are ready, because readiness requires an elected leader.
   publishNotReadyAddresses: true
   selector: {app: db-node}
   ports: [{name: grpc, port: 50052, targetPort: grpc}]
@@ -17,8 +17,8 @@ spec:
   replicas: 3
   # The first node is number 1, as in docker-compose.yaml.
   ordinals: {start: 1}
-  # The first start is parallel. An update always replaces one pod at a time, and waits until each has been ready for
-  # minReadySeconds.
+  # Pods are created in parallel. A rolling update still replaces one pod at a time, and waits until each has been
+  # ready for minReadySeconds.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector: {matchLabels: {app: db-node}}
@@ -56,7 +56,7 @@ spec:
             - {name: data, mountPath: /data}
             - {name: tls, mountPath: /run/tls, readOnly: true}
       volumes:
-        # The nodes of a cluster share this Secret, so a pod has the keys of the others, too.
+        # The nodes of a cluster share this Secret, so each pod also has its peers' private keys.
         - name: tls
           secret:
             secretName: db-node-tls

@@ -1,4 +1,4 @@
-# When machines are emptied, at most one pod of each cluster is away.
+# While machines are drained, at most one pod of each Raft cluster is unavailable.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {name: order-queue}

@@ -1,4 +1,4 @@
-# Events D and E. Replica n works for orchestrator n (orchestrator.yaml).
+# Runs verification events D and E. Replica n serves orchestrator n (orchestrator.yaml).
 apiVersion: v1
 kind: Service
 metadata: {name: fraud-detection}

@@ -52,13 +52,13 @@ patches:
         value:
           - metadata: {name: data}
             spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 10Gi}}}
-  # The image has another user: see docker/postgres.Dockerfile.
+  # PostgreSQL's image runs as a different user: see docker/postgres.Dockerfile.
   - target: {kind: StatefulSet, name: postgres}
     patch: |-
       - {op: replace, path: /spec/template/spec/securityContext/runAsUser, value: 100}
       - {op: replace, path: /spec/template/spec/securityContext/runAsGroup, value: 102}
       - {op: replace, path: /spec/template/spec/securityContext/fsGroup, value: 102}
-  # Lets an ordinary user listen at port 80.
+  # Lets a non-root user listen on port 80.
   - target: {kind: Deployment, name: frontend}
     patch: |-
       - op: add

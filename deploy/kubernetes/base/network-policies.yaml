@@ -7,7 +7,7 @@ spec:
   podSelector: {}
   policyTypes: [Ingress, Egress]
 ---
-# DNS is allowed to any address. NodeLocal DNSCache and Cloud DNS answer outside the pod network, where no selector
+# DNS is allowed to any address. NodeLocal DNSCache and Cloud DNS run outside the pod network, where no selector
 # matches, and at addresses that differ between clusters.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -27,7 +27,7 @@ spec:
   ingress:
     - ports: [{port: page}, {port: rest}]
 ---
-# Generative AI is at public addresses.
+# The generative AI providers' APIs are on the public internet, so allow HTTPS to non-private addresses.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: generative-ai}

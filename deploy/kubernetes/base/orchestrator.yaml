@@ -1,5 +1,5 @@
-# The REST interface. Orchestrator n works with replica n of each verification service, because the three tell each
-# other about an order. So scale all four together (../overlays/production).
+# The REST API. Orchestrator n uses replica n of each verification service, because those three replicas exchange
+# messages about each order. So scale all four together (../overlays/production).
 apiVersion: v1
 kind: Service
 metadata: {name: orchestrator}
@@ -48,9 +48,9 @@ spec:
               value: fraud-detection-$(POD_INDEX).fraud-detection:50051
             - name: SUGGESTIONS
               value: suggestions-$(POD_INDEX).suggestions:50053
-            # All clients may have the few addresses of a load balancer.
+            # Behind a load balancer, all clients may share a few source addresses.
             - {name: HTTP_THREADS_PER_ADDRESS, value: "256"}
-          # A process that answers is alive. It is ready if the other services are, so that it can take orders.
+          # Liveness only requires a response. Readiness also requires the services that an order needs.
           startupProbe:
             httpGet: {path: /healthz, port: rest}
             periodSeconds: 2

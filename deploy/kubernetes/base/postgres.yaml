@@ -1,4 +1,4 @@
-# PostgreSQL has books, vectors and order records. Checkout works without it.
+# PostgreSQL stores books, vectors and order records. Checkout works without it.
 apiVersion: v1
 kind: Service
 metadata: {name: postgres}

@@ -1,4 +1,4 @@
-# A process that answers is alive, and is ready only if it can serve.
+# Liveness only requires a response to the health check. Readiness requires the status SERVING.
 - op: add
   path: /spec/template/spec/containers/0/startupProbe
   value:

@@ -1,4 +1,4 @@
-# Event F, search and recommendations. Replica n works for orchestrator n (orchestrator.yaml).
+# Runs verification event F, search and recommendations. Replica n serves orchestrator n (orchestrator.yaml).
 apiVersion: v1
 kind: Service
 metadata: {name: suggestions}

@@ -1,4 +1,4 @@
-# Events A, B and C. Replica n works for orchestrator n (orchestrator.yaml).
+# Runs verification events A, B and C. Replica n serves orchestrator n (orchestrator.yaml).
 apiVersion: v1
 kind: Service
 metadata: {name: transaction-verification}

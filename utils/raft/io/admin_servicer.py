@@ -13,11 +13,11 @@ from utils.raft.io.status import MemberStatus, RaftStatus, StatusChange
 from utils.rpc.errors import InvalidArgument
 from utils.rpc.gate import check_sender
 
-# The response of WatchNode has the terms of this many entries.
+# A WatchNode response includes the terms of this many log entries.
 _LATEST_TERMS = 10
 
 
-class Operated(Protocol):
+class AdministeredNode(Protocol):
     """The part of RaftNode that operators use."""
 
     @property
@@ -37,7 +37,7 @@ class Operated(Protocol):
 
 
 class RaftAdminServicer(raft_pb2_grpc.RaftAdminServiceServicer):
-    def __init__(self, node: Operated) -> None:
+    def __init__(self, node: AdministeredNode) -> None:
         self._node = node
 
     async def Join(self, request: raft_pb2.JoinRequest, context: Any) -> raft_pb2.JoinResponse:

@@ -1,4 +1,4 @@
-"""The state machine of a node: applies committed entries, and saves snapshots."""
+"""Applies committed entries to a node's state machine, and saves snapshots."""
 
 import asyncio
 import time
@@ -24,7 +24,7 @@ _T = TypeVar("_T")
 
 
 class Applier:
-    """Snapshots are written and read in a thread, while the log continues. At most one is being saved."""
+    """Snapshots are written and read in a thread, so replication continues. Only one is saved at a time."""
 
     def __init__(
         self,
@@ -34,24 +34,24 @@ class Applier:
         schedule: SnapshotSchedule,
         tell: Callable[[Callable[[RaftCore], None]], None],
     ) -> None:
-        """`tell` is `Owner.tell`."""
+        """`tell` schedules a call to the core: see `Owner.tell`."""
         self._machine = machine
         self._proposals = proposals
         self._storage = storage
         self._schedule = schedule
         self._tell = tell
         self.last_applied = LogBase()
-        # The encoded configuration as of that entry. It is empty if the log had none by then.
+        # The encoded configuration as of `last_applied`. Empty if the log had no configuration entry up to there.
         self._configuration = b""
         # The last index that the newest durable snapshot covers.
         self.snapshot_index = 0
-        # Its result is False if there was no space.
+        # The task that is saving a snapshot. Its result is False if the disk was full.
         self.saving: asyncio.Task[bool] | None = None
         self._tasks: set[asyncio.Task[Any]] = set()
         self._thread = ThreadPoolExecutor(max_workers=1, thread_name_prefix="raft-snapshot")
 
     def restore(self, snapshot: RaftSnapshot) -> None:
-        """Replaces the state by that of `snapshot`. The snapshot of an empty log leaves the state as it is."""
+        """Restores the state machine from `snapshot`. Leaves the state unchanged if the snapshot covers no entries."""
         self.last_applied = LogBase(snapshot.last_included_index, snapshot.last_included_term)
         self._configuration = snapshot.configuration
         if self.last_applied.index:
@@ -61,7 +61,7 @@ class Applier:
             self._proposals.skipped_to(self.last_applied.index)
 
     def apply(self, entries: Sequence[LogEntry]) -> None:
-        """Applies the entries, and tells the callers that proposed them. Takes a snapshot if one is due."""
+        """Applies the entries and resolves their proposals. Takes a snapshot if one is due."""
         count("raft.entries_applied", len(entries))
         for entry in entries:
             assert entry.index == self.last_applied.index + 1, f"{entry.index} came after {self.last_applied}"
@@ -75,9 +75,9 @@ class Applier:
             self._take_snapshot()
 
     async def save_snapshot(self) -> int:
-        """Returns the last index that a durable snapshot covers. It is at least the last one applied now.
+        """Waits until a durable snapshot covers all entries applied so far, and returns its last index.
 
-        Raises ProposalRefusedError if there is no space.
+        Raises ProposalRefusedError if the disk is full.
         """
         index = self.last_applied.index
         while self.snapshot_index < index:
@@ -90,7 +90,7 @@ class Applier:
         self._start(self._read())
 
     async def stop(self) -> None:
-        """Waits for the write or read that has begun, but tells the core nothing more."""
+        """Waits for snapshot I/O in progress, but does not report its result to the core."""
         for task in self._tasks:
             task.cancel()
         if self._tasks:
@@ -132,7 +132,7 @@ class Applier:
             return await asyncio.get_running_loop().run_in_executor(self._thread, action, *arguments)
         except StorageFullError:
             raise
-        except Exception as error:  # noqa: BLE001 nobody knows what the disk holds now
+        except Exception as error:  # noqa: BLE001 the state of the disk is unknown after any error
             end_process(DISK_FAILED, "a snapshot cannot be written or read", error)
 
     def _start(self, work: Coroutine[Any, Any, _T]) -> asyncio.Task[_T]:

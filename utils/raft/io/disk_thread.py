@@ -12,10 +12,10 @@ _Call = tuple[asyncio.Future[Any], Callable[..., Any], tuple[Any, ...]]
 
 
 class DiskThread(Executor):
-    """Runs blocking calls for an event loop, one after the other.
+    """Runs blocking calls for an event loop, one at a time.
 
-    It does for `run_in_executor` what a ThreadPoolExecutor with one worker does, for a third of the CPU time, because a
-    call has one future instead of two, and no locks. Each commit waits for such a call on a follower.
+    It replaces a one-worker ThreadPoolExecutor in `run_in_executor`, and needs a third of the CPU time because a call
+    uses one future instead of two, and no locks. Every commit waits for such a call on a follower.
     """
 
     def __init__(self, name: str) -> None:
@@ -24,13 +24,13 @@ class DiskThread(Executor):
         self._thread.start()
 
     def submit(self, function: Callable[..., Any], /, *arguments: Any) -> asyncio.Future[Any]:  # type: ignore[override]
-        """Returns a future of the running event loop, which `run_in_executor` passes on as it is."""
+        """Returns an asyncio future, which `run_in_executor` returns without wrapping it."""
         future = asyncio.get_running_loop().create_future()
         self._calls.put((future, function, arguments))
         return future
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        """Returns when all calls have ended."""
+        """Blocks until all submitted calls have returned."""
         self._calls.put(None)
         self._thread.join()
 
@@ -41,12 +41,12 @@ class DiskThread(Executor):
                 end, outcome = future.set_result, function(*arguments)
             except BaseException as error:  # noqa: BLE001 the caller handles it
                 end, outcome = future.set_exception, error
-            # Nobody waits any more if the loop is closed, because the program was interrupted.
+            # The loop is already closed if the program was interrupted, and then no caller is waiting.
             with contextlib.suppress(RuntimeError):
                 future.get_loop().call_soon_threadsafe(_end, future, end, outcome)
 
 
 def _end(future: asyncio.Future[Any], end: Callable[[Any], None], outcome: Any) -> None:
-    # The caller may have given up.
+    # The caller may have cancelled the future.
     if not future.done():
         end(outcome)

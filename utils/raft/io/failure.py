@@ -1,4 +1,4 @@
-"""Ends a process that can no longer keep its promises."""
+"""Exits the process when a node can no longer guarantee durability or consistency."""
 
 import os
 from typing import NoReturn
@@ -16,10 +16,10 @@ INVARIANT_BROKEN = 70
 
 
 def end_process(status: int, what: str, error: BaseException) -> NoReturn:
-    """Logs the error and ends the process at once, without any clean-up, because its memory may be wrong.
+    """Logs the error and exits immediately. It skips all clean-up, because the in-memory state may be wrong.
 
-    After a failed sync the kernel may have dropped the pages that it could not write. A second sync would then succeed
-    although the data is lost. Only reading the files again tells what the disk holds.
+    After a failed fsync the kernel may drop the pages that it could not write, so a retry would succeed although the
+    data is lost. Only a restart, which reads the files again, finds out what is on disk.
     """
     log.critical(what, error=repr(error), exc_info=error)
     os._exit(status)

@@ -1,4 +1,4 @@
-"""The file system, as the storage uses it. The simulation has its own, which loses whatever was not synced."""
+"""The storage's interface to the file system. The simulation's implementation loses data that was not synced."""
 
 import fcntl
 import os
@@ -16,13 +16,13 @@ class File(Protocol):
         """Writes all of `data` at byte `position`, without a sync."""
 
     def truncate(self, size: int) -> None:
-        """Without a sync."""
+        """Sets the file's size, without a sync."""
 
     def sync(self) -> None:
         """Makes content and size durable. `Files.sync_directory` does the same for the name."""
 
     def sync_data(self) -> None:
-        """Like `sync`, but leaves out metadata that no reader needs, such as times."""
+        """Like `sync`, but skips metadata that reads do not need, such as timestamps (fdatasync)."""
 
     def close(self) -> None: ...
 
@@ -34,7 +34,7 @@ class Files(Protocol):
         """Creates the directory and its parents where they are missing, durably."""
 
     def lock(self, path: Path) -> File:
-        """Locks the file until it is closed or the process ends. Raises BlockingIOError if another process has it."""
+        """Locks the file until it is closed or the process exits. Raises BlockingIOError if it is already locked."""
 
     def glob(self, directory: Path, pattern: str) -> list[Path]:
         """Returns the matching files, sorted by name."""
@@ -43,7 +43,7 @@ class Files(Protocol):
         """Reads the whole file or its first bytes, from the disk and not from the page cache (on Linux)."""
 
     def create(self, path: Path) -> File:
-        """Creates the file, or empties it."""
+        """Creates the file, or truncates an existing one."""
 
     def open(self, path: Path) -> File: ...
 
@@ -52,7 +52,7 @@ class Files(Protocol):
     def remove(self, path: Path) -> None: ...
 
     def sync_directory(self, path: Path) -> None:
-        """Makes durable which files the directory has, and what they are called."""
+        """Makes the directory's entries durable: created, renamed and removed files."""
 
 
 class OsFile:
@@ -101,7 +101,7 @@ class OsFiles:
 
     def read(self, path: Path, bytes_max: int = -1) -> bytes:
         with path.open("rb") as file:
-            # After a failed sync, the page cache may show data as written that the disk does not have.
+            # After a failed fsync, the page cache may hold data that never reached the disk.
             portability.sync(file.fileno())
             portability.drop_page_cache(file.fileno())
             return file.read(bytes_max)

@@ -1,10 +1,10 @@
-"""The frames of a file. Each synced write adds one.
+"""Checksummed frames, the format of log and snapshot files. Each synced write to the log adds one frame.
 
     magic "RAFT" | length u32 | sequence u64 | CRC-32 of the payload u32 | CRC-32 of this header u32 | payload
 
 All numbers are little-endian. Sequence numbers have no gaps. A frame is written only after the one before it is synced,
-so a power cut can tear only the last frame. A broken frame with an intact one behind it was damaged later. It may hold
-promises to other nodes, so the node must not start without it.
+so a power cut can tear only the last frame. A broken frame that is followed by an intact one was corrupted later. It
+may hold a vote or acknowledged entries, so the node must not start without it.
 """
 
 import re
@@ -50,15 +50,15 @@ def encode_frame(sequence: int, payload: bytes) -> bytes:
 
 
 def encode_frame_header(sequence: int, payload: bytes) -> bytes:
-    """Returns what comes before the payload, so that a large payload need not be copied."""
+    """Returns only the frame's header, so that a large payload can be written without copying it."""
     checked = _HEADER.pack(_MAGIC, len(payload), sequence, zlib.crc32(payload), 0)[:_CHECKED_BYTES]
     return checked + zlib.crc32(checked).to_bytes(4, "little")
 
 
 def scan(path: str, data: bytes, start: int, first_sequence: int) -> Scan:
-    """Reads the frames of `data` from byte `start` on, up to the zeros.
+    """Reads frames from byte `start` of `data` up to the zero padding.
 
-    Raises LogDamagedError, which names `path`, if more than the last frame is broken.
+    Raises LogDamagedError, which names `path`, if a frame other than the last one is corrupt.
     """
     frames: list[Frame] = []
     position, sequence = start, first_sequence

@@ -1,9 +1,9 @@
-"""How a node with an empty disk joins its cluster: it asks any member until the leader has added it as a learner.
+"""Joins a cluster: a node with an empty disk calls Join until the leader has added it as a learner.
 
-Until then it ignores all messages. It may have been a voter that lost its disk, and with it its promises. The leader
-adds it only after its removal is committed, and then no majority relies on these promises. An election from before may
-still be under way. Therefore the node gives no vote while it has no configuration (core/election.py), and in the term
-of a leader that it has heard it votes for nobody else (core/follower.py).
+Until then the node ignores all messages, because it may be a former voter that lost its vote and its log. The leader
+adds such a node only after its removal is committed, when no majority depends on the lost state. An earlier election
+may still be in progress. So the node grants no vote while it has no configuration (core/election.py), and once it knows
+the leader of a term, it votes for no other node in that term (core/follower.py).
 """
 
 import asyncio

@@ -1,7 +1,7 @@
-"""One file of the log: a header, then one frame for each record, then zeros, which later frames overwrite.
+"""One log file: a header, one frame for each record, and zero padding that later frames overwrite.
 
-The zeros are written a megabyte at a time. So most writes do not change the size of the file, and fdatasync is cheaper.
-And a full disk shows before any part of a frame is written.
+The padding is preallocated a megabyte at a time. So most writes leave the file size unchanged, which makes fdatasync
+cheaper, and a full disk is detected before any part of a frame is written.
 """
 
 import contextlib
@@ -16,7 +16,7 @@ from utils.raft.errors import LogDamagedError
 from utils.raft.io.files import File, Files
 from utils.raft.io.frames import Scan, encode_frame, read_header, scan
 
-# 2: a log may begin after a base.
+# Version 2 added `FileHeader.base`, for compacted logs.
 VERSION = 2
 SPACE_BYTES = 1024 * 1024
 HEADER_BYTES_MAX = 64 * 1024
@@ -28,18 +28,18 @@ class StorageFullError(Exception):
 
 
 class FileHeader(msgspec.Struct, frozen=True):
-    """The first frame of every file. The names keep a node from reading the log of another."""
+    """The first frame of every log file. The ids prevent a node from reading another node's log."""
 
     version: int
     cluster_id: str
     node_id: str
     first_sequence: int
-    # The log begins anew with this file, after this entry. None if it continues the file before.
+    # If set, this file starts a new log after this entry. If None, it continues the previous file.
     base: LogBase | None = None
 
 
 class LogFile:
-    """All methods block. After an OSError nobody knows what the file holds, so the process must end."""
+    """All methods block. After an OSError the file's content is unknown, so the process must exit."""
 
     def __init__(self, file: File, path: Path, *, end: int, size: int, sequence: int, space_bytes: int) -> None:
         self.path = path
@@ -63,7 +63,7 @@ class LogFile:
         *,
         space_bytes: int = SPACE_BYTES,
     ) -> "LogFile":
-        """Creates a file with these records. It gets its name only once it is complete. Raises StorageFullError."""
+        """Atomically creates a file with these records, by renaming a temporary one. Raises StorageFullError."""
         temporary = path.with_suffix(".new")
         opened = files.create(temporary)
         try:
@@ -84,7 +84,7 @@ class LogFile:
     def open(
         cls, files: Files, path: Path, *, is_last: bool, space_bytes: int = SPACE_BYTES
     ) -> tuple["LogFile", FileHeader, Scan]:
-        """Reads a file. If it is the last one of the log, a torn record at its end is cut off.
+        """Opens and reads a file. If it is the log's last file, truncates a torn record at its end.
 
         Raises LogDamagedError, FormatTooNewError.
         """
@@ -100,7 +100,7 @@ class LogFile:
             if found.torn_bytes:
                 opened.truncate(found.end)
                 file._size = found.end
-            # An earlier process may have written this and died before the sync.
+            # The previous process may have crashed between its last write and the fsync.
             opened.sync()
         except BaseException:
             opened.close()

@@ -1,4 +1,4 @@
-"""A node of a replicated state machine, as its service uses it."""
+"""RaftNode: the interface through which a service replicates its state machine."""
 
 import asyncio
 import random
@@ -31,12 +31,12 @@ from utils.rpc.transport import Credentials
 
 log = get_logger()
 
-# A round applies only this many entries, so that a long log after a restart does not delay heartbeats.
+# Limits the entries applied per round, so that replaying a long log after a restart does not delay heartbeats.
 LIMITS = CoreLimits(committed_per_ready=256)
 
 
 class RaftNode:
-    """Lives in one event loop. Stop it before the server that it was added to."""
+    """Use a node from one event loop only. Stop it before the server that it was added to."""
 
     def __init__(
         self,
@@ -78,7 +78,7 @@ class RaftNode:
         raft_pb2_grpc.add_RaftAdminServiceServicer_to_server(RaftAdminServicer(self), server)  # type: ignore[arg-type]
 
     async def start(self) -> None:
-        """Reads the log and takes part. With `RaftConfig.join`, a node whose disk is empty joins its cluster first.
+        """Reads the log and starts the node. With `RaftConfig.join` and an empty disk, it first joins the cluster.
 
         Raises LogDamagedError, FormatTooNewError, and ConfigError if the log belongs to another node.
         """
@@ -91,7 +91,7 @@ class RaftNode:
         self._owner.start(stored)
 
     async def stop(self) -> None:
-        """Hands leadership over if this node leads. Proposals that are still in flight end with OutcomeUnknownError."""
+        """Transfers leadership if this node has it, and stops. Proposals in flight raise OutcomeUnknownError."""
         await self._hand_over()
         self._servicer.stop()
         if self._joining is not None:
@@ -114,7 +114,7 @@ class RaftNode:
         return await within(timeout_s, proposal.future, "the command was not committed")
 
     async def read_barrier(self, *, timeout_s: float) -> None:
-        """When it returns, the state machine on this node holds everything that was committed before the call.
+        """Waits until this node has applied everything that was committed before the call, for a linearizable read.
 
         Raises NotLeaderError, and OutcomeUnknownError after `timeout_s`.
         """
@@ -124,11 +124,10 @@ class RaftNode:
         await within(timeout_s, future, "leadership was not confirmed")
 
     async def transfer_leadership(self, to: str | None = None, *, timeout_s: float) -> None:
-        """Hands leadership to the voter `to`, or to the most caught-up one. Returns once this node no longer leads.
+        """Transfers leadership to the voter `to`, or to the most up-to-date one. Returns once this node steps down.
 
-        Until then the node is not ready and takes no proposals. Raises NotLeaderError, OutcomeUnknownError after
-        `timeout_s`, and TransferFailedError if no node can take over, or none has done so within the longest election
-        timeout.
+        Meanwhile the node is not ready and rejects proposals. Raises NotLeaderError, OutcomeUnknownError after
+        `timeout_s`, and TransferFailedError if no node can take over or none does within the maximum election timeout.
         """
         core = self._owner.leading_core()
         term, target = core.current_term, core.transfer_leadership(to)
@@ -136,16 +135,16 @@ class RaftNode:
         await within(timeout_s, self._taken_over(core, term, target), "leadership was not handed over")
 
     async def change_membership(self, change: Change, *, timeout_s: float) -> None:
-        """Returns once the change is committed. It waits for a change that is already in flight.
+        """Returns once the change is committed. If another change is in flight, waits for that one first.
 
-        Raises what `propose` raises, and MembershipRefusedError if the cluster cannot change like this.
+        Raises the same errors as `propose`, and MembershipRefusedError if the change is invalid.
         """
         await within(timeout_s, self._change(change), "the change of membership was not committed")
 
     async def take_snapshot(self, *, timeout_s: float) -> int:
-        """Returns the last index that a durable snapshot covers. It is at least the last one applied now.
+        """Waits until a durable snapshot covers all entries applied so far, and returns its last index.
 
-        Raises ProposalRefusedError if there is no space, and OutcomeUnknownError after `timeout_s`.
+        Raises ProposalRefusedError if the disk is full, and OutcomeUnknownError after `timeout_s`.
         """
         return await within(timeout_s, self._owner.applier.save_snapshot(), "the snapshot was not written")
 
@@ -178,7 +177,7 @@ class RaftNode:
 
     @property
     def status(self) -> RaftStatus:
-        """A node that does not run, or whose disk is full, neither leads nor knows a leader."""
+        """A node that is stopped, or whose disk is full, reports itself as a follower without a leader."""
         return self._owner.status
 
     def changed(self) -> Coroutine[Any, Any, None]:
@@ -197,9 +196,9 @@ class RaftNode:
         return self._owner.core.latest_terms(count) if self._owner.core is not None else []
 
     def receive(self, messages: list[RaftMessage], address: str = "") -> None:
-        """Takes messages from a peer that is reached at `address`. Never blocks.
+        """Queues messages from the peer that advertises `address`. Never blocks.
 
-        A node ignores messages before it has read its log, and while it joins.
+        The node drops messages until it has read its log, and while it is joining a cluster.
         """
         is_joining = self._joining is not None and not self._joining.done()
         if self._owner.core is None or is_joining:
@@ -216,7 +215,7 @@ class RaftNode:
         return core is not None and core.is_stranger(sender)
 
     def stream_ended(self, peer: str) -> None:
-        """A stream from `peer` has ended, for whatever reason."""
+        """Called when an incoming stream from `peer` closes. If `peer` is the leader, checks whether it has crashed."""
         address = self._addresses.of(peer)
         if peer == self.status.leader_id and address is not None:
             self._suspicion.stream_ended(peer, address)
@@ -224,7 +223,7 @@ class RaftNode:
     async def _taken_over(self, core: RaftCore, term: int, target: str) -> None:
         while self._owner.leads and core.current_term == term and core.is_handing_over:
             await self.changed()
-        # Whoever takes over begins a new term.
+        # A successful transfer always starts a new term.
         if core.current_term == term:
             raise TransferFailedError(f"{target} has not taken over in time")
 
@@ -243,16 +242,16 @@ class RaftNode:
             await proposal.future
 
     async def _hand_over(self) -> None:
-        """Spares the others an election timeout. A node that stops does not wait for them for long."""
+        """Transfers leadership before a stop, with a short timeout, so that followers need not wait for an election."""
         if not self._owner.leads or sum(member.is_voter for member in self.members) == 1:
             return
         try:
             await self.transfer_leadership(timeout_s=2 * self._config.election_timeout_ms / 1_000)
         except RaftError as error:
-            log.info("no other node took over before this one stopped", why=str(error))
+            log.info("the leadership transfer before the stop failed", why=str(error))
 
     async def _join(self) -> None:
         try:
             await join_cluster(self._config, self._credentials)
-        except Exception as error:  # noqa: BLE001 join_cluster repeats failed calls, so this is something else
+        except Exception as error:  # noqa: BLE001 join_cluster retries failed RPCs, so any error here is a bug
             end_process(INVARIANT_BROKEN, "this Raft node cannot join its cluster", error)

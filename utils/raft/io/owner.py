@@ -1,8 +1,8 @@
-"""The owner of a node's core.
+"""Drives a node's Raft core on the event loop.
 
-It works in rounds. Each round gives the core everything that has come: time, finished writes, messages and proposals.
-Then it handles one Ready, as core/ready.py says. A round never waits for the disk or for a peer, so no other task runs
-during a round. Between two rounds, others may call the core and then `wake`.
+It works in rounds. Each round feeds the core all pending input: ticks, completed writes, messages and proposals. Then
+it handles one Ready, as core/ready.py specifies. A round never waits for the disk or a peer, so no other task runs
+during it. Between rounds, other code may call the core and then `wake`.
 """
 
 import asyncio
@@ -44,14 +44,14 @@ from utils.raft.state_machine import StateMachine
 
 log = get_logger()
 
-# Election timeouts are drawn in steps of one tick. With finer steps, two nodes campaign less often at the same time.
+# Election timeouts are whole ticks. With shorter ticks, two nodes become candidates simultaneously less often.
 _TICKS_PER_HEARTBEAT = 3
-# More messages are dropped. The core of each peer sends far fewer before it waits for an answer.
+# Incoming messages beyond this limit are dropped. Flow control keeps healthy peers far below it.
 _INBOX_MAX = 4_096
 
 
 class Owner:
-    """Lives in one event loop, and has a core from `start` on."""
+    """Use it from one event loop only. `core` is None until `start`."""
 
     def __init__(
         self,
@@ -78,18 +78,18 @@ class Owner:
         self.applier = Applier(machine, self.proposals, storage, schedule, self.tell)
         self.watch = StatusWatch()
         self.core: RaftCore | None = None
-        # The callers that wait for the core to confirm a read, by the id of the read.
+        # Reads that wait for the core to confirm its leadership, by read id.
         self.reads: dict[int, asyncio.Future[None]] = {}
         self._inbox: list[RaftMessage] = []
-        self._news: list[Callable[[RaftCore], None]] = []
+        self._calls: list[Callable[[RaftCore], None]] = []
         self._ticks = 0
         self._next_round: asyncio.Handle | None = None
-        # None before the start and after the end.
+        # None unless the node is running.
         self._begin_round: Callable[[], asyncio.Handle] | None = None
         self._is_full = self._is_stopped = False
 
     def start(self, stored: StoredState) -> None:
-        """Continues from what the disk holds. Raises FormatTooNewError."""
+        """Restores the state machine and the core from `stored`, and starts the rounds. Raises FormatTooNewError."""
         try:
             self.applier.restore(stored.snapshot)
         except FormatTooNewError as error:
@@ -109,7 +109,7 @@ class Owner:
         log.info("this node has read its log", term=stored.hard_state.current_term, last_log_index=self.core.last_index)
         self._addresses.configured = self.core.configuration.members
         self._writer.start()
-        # A round works for many callers, so it does not run in the context of the one who wakes the node.
+        # A round serves many requests, so it must not inherit the context variables of the task that calls `wake`.
         loop, context = asyncio.get_running_loop(), copy_context()
         self._begin_round = partial(loop.call_soon, self._round, self.core, context=context)
         self._ticker.start()
@@ -117,7 +117,7 @@ class Owner:
         self.wake()
 
     async def stop(self) -> None:
-        """Waits for a write that has begun. Then it ends everybody who waits for this node."""
+        """Waits for the write in progress, and then fails all pending proposals and reads."""
         self._is_stopped = True
         self._ticker.stop()
         self._begin_round = None
@@ -125,20 +125,20 @@ class Owner:
             self._next_round.cancel()
         await self._writer.stop()
         await self.applier.stop()
-        self._dismiss_callers()
+        self._fail_pending()
 
     def wake(self) -> None:
-        """Begins a round soon."""
+        """Schedules a round, unless one is already scheduled."""
         if self._next_round is None and self._begin_round is not None:
             self._next_round = self._begin_round()
 
-    def tell(self, news: Callable[[RaftCore], None]) -> None:
-        """Calls `news` with the core in the next round, in call order."""
-        self._news.append(news)
+    def tell(self, call: Callable[[RaftCore], None]) -> None:
+        """Schedules `call(core)` for the next round. Calls run in the order in which they were scheduled."""
+        self._calls.append(call)
         self.wake()
 
     def receive(self, messages: list[RaftMessage]) -> None:
-        """Never blocks."""
+        """Queues messages for the next round, or drops them if the inbox is full."""
         if len(self._inbox) + len(messages) <= _INBOX_MAX:
             self._inbox += messages
             self.wake()
@@ -146,7 +146,7 @@ class Owner:
     @property
     def leads(self) -> bool:
         """False if the node does not run, or its disk is full."""
-        return self.core is not None and not self._is_absent and self.core.role is RaftRole.LEADER
+        return self.core is not None and not self._is_inactive and self.core.role is RaftRole.LEADER
 
     def leading_core(self) -> RaftCore:
         """Raises NotLeaderError if this node does not lead."""
@@ -159,17 +159,17 @@ class Owner:
         core = self.core
         if core is None:
             return RaftStatus(self._config.node_id, RaftRole.FOLLOWER, 0, None, None, 0, 0, 0, ready=False)
-        leader_id = None if self._is_absent else core.leader_id
+        leader_id = None if self._is_inactive else core.leader_id
         return RaftStatus(
             node_id=self._config.node_id,
-            role=RaftRole.FOLLOWER if self._is_absent else core.role,
+            role=RaftRole.FOLLOWER if self._is_inactive else core.role,
             term=core.current_term,
             leader_id=leader_id,
             leader_address=self._address_of(leader_id),
             commit_index=core.commit_index,
             last_applied=self.applier.last_applied.index,
             last_log_index=core.last_index,
-            ready=core.is_ready and not self._is_absent,
+            ready=core.is_ready and not self._is_inactive,
             configuration_index=core.configuration_index,
             voted_for=core.voted_for,
         )
@@ -179,12 +179,12 @@ class Owner:
         if self._is_full:
             return
         try:
-            self._tell_time(core)
+            self._tick(core)
             self._take_input(core)
             if (ready := core.ready()) is not None:
                 self._handle(ready)
             self._publish()
-            # The ticks until then count even if the process is held up. So any election timeout is longer.
+            # Planned sleep counts even if the process is paused, so it must be shorter than any election timeout.
             self._ticker.wait(min(core.quiet_ticks, self._election_ticks // 2))
             if core.has_more_committed:
                 self.wake()
@@ -194,25 +194,25 @@ class Owner:
         except Exception as error:  # noqa: BLE001 a broken invariant of the core, or a state machine that raised
             end_process(INVARIANT_BROKEN, "this Raft node cannot continue", error)
 
-    def _tell_time(self, core: RaftCore) -> None:
+    def _tick(self, core: RaftCore) -> None:
         for _ in range(self._ticker.passed()):
             core.tick()
             self._ticks += 1
             if self._ticks % self._election_ticks == 0:
-                self._look_after_members(core)
+                self._update_membership(core)
 
     def _take_input(self, core: RaftCore) -> None:
-        news, self._news = self._news, []
-        for tell in news:
-            tell(core)
+        calls, self._calls = self._calls, []
+        for call in calls:
+            call(core)
         inbox, self._inbox = self._inbox, []
         for message in inbox:
             core.step(message)
         if self.proposals.waiting:
             self.proposals.propose(core, self._address_of(core.leader_id))
 
-    def _look_after_members(self, core: RaftCore) -> None:
-        """A leader promotes learners that have caught up, and records the new addresses of members, one at a time."""
+    def _update_membership(self, core: RaftCore) -> None:
+        """On a leader, promotes a learner that has caught up or records a member's new address. One change per call."""
         if core.replication is None or not core.is_ready:
             return
         changes: list[Change] = [
@@ -220,13 +220,13 @@ class Owner:
         ]
         changes += [Move(node_id, address) for node_id, address in self._addresses.moved().items()]
         if changes:
-            # If another change is in flight, this one waits for the next time.
+            # If another change is in flight, a later call retries this one.
             with contextlib.suppress(MembershipBusyError):
                 core.change_membership(changes[0])
 
     def _handle(self, ready: Ready) -> None:
         for event in ready.events:
-            self._note(event)
+            self._on_event(event)
         self._transport.send(ready.early_messages)
         self._writer.put(ready)
         if ready.snapshot is not None:
@@ -238,7 +238,7 @@ class Owner:
         if ready.needs_snapshot:
             self.applier.bring_snapshot()
 
-    def _note(self, event: CoreEvent) -> None:
+    def _on_event(self, event: CoreEvent) -> None:
         match event:
             case RoleChanged(role, term, leader_id, why):
                 log.info("the role of this node changed", role=role.value, term=term, leader_id=leader_id, why=why)
@@ -255,12 +255,12 @@ class Owner:
             case SnapshotInstalled(index, term):
                 log.info("this node has installed a snapshot from the leader", index=index, term=term)
             case TransferGivenUp(target):
-                log.warning("the other node did not take over in time", target=target)
+                log.warning("the leadership transfer timed out", target=target)
             case PeerForgot(peer):
-                log.error("a follower has lost entries that it had acknowledged, and gets everything again", peer=peer)
+                log.error("a follower has lost entries that it had acknowledged, so the leader resends them", peer=peer)
 
     def _stop_leading(self, term: int) -> None:
-        """This node will not lead in `term`. A successor may still tell what became of its proposals."""
+        """Fails pending reads. Proposals fail after an election timeout, unless the next leader resolves them."""
         self._fail_reads()
         if self.proposals.is_any_in_log:
             longest_election_s = 2 * self._config.election_timeout_ms / 1_000
@@ -272,7 +272,7 @@ class Owner:
             if not read.done():
                 read.set_exception(self._not_leader())
 
-    def _dismiss_callers(self) -> None:
+    def _fail_pending(self) -> None:
         self.proposals.close(self._not_leader())
         self._fail_reads()
         self._publish()
@@ -283,12 +283,12 @@ class Owner:
 
     def _publish(self) -> None:
         core = self.core
-        # Callers that hand leadership over or change the membership wait for these two, as well.
+        # `transfer_leadership` and `change_membership` wait for changes of these two values.
         more = () if core is None else (core.is_handing_over, core.configuration_index <= core.commit_index)
         self.watch.publish(self.status, *more)
 
     @property
-    def _is_absent(self) -> bool:
+    def _is_inactive(self) -> bool:
         return self._is_stopped or self._is_full
 
     def _address_of(self, node_id: str | None) -> str | None:
@@ -296,15 +296,15 @@ class Owner:
 
     def _on_written(self, group: Sequence[Ready]) -> None:
         self._transport.send([message for ready in group for message in ready.messages])
-        # The last entry stands for all before it.
+        # Reporting the last entry as durable implies that all earlier entries are, too.
         if last := next((ready.entries[-1] for ready in reversed(group) if ready.entries), None):
             self.tell(lambda core: core.persisted(last.index, last.term))
 
     def _on_full(self, is_full: bool) -> None:
-        """A node without space acts like a stopped one: it says and hears nothing, and others take over."""
+        """While its disk is full, a node acts as if it were stopped, so that another node becomes the leader."""
         self._is_full = is_full
         if is_full:
-            self._dismiss_callers()
+            self._fail_pending()
         else:
             self._publish()
             self.wake()

@@ -1,4 +1,4 @@
-"""The commands that callers wait for, and how each of them ends."""
+"""Tracks proposed commands until their outcome is known."""
 
 import asyncio
 from collections import deque
@@ -17,14 +17,14 @@ _T = TypeVar("_T")
 
 
 class Proposal:
-    """`future` ends with what the state machine returned, or with a RaftError."""
+    """`future` resolves to the state machine's result, or raises a RaftError."""
 
     __slots__ = ("command", "future", "required_term", "term")
 
     def __init__(self, command: bytes, required_term: int | None) -> None:
         self.command = command
         self.required_term = required_term
-        # The term of its entry, once it has one.
+        # The term of the proposal's log entry, or 0 before it is appended.
         self.term = 0
         self.future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
 
@@ -43,7 +43,7 @@ class Proposals:
 
     def add(self, command: bytes, required_term: int | None) -> Proposal:
         """Raises ProposalRefusedError, and TypeError if `command` is not bytes."""
-        # The nodes could not read the log again if it held something else.
+        # Any other type would be written to the log, and fail to decode after a restart.
         if not isinstance(command, bytes):
             raise TypeError(f"a command must be bytes, not {type(command).__name__}")
         if len(command) > COMMAND_BYTES_MAX:
@@ -58,7 +58,7 @@ class Proposals:
         return proposal
 
     def take(self, bytes_max: int = PROPOSALS_BYTES_MAX) -> list[Proposal]:
-        """Returns the next proposals whose callers still wait: one, and as many more as `bytes_max` allows."""
+        """Dequeues proposals up to `bytes_max`, but at least one. Skips those whose callers have stopped waiting."""
         taken: list[Proposal] = []
         size = 0
         while self.waiting and (not taken or size + len(self.waiting[0].command) <= bytes_max):
@@ -71,7 +71,7 @@ class Proposals:
         return taken
 
     def propose(self, core: RaftCore, leader_address: str | None) -> None:
-        """Gives the waiting proposals to the core. They enter the log together."""
+        """Appends all waiting proposals to the core's log, as one batch."""
         batch = []
         for proposal in self.take():
             if proposal.required_term in (None, core.current_term):
@@ -83,7 +83,7 @@ class Proposals:
         try:
             indexes = core.propose([proposal.command for proposal in batch])
         except NotLeaderError as error:
-            # A leader that is about to give leadership up names nobody.
+            # During a leadership transfer the error names no leader, so it must have no address either.
             address = leader_address if error.leader_id is not None else None
             for proposal in batch:
                 self._end(proposal, error=NotLeaderError(error.leader_id, address))
@@ -92,15 +92,15 @@ class Proposals:
             self.follow(index, core.current_term, proposal)
 
     def follow(self, index: int, term: int, proposal: Proposal) -> None:
-        """The proposal is in the log now, as the entry with this index and term."""
+        """Records that the proposal was appended as the entry with this index and term."""
         proposal.term = term
-        # An older entry with this index was truncated when its leader was deposed. It may still come back.
+        # An older proposal at this index was truncated here, but another node may still have it and commit it.
         if (older := self._by_index.pop(index, None)) is not None:
             self._end(older, error=OutcomeUnknownError(_LOST))
         self._by_index[index] = proposal
 
     def committed(self, index: int, term: int, result: Any) -> None:
-        """The entry with this index and term is committed, and applying it returned `result`."""
+        """Resolves the proposal at `index`: with `result` if its term matches, otherwise with ProposalDroppedError."""
         proposal = self._by_index.pop(index, None)
         if proposal is None:
             return
@@ -111,20 +111,20 @@ class Proposals:
             self._end(proposal, error=error)
 
     def skipped_to(self, index: int) -> None:
-        """A snapshot replaced the entries up to `index`. It does not tell which entries these were."""
+        """Fails the proposals up to `index` with OutcomeUnknownError, because a snapshot has replaced their entries."""
         for skipped in [skipped for skipped in self._by_index if skipped <= index]:
-            error = OutcomeUnknownError("a snapshot took the place of the entry")
+            error = OutcomeUnknownError("a snapshot replaced the command's entry, so its outcome is unknown")
             self._end(self._by_index.pop(skipped), error=error)
 
     def give_up_before(self, term: int) -> None:
-        """Ends the proposals of earlier terms, because nobody has told what became of them."""
+        """Fails the unresolved proposals of terms before `term` with OutcomeUnknownError."""
         for index, proposal in list(self._by_index.items()):
             if proposal.term < term:
                 del self._by_index[index]
                 self._end(proposal, error=OutcomeUnknownError(_LOST))
 
     def close(self, error_of_waiting: Exception) -> None:
-        """Ends all proposals."""
+        """Fails all proposals: those not yet in the log with `error_of_waiting`, the rest with OutcomeUnknownError."""
         for proposal in self.waiting:
             self._end(proposal, error=error_of_waiting)
         self.waiting.clear()
@@ -143,7 +143,7 @@ class Proposals:
 
 
 async def within(timeout_s: float, work: Awaitable[_T], what: str) -> _T:
-    """Waits for `work`. After `timeout_s` it raises OutcomeUnknownError, which says that `what` has not happened."""
+    """Awaits `work`. After `timeout_s`, raises OutcomeUnknownError with a message that starts with `what`."""
     try:
         async with asyncio.timeout(timeout_s):
             return await work

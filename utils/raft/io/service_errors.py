@@ -1,4 +1,4 @@
-"""The errors of a node, as callers in other processes see them."""
+"""Maps Raft errors to RPC errors."""
 
 import contextlib
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""RaftService: receives the messages of peers, and tells everybody who asks which node leads."""
+"""RaftService: receives messages from peers, and reports this node's status."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -20,11 +20,11 @@ from utils.rpc.gate import certificate_of, check_sender
 
 log = get_logger()
 
-# What a node may say to another one that does not know it.
-_OF_STRANGERS = Response | PreVoteRequest
+# The message types that a node accepts from non-members.
+_ALLOWED_FROM_NON_MEMBERS = Response | PreVoteRequest
 
 
-class Receiver(Protocol):
+class MessageReceiver(Protocol):
     """The part of RaftNode that the servicer uses."""
 
     @property
@@ -35,16 +35,16 @@ class Receiver(Protocol):
 
 
 class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
-    def __init__(self, node: Receiver, *, cluster_id: str, node_id: str) -> None:
+    def __init__(self, node: MessageReceiver, *, cluster_id: str, node_id: str) -> None:
         self._node = node
         self._cluster_id = cluster_id
         self._node_id = node_id
         self._stopped = asyncio.Event()
-        # A peer that is refused comes again several times a second, with the same message.
+        # A rejected peer retries several times a second, so a repeated error is logged only once.
         self._last_refusal = ""
 
     def stop(self) -> None:
-        """Ends the streams of peers. Otherwise the server would wait for them when it stops."""
+        """Closes the incoming streams. Otherwise the server's shutdown would wait for them."""
         self._stopped.set()
 
     async def Deliver(self, request_iterator: AsyncIterator[raft_pb2.MessageBatch], context: Any) -> raft_pb2.StreamEnd:
@@ -95,19 +95,19 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
             raise PermissionDenied(trouble)
         messages = [message_from_proto(proto) for proto in batch.messages]
         if batch.cluster_id != self._cluster_id:
-            raise ValueError(f"a message for cluster {batch.cluster_id!r} came to {self._cluster_id!r}")
+            raise ValueError(f"a message for cluster {batch.cluster_id!r} was sent to {self._cluster_id!r}")
         for message in messages:
             if peer is not None:
                 check_sender(peer.identity, message.sender)
             if message.recipient != self._node_id:
-                raise ValueError(f"a message for {message.recipient!r} came to {self._node_id!r}")
+                raise ValueError(f"a message for {message.recipient!r} was sent to {self._node_id!r}")
             if message.sender == self._node_id or not is_node_id(message.sender):
-                raise ValueError(f"{message.sender!r} is no peer of {self._node_id!r}")
-            if not isinstance(message.body, _OF_STRANGERS) and self._node.is_stranger(message.sender):
-                raise ValueError(f"{message.sender!r} is no member of {self._cluster_id!r}")
+                raise ValueError(f"{message.sender!r} is not a peer of {self._node_id!r}")
+            if not isinstance(message.body, _ALLOWED_FROM_NON_MEMBERS) and self._node.is_stranger(message.sender):
+                raise ValueError(f"{message.sender!r} is not a member of {self._cluster_id!r}")
             check_message(message)
         if batch.sender_address and not is_address(batch.sender_address):
-            raise ValueError(f"{batch.sender_address!r} is no address")
+            raise ValueError(f"{batch.sender_address!r} is not a host:port address")
         return messages
 
 

@@ -14,7 +14,7 @@ VERSION = 1
 
 
 class SnapshotHeader(msgspec.Struct, frozen=True):
-    """The names keep a node from reading the snapshot of another."""
+    """The ids prevent a node from reading another node's snapshot."""
 
     version: int
     cluster_id: str
@@ -25,7 +25,7 @@ class SnapshotHeader(msgspec.Struct, frozen=True):
 
 
 def write_snapshot(files: Files, path: Path, snapshot: RaftSnapshot, *, cluster_id: str, node_id: str) -> None:
-    """Durable when it returns. If it raises StorageFullError or OSError, there is no such file."""
+    """Writes the file atomically and durably. Raises StorageFullError and OSError."""
     header = SnapshotHeader(
         version=VERSION,
         cluster_id=cluster_id,

@@ -1,17 +1,16 @@
-"""When a node takes a snapshot of its state machine, and how much of the log stays then."""
+"""Decides when a node takes a snapshot, and how much of the log it keeps afterwards."""
 
 from collections import deque
 
-# This part of what makes a snapshot due stays in the log, so that a follower that lags a little needs no snapshot.
-_KEPT_PART = 10
+# Compaction keeps a tenth of the snapshot threshold in the log, so a follower that lags slightly needs no snapshot.
+_KEPT_DIVISOR = 10
 
 
 class SnapshotSchedule:
-    """A snapshot is due after so many entries, or so many bytes of commands, since the last one.
+    """A snapshot is due after `entries` entries or `log_bytes` bytes of commands since the last one.
 
-    `StateMachine.snapshot` holds up the event loop for a few milliseconds per megabyte. The next snapshot therefore
-    waits until the log has also grown by as many bytes as the last one had, which keeps the pauses in proportion to the
-    work.
+    `StateMachine.snapshot` blocks the event loop for a few milliseconds per megabyte. So the log must also have grown
+    by the size of the last snapshot, which keeps the pauses proportional to the work done.
     """
 
     def __init__(self, *, entries: int, log_bytes: int) -> None:
@@ -20,8 +19,8 @@ class SnapshotSchedule:
         self._entries = 0
         self._log_bytes = 0
         self._snapshot_bytes = 0
-        # Of the newest applied entries.
-        self._sizes: deque[int] = deque(maxlen=entries // _KEPT_PART)
+        # The sizes in bytes of the most recently applied entries.
+        self._sizes: deque[int] = deque(maxlen=entries // _KEPT_DIVISOR)
 
     @property
     def is_due(self) -> bool:
@@ -30,11 +29,11 @@ class SnapshotSchedule:
 
     @property
     def kept_entries(self) -> int:
-        """How many of the applied entries stay in the log beside a snapshot."""
+        """The number of applied entries that stay in the log after compaction."""
         kept_bytes = 0
         for count, size in enumerate(reversed(self._sizes)):
             kept_bytes += size
-            if kept_bytes > self._log_bytes_max // _KEPT_PART:
+            if kept_bytes > self._log_bytes_max // _KEPT_DIVISOR:
                 return count
         return len(self._sizes)
 

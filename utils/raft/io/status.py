@@ -1,4 +1,4 @@
-"""What a node says about itself, and to those who wait for a change."""
+"""A node's status, and notifications when it changes."""
 
 import asyncio
 import time
@@ -17,7 +17,7 @@ CHANGES_KEPT = 64
 
 
 class RaftStatus(msgspec.Struct, frozen=True):
-    """`ready`: the node leads, has applied an entry of its own term, and is not about to give leadership up."""
+    """`ready` means that the node is the leader, has applied an entry of its term, and is not stepping down."""
 
     node_id: str
     role: RaftRole
@@ -28,21 +28,21 @@ class RaftStatus(msgspec.Struct, frozen=True):
     last_applied: int
     last_log_index: int
     ready: bool
-    # The index of the entry that brought the newest configuration, or 0 for the founders' configuration.
+    # The log index of the newest configuration, or 0 for the initial one.
     configuration_index: int = 0
-    # Who got the vote of this node in this term.
+    # The candidate that this node voted for in the current term.
     voted_for: str | None = None
 
 
 class MemberStatus(msgspec.Struct, frozen=True):
-    """Only a leader knows the values that may be None."""
+    """`match_index` and `is_active` are None unless this node is the leader."""
 
     node_id: str
     address: str
     is_voter: bool
     # The member's disk is known to hold the leader's log up to this index.
     match_index: int | None = None
-    # The member has answered lately.
+    # The member has responded to the leader recently.
     is_active: bool | None = None
 
 
@@ -55,9 +55,9 @@ class StatusChange(msgspec.Struct, frozen=True):
 
 
 class StatusWatch:
-    """Wakes those who wait for a change of a node's status, and remembers the last changes.
+    """Wakes the tasks that wait for a status change, and keeps the latest changes.
 
-    The progress of the log is no change.
+    Appending, committing or applying entries does not count as a change.
     """
 
     def __init__(self) -> None:
@@ -71,12 +71,12 @@ class StatusWatch:
         return _wait(self._change)
 
     def changes_after(self, number: int) -> list[StatusChange]:
-        """Returns the remembered changes with higher numbers. Returns all if this node has not come to `number` yet."""
+        """Returns the kept changes after `number`, or all of them if `number` is too high, as after a restart."""
         newest = self._changes[-1].number if self._changes else 0
         return [change for change in self._changes if change.number > number or number > newest]
 
     def publish(self, status: RaftStatus, *more: object) -> None:
-        """A change of `more` counts, too."""
+        """Wakes the waiting tasks if the status or any value in `more` has changed."""
         now = (
             status.role,
             status.term,

@@ -1,10 +1,10 @@
-"""The disk of a node: its term, its vote, its log and its newest snapshot.
+"""A node's persistent state: its term, its vote, its log and its newest snapshot.
 
-The log is a sequence of records in files (log_file.py). One synced write adds one record, which holds the hard state
-and some entries. An entry replaces everything from its index on, so no record is ever changed. When the log is
-compacted, it begins anew in another file, whose header says after which entry. Then the older files are removed.
+The log is a sequence of records in files (log_file.py). Each synced write appends one record, which holds the hard
+state and some entries. An entry overrides all earlier entries from its index on, so records are never modified.
+Compaction starts a new file, whose header names the last discarded entry, and then removes the older files.
 
-The snapshot lies beside the log (snapshot_file.py). It is durable before the entries that it covers are removed.
+The snapshot is a separate file (snapshot_file.py). It is durable before the entries that it covers are removed.
 """
 
 import threading
@@ -27,7 +27,7 @@ from utils.raft.io.snapshot_file import SnapshotHeader, read_snapshot, write_sna
 
 log = get_logger()
 
-# The log continues in another file when the current one has this size.
+# A new log file is started when the current one reaches this size.
 FILE_BYTES_MAX = 64 * 1024 * 1024
 
 
@@ -42,15 +42,15 @@ class StoredState:
 
     @property
     def is_empty(self) -> bool:
-        """The node has never taken part in anything, or has lost its disk."""
+        """True if the node is new or has lost its disk."""
         return (self.hard_state, self.snapshot, self.entries) == (HardState(), RaftSnapshot(), ())
 
 
 class Storage(Protocol):
-    """All methods block. Another thread may call those for snapshots at the same time.
+    """All methods block. A second thread may call the snapshot methods concurrently.
 
-    After StorageFullError nothing was written, and the caller may try again. After any other OSError nobody knows what
-    the disk holds, so the process must end.
+    After StorageFullError nothing was written, and the caller may retry. After an OSError the state of the disk is
+    unknown, so the process must exit.
     """
 
     def open(self) -> StoredState:
@@ -60,13 +60,13 @@ class Storage(Protocol):
         """
 
     def append(self, hard_state: HardState | None, entries: Sequence[LogEntry]) -> None:
-        """Durable when it returns."""
+        """Appends one record, which is durable when this returns."""
 
     def begin_log(self, base: LogBase, hard_state: HardState | None, entries: Sequence[LogEntry]) -> None:
         """Replaces the log by `entries` after `base`, which a durable snapshot must cover. Durable when it returns."""
 
     def save_snapshot(self, snapshot: RaftSnapshot) -> None:
-        """Durable when it returns. Does nothing if there is a newer snapshot."""
+        """Saves the snapshot durably, unless a newer one exists."""
 
     def read_snapshot(self) -> RaftSnapshot:
         """Returns the newest snapshot."""
@@ -105,7 +105,7 @@ class FileStorage:
         self._hard_state = HardState()
         self._file: LogFile | None = None
         self._snapshot_index = 0
-        # One thread saves the snapshots that the leader sends, and another one those of this node.
+        # Two threads save snapshots: one those from the leader, the other this node's own.
         self._snapshot_lock = threading.Lock()
         self._lock: File | None = None
 
@@ -170,12 +170,12 @@ class FileStorage:
             self._lock = None
 
     def _read(self) -> StoredState:
-        # An earlier process may have died after it renamed a file. Once that is read, a power cut must not undo it.
+        # The previous process may have crashed after a rename. Make the rename durable before relying on it.
         self._files.sync_directory(self._directory)
         self._unlink(self._files.glob(self._directory, "*.new"))
         snapshot = self.read_snapshot()
         self._snapshot_index = snapshot.last_included_index
-        # An earlier process may have died before it removed these.
+        # The previous process may have crashed before it removed the older snapshots.
         self._unlink(self._snapshot_paths()[:-1])
         base, entries = self._read_log()
         if base.index > self._snapshot_index:
@@ -201,7 +201,10 @@ class FileStorage:
                     raise LogDamagedError(str(path), 0, why)
             if found.torn_bytes:
                 log.warning(
-                    "the last record was torn, and is cut off", path=str(path), offset=found.end, bytes=found.torn_bytes
+                    "the last record was torn, and was truncated",
+                    path=str(path),
+                    offset=found.end,
+                    bytes=found.torn_bytes,
                 )
             for frame in found.frames:
                 self._replay(path, frame.end, frame.payload, base, entries)
@@ -255,7 +258,7 @@ class FileStorage:
         return self._files.glob(self._directory, "snapshot-*.raft")
 
     def _unlink(self, paths: Iterable[Path]) -> None:
-        """Oldest first. This is not synced: files that a power cut brings back are removed at the next start."""
+        """Removes the files without a sync. If a power cut undoes that, the next start removes them again."""
         for path in paths:
             self._files.remove(path)
 

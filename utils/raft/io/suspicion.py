@@ -1,26 +1,26 @@
-"""Finds out whether a leader has died, so that its followers need not wait for an election timeout.
+"""Detects a crashed leader early, so that its followers need not wait for an election timeout.
 
-The kernel closes the sockets of a dead process one after the other. A follower first sees that the stream of the leader
-ends. It then tries to connect, and the connection is refused, or accepted and closed without a greeting. This is only a
-hint. A leader that is stopped or cut off refuses no connection, so only the election timeout finds it. And a wrong hint
-does no harm, because nodes that hear the leader refuse pre-votes (dissertation, section 9.6).
+When a process dies, the kernel closes its sockets one by one. A follower sees the leader's stream close and then probes
+the leader's port: the connection is refused, or is accepted and closed without any data. This is only a hint. A paused
+or partitioned leader refuses no connections, so only the election timeout detects it. A wrong hint is harmless, because
+nodes in contact with the leader reject pre-votes (dissertation, section 9.6).
 """
 
 import asyncio
 from collections.abc import Callable
 
-# A live server sends a greeting at once or, with TLS, waits for one. On a busy machine a refusal may come late.
-_ANSWER_S_MAX = 5.0
+# A live server sends data immediately or, with TLS, waits for the client. On a busy machine a refusal may be slow.
+_PROBE_TIMEOUT_S = 5.0
 
 
 class Suspicion:
     def __init__(self, suspect: Callable[[str], None]) -> None:
-        """Calls `suspect(peer)` if the stream of `peer` has ended and nobody serves at its address."""
+        """Calls `suspect(peer)` if the stream from `peer` has closed and no server is running at its address."""
         self._suspect = suspect
         self._checks: set[asyncio.Task[None]] = set()
 
     def stream_ended(self, peer: str, address: str) -> None:
-        """Never blocks."""
+        """Starts a probe of `address` in the background."""
         check = asyncio.create_task(self._check(peer, address))
         self._checks.add(check)
         check.add_done_callback(self._checks.discard)
@@ -33,7 +33,7 @@ class Suspicion:
     async def _check(self, peer: str, address: str) -> None:
         host, _, port = address.rpartition(":")
         try:
-            async with asyncio.timeout(_ANSWER_S_MAX):
+            async with asyncio.timeout(_PROBE_TIMEOUT_S):
                 reader, writer = await asyncio.open_connection(host.strip("[]"), int(port))
                 try:
                     is_served = bool(await reader.read(1))
@@ -42,7 +42,7 @@ class Suspicion:
         except ConnectionError:
             is_served = False
         except OSError:
-            # There is no route, no such name or no answer in time. This says nothing about the process.
+            # A routing error, DNS error or timeout does not show that the process has died.
             return
         if not is_served:
             self._suspect(peer)

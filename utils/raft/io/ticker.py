@@ -1,13 +1,13 @@
-"""The clock of a node."""
+"""Converts elapsed time into the core's ticks."""
 
 import asyncio
 from collections.abc import Callable
 
 
 class Ticker:
-    """Counts time in ticks, and calls `wake` when it is time to ask for them.
+    """Counts time in ticks, and calls `wake` when the node has something to do.
 
-    The node asks `passed` at the beginning of its work, and at the end says with `wait` how long it needs no call.
+    The node calls `passed` at the start of each round, and `wait` at the end to set the next wake-up.
     """
 
     def __init__(self, interval_s: float, wake: Callable[[], None]) -> None:
@@ -29,20 +29,20 @@ class Ticker:
             self._timer.cancel()
 
     def passed(self) -> int:
-        """Returns how many ticks have passed since the last call.
+        """Returns the number of ticks since the last call.
 
-        If the process was held up, the time after the planned call of `wake` does not count. Otherwise the node would
-        start an election before it reads what its leader has sent meanwhile.
+        If the process was paused, time after the planned wake-up does not count. Otherwise the node would start an
+        election before it reads the heartbeats that arrived during the pause.
         """
         now = asyncio.get_running_loop().time()
         # A timer may fire a little early.
         ticks = round((min(now, self._due_at) - self._counted_until) / self._interval_s)
-        was_held_up = now > self._due_at + self._interval_s
-        self._counted_until = now if was_held_up else self._counted_until + ticks * self._interval_s
+        was_paused = now > self._due_at + self._interval_s
+        self._counted_until = now if was_paused else self._counted_until + ticks * self._interval_s
         return ticks
 
     def wait(self, ticks: int) -> None:
-        """Puts off the next `wake` until so many ticks after the last one that was counted."""
+        """Schedules the next `wake` for `ticks` ticks after the last counted tick."""
         self._due_at = self._counted_until + ticks * self._interval_s
         if self._timer is None or self._fires_at > self._due_at:
             self._set_timer()
@@ -56,7 +56,7 @@ class Ticker:
 
     def _fire(self) -> None:
         self._timer = None
-        # It is cheaper to let the timer fire for nothing now and then than to set it anew each time.
+        # `wait` postpones the deadline without resetting the timer, because an occasional early firing is cheaper.
         if asyncio.get_running_loop().time() + self._interval_s / 2 < self._due_at:
             self._set_timer()
         else:

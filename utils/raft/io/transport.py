@@ -1,7 +1,6 @@
 """Sends Raft messages in batches, on one gRPC stream to each peer.
 
-Raft copes with lost, late and repeated messages. So nothing here waits for a peer, and messages that do not fit are
-dropped.
+Raft tolerates lost, delayed and duplicated messages. So sending never blocks, and a full queue drops messages.
 """
 
 import asyncio
@@ -20,16 +19,16 @@ from utils.rpc.transport import Credentials, backoff_s, open_channel, own_creden
 
 log = get_logger()
 
-# How many messages may wait for a peer that is away. The core limits what an active peer leaves unacknowledged.
+# The queue limit for an unavailable peer. For a responsive peer, the core's flow control limits the queue.
 MESSAGES_WAITING_MAX = 128
-# A peer that is stopped or cut off accepts writes for a long time. After this much silence it gets a new connection.
+# Writes to a paused or partitioned peer succeed for a long time. So reconnect after this long without a response.
 _SILENCE_S_MAX = 1.5
-# For the members, and for nodes that have asked something and are not members, or not yet.
+# The maximum number of outgoing streams. It leaves room for responses to nodes that are not members.
 LINKS_MAX = 64
 
 
 class Transport(Protocol):
-    """Carries messages to peers. Some may get lost."""
+    """Delivers messages to peers, on a best-effort basis."""
 
     def start(self, addresses: Addresses) -> None: ...
 
@@ -37,16 +36,16 @@ class Transport(Protocol):
         """Never blocks. Drops messages to this node itself, and to nodes without a known address."""
 
     def heard(self, peer: str) -> None:
-        """A message from `peer` has arrived."""
+        """Records that a message from `peer` has arrived, which shows that the peer is responsive."""
 
     def keep(self, peers: Collection[str]) -> None:
-        """Closes the connections to all other nodes. The next message to one of them opens another."""
+        """Closes the connections to all nodes except `peers`. A later message to such a node reconnects."""
 
     async def close(self) -> None: ...
 
 
 class GrpcTransport:
-    """Opens a link to each peer with the first message to it."""
+    """Connects to each peer when the first message is sent to it."""
 
     def __init__(self, *, cluster_id: str, node_id: str, credentials: Credentials | None = None) -> None:
         self._cluster_id = cluster_id
@@ -94,7 +93,7 @@ class _PeerLink:
         self._outbox: Outbox[RaftMessage] = Outbox()
         self._unanswered_since: float | None = None
         self._written_at = 0.0
-        # How many streams have failed since the peer last answered. A peer that refuses a message takes it first.
+        # Streams that failed since the peer last responded. A write proves nothing: the peer may still reject it.
         self._failures = 0
         self._has_written = False
         self._streaming = asyncio.create_task(self._stream())
@@ -116,7 +115,7 @@ class _PeerLink:
     async def _stream(self) -> None:
         task = asyncio.current_task()
         attempts = 0
-        # An error at the same moment can replace a CancelledError, so the loop checks for the cancellation, too.
+        # A simultaneous gRPC error can mask a CancelledError, so the loop also checks for cancellation.
         while task is not None and not task.cancelling():
             await self._outbox.filled()
             candidates = self._addresses.candidates(self._peer)
@@ -129,13 +128,13 @@ class _PeerLink:
             try:
                 while version is self._credentials.version:
                     if stream.done():
-                        # A write would lose the queued messages, such as the first vote for a peer that has restarted.
+                        # A write would lose the queued messages, such as a vote request to a restarted peer.
                         raise ConnectionError(await stream.details() or "the peer closed the stream")
                     await self._write(stream, await self._outbox.take())
                     self._has_written = True
-                    # Two followers may have nothing to say to each other for longer than a certificate is valid.
+                    # Wait before checking the credentials: a link between followers can idle until they expire.
                     await self._outbox.filled()
-            except Exception as error:  # noqa: BLE001 gRPC raises many kinds, and all of them need a new stream
+            except Exception as error:  # noqa: BLE001 gRPC raises many error types, and each needs a new stream
                 attempts, self._failures, self._has_written = attempts + 1, self._failures + 1, False
                 if self._failures == 1:
                     why = self._credentials.trouble() or _why(error)

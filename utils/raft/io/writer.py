@@ -1,7 +1,7 @@
-"""Group commit: while the disk syncs one write, new Readies gather, and the next write takes them all.
+"""Group commit: Readies queue up during one write and its fsync, and the next write takes them all.
 
-The sync runs in a thread. On the event loop it would be cheaper for an idle disk, because the hand-over to a thread
-costs as much as a sync (0.3 ms). But three nodes on one disk wait up to 16 ms for each other, and heartbeats must not.
+The fsync runs in a thread. On an idle disk it would be cheaper on the event loop, because switching threads costs as
+much as the fsync (0.3 ms). But when three nodes share a disk an fsync takes up to 16 ms, which would delay heartbeats.
 """
 
 import asyncio
@@ -26,7 +26,7 @@ class LogWriter:
     def __init__(
         self, storage: Storage, written: Callable[[Sequence[Ready]], None], full: Callable[[bool], None]
     ) -> None:
-        """Calls `written(group)` with the Readies of each write in order, once the disk holds them and all before them.
+        """Calls `written(group)` with the Readies of each write, in order, once they are durable.
 
         Calls `full(True)` when the disk is full, and `full(False)` when it has space again.
         """
@@ -40,7 +40,7 @@ class LogWriter:
 
     @property
     def is_idle(self) -> bool:
-        """Everything is durable."""
+        """True if no write is queued or in progress."""
         return not self._writing and not len(self._outbox)
 
     def start(self) -> None:
@@ -54,7 +54,7 @@ class LogWriter:
             self._written((ready,))
 
     async def stop(self) -> None:
-        """Waits for a write that has begun. Later Readies are not written."""
+        """Waits for the write in progress, and discards the queued Readies."""
         if self._task is not None:
             self._task.cancel()
             await asyncio.wait((self._task,))
@@ -69,11 +69,11 @@ class LogWriter:
                     await self._write(group)
                     self._written(group)
                 self._writing = False
-        except Exception as error:  # noqa: BLE001 _do handles all errors of the disk, so this is something else
-            end_process(INVARIANT_BROKEN, "the writer of the log cannot continue", error)
+        except Exception as error:  # noqa: BLE001 _do handles all disk errors, so any error here is a bug
+            end_process(INVARIANT_BROKEN, "the log writer cannot continue", error)
 
     async def _write(self, group: Sequence[Ready]) -> None:
-        """Writes a group at once. Only its first Ready may have a snapshot or a compaction."""
+        """Writes a group's entries as one record. Only its first Ready may have a snapshot or a compaction."""
         first = group[0]
         hard_state = next((ready.hard_state for ready in reversed(group) if ready.hard_state), None)
         entries = [entry for ready in group for entry in ready.entries]
@@ -95,10 +95,10 @@ class LogWriter:
             except StorageFullError as error:
                 if not is_full:
                     is_full = True
-                    log.warning("the disk is full, and this node takes no part until there is space", why=str(error))
+                    log.warning("the disk is full, and this node is unavailable until there is space", why=str(error))
                     self._full(True)
                 await asyncio.sleep(_FULL_RETRY_S)
-            except Exception as error:  # noqa: BLE001 nobody knows what the disk holds now
+            except Exception as error:  # noqa: BLE001 the state of the disk is unknown after any error
                 end_process(DISK_FAILED, "the log cannot be written", error)
             else:
                 if is_full:
