@@ -103,7 +103,7 @@ def _objects(build: _Build) -> list[Object]:
 
 
 def _apply(target: Object, op: str, path: str, value: Any) -> None:
-    """RFC 6902, as far as it is used."""
+    """Applies one JSON Patch operation (RFC 6902). Supports only the operations that the manifests use."""
     *parents, last = path.strip("/").split("/")
     place: Any = target
     for name in parents:

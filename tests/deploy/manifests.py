@@ -48,7 +48,7 @@ class Pod:
         return {port["name"]: port["containerPort"] for port in self.container["ports"]}
 
     def selected_by(self, selector: Mapping[str, object]) -> bool:
-        """A label selector; the empty one selects everything."""
+        """Returns whether the label selector matches this pod. An empty selector matches every pod."""
         assert selector.keys() <= {"matchLabels", "matchExpressions"}
         expressions: list[Object] = selector.get("matchExpressions", [])
         labels: Mapping[str, str] = selector.get("matchLabels", {})

@@ -34,16 +34,16 @@ SERVED = {
     "bookstore.v1.BullyService": ("order_executor",),
     "bookstore.v1.DecisionLogService": ("db_node",),
 }
-# Every process offers these, but nobody connects only for them. Operators come through the API server.
+# Every process serves these, but they need no connections of their own. Operators connect via the API server.
 _GENERAL = {
     "bookstore.v1.MultiplexService",
     "bookstore.v1.IntrospectionService",
     "grpc.health.v1.Health",
     "grpc.reflection.v1alpha.ServerReflection",
 }
-# They have no pod: the lab in containers is for compose.
+# These callers have no pod. The lab's container exists only in compose.
 _ELSEWHERE = {permissions.OPERATOR, permissions.LAB}
-# Not gRPC.
+# Connections that do not use gRPC, and so are not in the table of callers.
 _TO_POSTGRES = {("order-queue", "postgres"), ("suggestions", "postgres")}
 
 
@@ -65,7 +65,7 @@ def allowed_by_the_table() -> set[tuple[str, str]]:
 
 
 def allowed_by_policies(directory: Path) -> set[tuple[str, str]]:
-    """Returns the (caller, callee) pairs that both ends allow, and asserts that each rule opens exactly the callee's ports."""
+    """Returns the allowed (caller, callee) pairs. Asserts that each rule opens exactly the callee's ports."""
     sends, takes = set(), set()
     everybody = pods(directory)
     for policy in of_kind(directory, "NetworkPolicy").values():

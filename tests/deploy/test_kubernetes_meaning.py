@@ -1,4 +1,4 @@
-"""The manifests agree with the code and docker-compose.yaml, and every name in them leads somewhere."""
+"""The manifests agree with the code and docker-compose.yaml, and every name in them resolves."""
 
 import dataclasses
 import importlib.util
@@ -79,7 +79,7 @@ def compose_environment(process: Process, pod: Pod) -> dict[str, str]:
     }
     for other in PROCESSES.values():
         hosts = hosts_of(other)
-        # After the name that all replicas share comes that of each.
+        # The first host is the name that all replicas share. The name of each replica follows.
         host = (
             hosts[pod.index + 1]
             if other.module in VERIFICATION_SERVICES and process.module == "orchestrator"
@@ -107,7 +107,7 @@ def test_each_process_has_the_same_settings_as_in_compose(directory: Path) -> No
         there = configuration(process, pod.environment)
         here = configuration(process, compose_environment(process, pod))
         different = {name for name in here if there[name] != here[name]}
-        # An overlay says where the page is.
+        # An overlay sets the storefront's URL, so its CORS origins differ.
         assert different - differences(process) <= ({"cors_origins"} if directory != BASE else set()), pod.host
 
 
@@ -132,11 +132,11 @@ def _bytes(quantity: str) -> int:
     return int(quantity.removesuffix("Mi")) * 1024**2
 
 
-# Names.
+# Host names and selectors.
 
 
 def reachable(directory: Path) -> set[str]:
-    """Returns host:port of every Service, and of every pod that has a name from a headless one."""
+    """Returns the host:port of every Service, and of every pod that a headless Service gives a DNS name."""
     found = set()
     for name, service in of_kind(directory, "Service").items():
         selected = [pod for pod in pods(directory) if pod.selected_by({"matchLabels": service["spec"]["selector"]})]
@@ -294,7 +294,7 @@ def test_secrets_are_kept_when_they_are_made_again(made: tuple[SecretFiles, Any]
 
 @everywhere
 def test_every_pod_is_restricted(directory: Path) -> None:
-    """As the restricted Pod Security Standard and docker-compose.yaml demand."""
+    """Checks the restricted Pod Security Standard, and the same restrictions as in docker-compose.yaml."""
     for pod in pods(directory):
         context = pod.spec["securityContext"]
         assert context["runAsNonRoot"] is True

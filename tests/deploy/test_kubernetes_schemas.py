@@ -12,7 +12,7 @@ import yaml
 from tests.deploy.kustomization import Object
 from tests.deploy.manifests import BASE, OVERLAYS, objects
 
-# The oldest version that has all we use (StatefulSets that count from 1), and the newest with a schema.
+# The oldest version with every feature we use (StatefulSet start ordinals), and the newest with a schema.
 VERSIONS = ("1.31", kubernetes_validate.latest_version())
 _HASH = re.compile(r"-[bcdfghkmt2456789]{10}$")
 

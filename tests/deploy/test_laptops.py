@@ -1,4 +1,4 @@
-"""What a clone needs to work on Windows and macOS, as far as Linux can show it."""
+"""Checks, on any system, that a clone of the repository can work on Windows and macOS."""
 
 import subprocess
 import sys

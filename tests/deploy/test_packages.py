@@ -1,4 +1,4 @@
-"""Every installed package has a hash in the repository, and is in the list of packages, which can be audited."""
+"""Every installed package is pinned by hash and listed in the SBOM, which `make audit` checks."""
 
 import json
 import re
@@ -66,39 +66,39 @@ def test_the_list_of_packages_has_what_images_contain_with_hashes() -> None:
 
 
 def of_kind(listed: dict[str, Any], kind: str) -> dict[str, set[str]]:
-    """Returns the names of packages with the images that contain them, if the list says so."""
+    """Maps the SBOM's packages of this kind to the images that contain them, where the SBOM names any."""
     found: dict[str, set[str]] = {}
     for each in listed["components"]:
         if each["purl"].startswith(f"pkg:{kind}/"):
-            found.setdefault(each["name"], set()).update(said["value"] for said in each.get("properties", ()))
+            found.setdefault(each["name"], set()).update(prop["value"] for prop in each.get("properties", ()))
     return found
 
 
 @pytest.fixture
 def vulnerable() -> Iterator[str]:
-    """The URL of what answers like osv.dev: one of the packages has a vulnerability."""
+    """Yields the URL of a fake osv.dev that reports a vulnerability in one package."""
 
-    class Answers(BaseHTTPRequestHandler):
+    class OsvHandler(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
             asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])))["queries"]
             known = [{"id": "TEST-1", "modified": "2026-01-01T00:00:00Z"}]
-            self._answer({"results": [{"vulns": known} if number == 0 else {} for number in range(len(asked))]})
+            self._respond({"results": [{"vulns": known} if number == 0 else {} for number in range(len(asked))]})
 
         def do_GET(self) -> None:
-            self._answer({"id": "TEST-1", "modified": "2026-01-01T00:00:00Z", "summary": "a test", "affected": []})
+            self._respond({"id": "TEST-1", "modified": "2026-01-01T00:00:00Z", "summary": "a test", "affected": []})
 
         def log_message(self, *_: object) -> None:
             pass
 
-        def _answer(self, answer: object) -> None:
-            body = json.dumps(answer).encode()
+        def _respond(self, payload: object) -> None:
+            body = json.dumps(payload).encode()
             self.send_response(200)
             self.send_header("Content-Type", "application/json")
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()
             self.wfile.write(body)
 
-    with ThreadingHTTPServer(("127.0.0.1", 0), Answers) as server:
+    with ThreadingHTTPServer(("127.0.0.1", 0), OsvHandler) as server:
         thread = threading.Thread(target=server.serve_forever)
         thread.start()
         yield f"http://127.0.0.1:{server.server_port}/"
@@ -112,8 +112,8 @@ def test_a_known_vulnerability_is_an_error(vulnerable: str) -> None:
     assert "TEST-1" in audit.stdout
 
 
-def test_where_nobody_can_be_asked_that_is_said() -> None:
-    # Port 9 is nobody's.
+def test_the_audit_reports_an_unreachable_vulnerability_database() -> None:
+    # No server listens on port 9.
     audit = make("audit", "OSV_URL=http://127.0.0.1:9/")
     assert audit.returncode == 0
     assert "Nothing is known about vulnerabilities" in audit.stdout

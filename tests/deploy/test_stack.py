@@ -113,7 +113,7 @@ def test_a_secret_with_new_content_gets_a_new_name(files: SecretFiles, described
 
 
 def test_health_checks_do_not_wait_for_a_leader(described: Described) -> None:
-    """Swarm gives no name to an unhealthy task, and without names nodes could not elect a leader."""
+    """Swarm gives an unhealthy task no DNS name, and without DNS names the nodes could not elect a leader."""
     for name, service in described["services"].items():
         test = " ".join(service["healthcheck"]["test"])
         assert "readyz" not in test, name

@@ -86,7 +86,7 @@ class Swarm:
         docker("swarm", "leave", "--force")
         if volumes := docker("volume", "ls", "--quiet", *of_stack).split():
             docker("volume", "rm", *volumes)
-        # `swarm init` has created this, too.
+        # `swarm init` created this network, so remove it, too.
         subprocess.run(["docker", "network", "rm", "docker_gwbridge"], capture_output=True, check=False)
 
     def container(self, service: str) -> str:
@@ -105,8 +105,8 @@ class Swarm:
             f"{self.orchestrator_url}/checkout", json=order_body((title, 1)), timeout=60, trust_env=False
         )
         assert response.status_code == 200, response.text
-        answer: dict[str, Any] = response.json()
-        return answer
+        body: dict[str, Any] = response.json()
+        return body
 
     def stock(self, title: str) -> int:
         url = f"{self.orchestrator_url}/api/database/stock/{title}"
@@ -149,7 +149,7 @@ def test_an_order_is_approved(swarm: Swarm) -> None:
 
 
 @pytest.mark.parametrize("swarm", ["etcd"], indirect=True)
-def test_etcd_answers_nobody_without_a_certificate(swarm: Swarm) -> None:
+def test_etcd_refuses_clients_without_a_certificate(swarm: Swarm) -> None:
     node = swarm.container("order_queue_1")
     assert "order_queue_" in docker("exec", node, "python", "-c", ASK_ETCD)
     with pytest.raises(AssertionError, match="EtcdUnavailableError"):
@@ -169,7 +169,7 @@ def test_every_service_of_the_compose_file_runs_once(swarm: Swarm) -> None:
     assert published == {"frontend", "orchestrator"}
 
 
-def test_a_caller_without_a_certificate_is_not_answered(swarm: Swarm) -> None:
+def test_a_caller_without_a_certificate_is_refused(swarm: Swarm) -> None:
     check = ("python", "-m", "utils.health_check", "order_queue_1:50054")
     orchestrator = swarm.container("orchestrator")
     assert docker("exec", orchestrator, *check) == ""

@@ -1,7 +1,7 @@
-"""What tests change inside the product's own processes, which know nothing of it."""
+"""Patches that tests inject into the product's processes at start-up."""
 
 from pathlib import Path
 
 _HERE = Path(__file__).parent
-# For the environment of a process: Python then runs sitecustomize.py before the program.
+# With these environment variables, Python runs sitecustomize.py before the program.
 SETTINGS = {"PYTHONPATH": f"{_HERE}:{_HERE.parents[1]}"}

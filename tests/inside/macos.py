@@ -18,7 +18,7 @@ import psutil  # noqa: F401 its build for Linux reads Linux-only names when it i
 
 from utils import portability
 
-# It names the file to which each process appends what it has done, one line each: its NODE_ID, and the event.
+# This variable names a file to which each process appends one line per event: its NODE_ID and the event.
 VARIABLE = "FAKE_MACOS_EVENTS"
 F_FULLFSYNC = 51
 DARWIN = types.SimpleNamespace(platform="darwin")
@@ -73,7 +73,7 @@ def _replace_syncs() -> None:
 
 
 def _refuse_linux(event: str, arguments: tuple[object, ...]) -> None:
-    """It also records the attempt, because the caller may suppress the error."""
+    """Fails our own uses of /proc and Linux-only libc calls, and records them in case the error is suppressed."""
     if event in {"open", "os.listdir", "os.scandir"} and str(arguments[0]).startswith("/proc") and _is_our_call():
         _record(f"{event} {arguments[0]}")
         raise FileNotFoundError(errno.ENOENT, "macOS has no /proc", arguments[0])

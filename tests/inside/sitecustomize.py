@@ -11,7 +11,7 @@ if "INNER_FAULTS" in os.environ:
 
     in_process.install()
 if "grpc_proxy" in os.environ:
-    # The product ignores the proxy of its environment. Here the proxy is the network that tests cut.
+    # The product ignores proxy variables. Enable them, because tests partition the network through a proxy.
     from utils.rpc import transport
 
     transport.PROXY_OPTIONS = []

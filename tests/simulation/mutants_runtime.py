@@ -1,4 +1,4 @@
-"""Small wrong changes to the runtime: what is said when, and what callers are told. See mutation.py."""
+"""Mutants of the Raft runtime: when messages are sent, and which results callers get. See mutation.py."""
 
 import asyncio
 import contextlib
@@ -29,9 +29,9 @@ _READS = "tests/unit/raft/core/test_reads.py::test_"
 _CALLERS = "tests/scenarios/test_callers.py::test_"
 
 
-@mutant(killer=f"{_PROMISES}a_vote_is_told_when_it_is_durable")
-def answers_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
-    """A vote or an acknowledgement leaves, and the power fails before the disk has it."""
+@mutant(killer=f"{_PROMISES}a_vote_is_sent_only_when_it_is_durable")
+def responds_before_the_write_is_durable(patch: pytest.MonkeyPatch) -> None:
+    """A vote or acknowledgement is sent before it is durable, so a power cut can lose it."""
     write = LogWriter._write
 
     async def hasty(self: LogWriter, group: Sequence[Ready]) -> None:
@@ -41,15 +41,15 @@ def answers_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(LogWriter, "_write", hasty)
 
 
-@mutant(killer=f"{_PROMISES}a_vote_is_told_when_it_is_durable")
-def overtakes_a_write_that_is_under_way(patch: pytest.MonkeyPatch) -> None:
-    """An answer that itself needs no disk speaks of something that is still on its way there."""
+@mutant(killer=f"{_PROMISES}a_vote_is_sent_only_when_it_is_durable")
+def overtakes_a_write_in_progress(patch: pytest.MonkeyPatch) -> None:
+    """A response that needs no write of its own is sent before an earlier write that it depends on is durable."""
     patch.setattr(LogWriter, "is_idle", property(lambda _: True))
 
 
-@mutant(killer=f"{_WRITER}what_comes_during_a_write_shares_the_next_one")
+@mutant(killer=f"{_WRITER}readies_that_arrive_during_a_write_share_the_next_one")
 def writes_only_the_first_of_a_group(patch: pytest.MonkeyPatch) -> None:
-    """Group commit: what gathered meanwhile is acknowledged, and was not written."""
+    """Group commit acknowledges all Readies of a group, but writes only the first."""
     write = LogWriter._write
 
     async def lazy(self: LogWriter, group: Sequence[Ready]) -> None:
@@ -58,15 +58,15 @@ def writes_only_the_first_of_a_group(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(LogWriter, "_write", lazy)
 
 
-@mutant(killer=f"{_WRITER}a_log_begins_anew_in_its_turn_and_after_its_snapshot")
-def writes_a_new_log_before_its_turn(patch: pytest.MonkeyPatch) -> None:
-    """A log that begins anew shares a write with what came before it, and loses it."""
+@mutant(killer=f"{_WRITER}a_compaction_is_written_in_order_and_after_its_snapshot")
+def groups_a_compaction_with_earlier_writes(patch: pytest.MonkeyPatch) -> None:
+    """A compaction shares a write with earlier Readies, so it is not applied."""
     patch.setattr(writer_module, "_groups", lambda readies: [list(readies)])
 
 
-@mutant(killer=f"{_WRITER}a_log_begins_anew_in_its_turn_and_after_its_snapshot")
+@mutant(killer=f"{_WRITER}a_compaction_is_written_in_order_and_after_its_snapshot")
 def begins_a_log_before_its_snapshot_is_durable(patch: pytest.MonkeyPatch) -> None:
-    """The power fails in between: a log in the middle of history, and no state."""
+    """A power cut between the two writes leaves a compacted log without the snapshot that it needs."""
 
     async def write(self: LogWriter, group: Sequence[Ready]) -> None:
         first = group[0]
@@ -85,8 +85,8 @@ def begins_a_log_before_its_snapshot_is_durable(patch: pytest.MonkeyPatch) -> No
 
 
 @mutant(killer=f"{_PROPOSALS}a_command_is_dropped_when_another_entry_is_committed_in_its_place")
-def answers_a_waiter_by_index_whatever_the_term(patch: pytest.MonkeyPatch) -> None:
-    """A client is told another leader's result as its own, and its command was never applied."""
+def resolves_a_proposal_without_checking_its_term(patch: pytest.MonkeyPatch) -> None:
+    """A client gets the result of another leader's command, although its own command was never applied."""
 
     def committed(self: Proposals, index: int, term: int, result: Any) -> None:
         del term
@@ -96,22 +96,22 @@ def answers_a_waiter_by_index_whatever_the_term(patch: pytest.MonkeyPatch) -> No
     patch.setattr(Proposals, "committed", committed)
 
 
-@mutant(killer=f"{_PROPOSALS}commands_of_earlier_terms_end_unknown")
-def tells_a_deposed_leaders_unknown_as_dropped(patch: pytest.MonkeyPatch) -> None:
-    """The client sends it again, and both are applied."""
+@mutant(killer=f"{_PROPOSALS}commands_of_earlier_terms_have_an_unknown_outcome")
+def reports_an_unknown_outcome_as_dropped(patch: pytest.MonkeyPatch) -> None:
+    """The client retries a command that may still commit, so the command is applied twice."""
 
     def give_up_before(self: Proposals, term: int) -> None:
         for index, proposal in list(self._by_index.items()):
             if proposal.term < term:
                 del self._by_index[index]
-                self._end(proposal, error=ProposalDroppedError("nobody tells"))
+                self._end(proposal, error=ProposalDroppedError("the outcome is unknown"))
 
     patch.setattr(Proposals, "give_up_before", give_up_before)
 
 
-@mutant(killer=f"{_PROPOSALS}a_command_that_a_snapshot_may_hold_ends_unknown")
-def tells_a_proposal_that_a_snapshot_covers_as_done(patch: pytest.MonkeyPatch) -> None:
-    """It may have been another leader's entry: the client believes in what never was."""
+@mutant(killer=f"{_PROPOSALS}a_command_that_a_snapshot_covers_has_an_unknown_outcome")
+def reports_a_proposal_that_a_snapshot_covers_as_committed(patch: pytest.MonkeyPatch) -> None:
+    """A client is told that its command succeeded, although another leader's entry may have replaced it."""
 
     def skipped_to(self: Proposals, index: int) -> None:
         for skipped in [skipped for skipped in self._by_index if skipped <= index]:
@@ -120,9 +120,9 @@ def tells_a_proposal_that_a_snapshot_covers_as_done(patch: pytest.MonkeyPatch) -
     patch.setattr(Proposals, "skipped_to", skipped_to)
 
 
-@mutant(killer=f"{_PROPOSALS}closing_ends_all_of_them")
-def tells_what_a_stopped_node_had_in_flight_as_not_proposed(patch: pytest.MonkeyPatch) -> None:
-    """The client sends it again, and both are applied."""
+@mutant(killer=f"{_PROPOSALS}closing_fails_all_proposals")
+def reports_proposals_in_flight_at_a_stop_as_not_proposed(patch: pytest.MonkeyPatch) -> None:
+    """The client retries a command that may still commit, so the command is applied twice."""
     close = Proposals.close
 
     def close_all(self: Proposals, error_of_waiting: Exception) -> None:
@@ -134,8 +134,8 @@ def tells_what_a_stopped_node_had_in_flight_as_not_proposed(patch: pytest.Monkey
 
 
 @mutant(killer=f"{_PROPOSALS}a_command_for_another_term_is_not_proposed")
-def proposes_in_whatever_term(patch: pytest.MonkeyPatch) -> None:
-    """What was decided as leader of one epoch is done in another."""
+def ignores_the_required_term(patch: pytest.MonkeyPatch) -> None:
+    """A command that a leader decided on in one term is committed in a later term."""
     propose = Proposals.propose
 
     def careless(self: Proposals, core: RaftCore, leader_address: str | None) -> None:
@@ -146,9 +146,9 @@ def proposes_in_whatever_term(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Proposals, "propose", careless)
 
 
-@mutant(killer=f"{_PROPOSALS}a_command_whose_caller_is_gone_is_not_proposed")
-def proposes_for_callers_that_are_gone(patch: pytest.MonkeyPatch) -> None:
-    """Whoever was told that the time is over tries again, and both are applied."""
+@mutant(killer=f"{_PROPOSALS}a_command_whose_caller_has_cancelled_is_not_proposed")
+def proposes_cancelled_commands(patch: pytest.MonkeyPatch) -> None:
+    """A caller that timed out retries, and both copies of its command are applied."""
     add = Proposals.add
 
     def shielded(self: Proposals, command: bytes, required_term: int | None) -> Any:
@@ -163,9 +163,9 @@ def proposes_for_callers_that_are_gone(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Proposals, "add", shielded)
 
 
-@mutant(killer=f"{_PROPOSALS}commands_of_earlier_terms_end_unknown")
-def tells_a_result_at_the_leaders_append(patch: pytest.MonkeyPatch) -> None:
-    """Before anybody else has it: the leader dies, and what was told as done is gone."""
+@mutant(killer=f"{_PROPOSALS}commands_of_earlier_terms_have_an_unknown_outcome")
+def acknowledges_at_the_leaders_append(patch: pytest.MonkeyPatch) -> None:
+    """A command is acknowledged before it is replicated, so it is lost if the leader crashes."""
     propose = Proposals.propose
 
     def eager(self: Proposals, core: RaftCore, leader_address: str | None) -> None:
@@ -177,28 +177,28 @@ def tells_a_result_at_the_leaders_append(patch: pytest.MonkeyPatch) -> None:
 
 
 @mutant(killer=f"{_READS}a_read_waits_for_what_was_committed_before_it_to_be_applied_and_for_nothing_else")
-def answers_a_read_before_it_is_applied(patch: pytest.MonkeyPatch) -> None:
-    """A client does not read what it has just written."""
+def serves_a_read_before_its_index_is_applied(patch: pytest.MonkeyPatch) -> None:
+    """A client's read misses the write that the client has just made."""
     take_confirmed = Reads.take_confirmed
     patch.setattr(Reads, "take_confirmed", lambda reads, _, voters: take_confirmed(reads, 2**62, voters))
 
 
 @mutant(killer=f"{_CALLERS}a_read_at_a_leader_that_was_cut_off_is_never_answered")
-def answers_reads_of_a_deposed_leader(patch: pytest.MonkeyPatch) -> None:
-    """What another leader has committed since is not in them."""
+def serves_reads_on_a_deposed_leader(patch: pytest.MonkeyPatch) -> None:
+    """The read is stale: it misses what a newer leader has committed."""
 
-    def answer_reads(self: Owner) -> None:
+    def serve_reads(self: Owner) -> None:
         for future in self.reads.values():
             if not future.done():
                 future.set_result(None)
         self.reads.clear()
 
-    patch.setattr(Owner, "_fail_reads", answer_reads)
+    patch.setattr(Owner, "_fail_reads", serve_reads)
 
 
-@mutant(killer=f"{_NODE}leadership_stays_when_the_target_is_away")
-def says_that_a_transfer_is_done_when_it_was_given_up(patch: pytest.MonkeyPatch) -> None:
-    """An operator takes a machine away that still leads."""
+@mutant(killer=f"{_NODE}a_leadership_transfer_to_a_partitioned_node_fails")
+def reports_a_failed_transfer_as_successful(patch: pytest.MonkeyPatch) -> None:
+    """An operator shuts down a node that is still the leader."""
     taken_over = RaftNode._taken_over
 
     async def hopeful(self: RaftNode, core: RaftCore, term: int, target: str) -> None:
@@ -208,9 +208,9 @@ def says_that_a_transfer_is_done_when_it_was_given_up(patch: pytest.MonkeyPatch)
     patch.setattr(RaftNode, "_taken_over", hopeful)
 
 
-@mutant(killer=f"{_NODE}a_long_log_is_replaced_by_a_snapshot_and_a_restart_goes_on_from_there")
+@mutant(killer=f"{_NODE}a_long_log_is_compacted_and_a_restart_resumes_from_the_snapshot")
 def applies_again_what_a_snapshot_covers(patch: pytest.MonkeyPatch) -> None:
-    """A copy is sold twice on the node that was restarted."""
+    """A restarted node applies a command twice, for example selling a copy twice."""
 
     def restore(self: Applier, snapshot: RaftSnapshot) -> None:
         original(self, snapshot)
@@ -221,9 +221,9 @@ def applies_again_what_a_snapshot_covers(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Applier, "restore", restore)
 
 
-@mutant(killer=f"{_NODE}a_long_log_is_replaced_by_a_snapshot_and_a_restart_goes_on_from_there")
-def applies_what_is_no_command(patch: pytest.MonkeyPatch) -> None:
-    """The state machine is given a leader's no-op."""
+@mutant(killer=f"{_NODE}a_long_log_is_compacted_and_a_restart_resumes_from_the_snapshot")
+def applies_no_op_entries(patch: pytest.MonkeyPatch) -> None:
+    """The state machine receives a leader's no-op entry as a command."""
 
     def apply(self: Applier, entries: Sequence[LogEntry]) -> None:
         for entry in entries:
@@ -235,9 +235,9 @@ def applies_what_is_no_command(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Applier, "apply", apply)
 
 
-@mutant(killer=f"{_APPLIER}without_space_the_log_is_kept_and_it_is_tried_again_later")
-def forgets_the_log_before_the_snapshot_is_durable(patch: pytest.MonkeyPatch) -> None:
-    """The power fails in between: the entries are nowhere."""
+@mutant(killer=f"{_APPLIER}a_full_disk_keeps_the_log_and_the_snapshot_is_retried")
+def compacts_the_log_before_the_snapshot_is_durable(patch: pytest.MonkeyPatch) -> None:
+    """A power cut after the compaction loses entries that no durable snapshot covers."""
 
     async def save(self: Applier, snapshot: RaftSnapshot, compactable_index: int) -> bool:
         self._tell(lambda core: core.compact(compactable_index))
@@ -248,12 +248,12 @@ def forgets_the_log_before_the_snapshot_is_durable(patch: pytest.MonkeyPatch) ->
 
 
 @mutant(killer=f"{_CALLERS}a_leader_whose_disk_is_full_gives_way")
-def leads_on_with_a_full_disk(patch: pytest.MonkeyPatch) -> None:
-    """Its heartbeats keep others from taking over, and nothing is committed."""
+def stays_leader_with_a_full_disk(patch: pytest.MonkeyPatch) -> None:
+    """The leader cannot commit, and its heartbeats prevent the election of another."""
     patch.setattr(Owner, "_on_full", lambda *_: None)
 
 
 @mutant(killer=f"{_CALLERS}a_deposed_leader_tells_its_callers_soon_that_nobody_knows")
 def leaves_proposals_of_a_deposed_leader_waiting(patch: pytest.MonkeyPatch) -> None:
-    """A caller hears nothing until its own time is over, however long that is."""
+    """A caller waits for its whole timeout, however long, although the leader has been deposed."""
     patch.setattr(Proposals, "give_up_before", lambda *_: None)

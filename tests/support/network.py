@@ -1,9 +1,10 @@
-"""The network between processes: what each opens goes through an HTTP proxy of its own, which can fall silent.
+"""A network that tests can partition: each process connects through its own HTTP proxy.
 
-gRPC finds the proxy by `grpc_proxy` and tells it the target (CONNECT, RFC 9110, 9.3.6). The product ignores that
-variable, unless tests.inside changes it.
-A way that is cut takes bytes and delivers none, as a network that drops packets: no connection is refused, and none is
-seen to be closed. When it is healed, what it has taken arrives late, as late as TCP would repeat it.
+gRPC reads the proxy's address from `grpc_proxy` and names the target in a CONNECT request (RFC 9110, 9.3.6). The
+product ignores that variable unless tests.inside patches it.
+
+A partition behaves like packet loss: the proxy accepts bytes but delivers none, and neither refuses nor closes
+connections. After healing, the buffered bytes arrive when TCP would have retransmitted them.
 """
 
 import asyncio
@@ -14,11 +15,11 @@ from tests import inside
 from utils.rpc.blocking import BlockingRuntime
 
 _CHUNK_BYTES = 64 * 1024
-_FIRST_REPETITION_S = 0.2
+_FIRST_RETRANSMISSION_S = 0.2
 
 
-class _Way:
-    """One direction of what a process opens to one address."""
+class _Direction:
+    """One direction of the connections from one process to one address."""
 
     def __init__(self) -> None:
         self._open = asyncio.Event()
@@ -34,56 +35,56 @@ class _Way:
         await self._open.wait()
 
     async def passed(self) -> None:
-        """What is under way now arrives: at once, or after the way is healed, when its sender next repeats it."""
+        """Waits until data sent now would arrive: immediately, or at the first retransmission after healing."""
         if self._open.is_set():
             return
         loop = asyncio.get_running_loop()
-        repeated_at, timeout_s = loop.time(), _FIRST_REPETITION_S
+        retransmitted_at, timeout_s = loop.time(), _FIRST_RETRANSMISSION_S
         while not self._open.is_set():
             await self._open.wait()
-            # Each repetition waits twice as long as the one before (RFC 6298, section 5.5).
-            while repeated_at < loop.time():
-                repeated_at, timeout_s = repeated_at + timeout_s, 2 * timeout_s
-            await asyncio.sleep(repeated_at - loop.time())
+            # The retransmission timeout doubles each time (RFC 6298, section 5.5).
+            while retransmitted_at < loop.time():
+                retransmitted_at, timeout_s = retransmitted_at + timeout_s, 2 * timeout_s
+            await asyncio.sleep(retransmitted_at - loop.time())
 
 
 class _Link:
     def __init__(self) -> None:
-        self.there = _Way()
-        self.back = _Way()
+        self.outbound = _Direction()
+        self.inbound = _Direction()
 
     async def opened(self) -> None:
-        await self.there.opened()
-        await self.back.opened()
+        await self.outbound.opened()
+        await self.inbound.opened()
 
 
-class _Outlet:
-    """All that one process opens. It `is_passed_by` if the process knows the proxy and has never used it."""
+class _Proxy:
+    """The proxy of one process. `is_bypassed` is True if the process was configured to use it and never has."""
 
     def __init__(self) -> None:
         self._links: dict[str, _Link] = {}
         self._connections: set[asyncio.Task[None]] = set()
         self._servers: list[asyncio.Server] = []
         self.proxy = ""
-        self.is_passed_by = False
+        self.is_bypassed = False
 
     def link(self, address: str) -> _Link:
         return self._links.setdefault(address, _Link())
 
     def heal(self) -> None:
         for link in self._links.values():
-            link.there.heal()
-            link.back.heal()
+            link.outbound.heal()
+            link.inbound.heal()
 
     async def start(self) -> None:
         self.proxy = f"127.0.0.1:{await self._listen(self._open_tunnel)}"
 
     async def entrance(self, target_of: Callable[[], str | None]) -> int:
-        """A port that leads to wherever `target_of` says, for what knows no proxy."""
+        """Returns a port that forwards to the address from `target_of`, for clients without proxy support."""
 
         async def enter(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             if target := target_of():
-                await self._carry(reader, writer, target, greeting=b"")
+                await self._forward(reader, writer, target, greeting=b"")
             else:
                 writer.transport.abort()
 
@@ -116,13 +117,13 @@ class _Outlet:
             writer.transport.abort()
             return
         target = head.split()[1].decode()
-        self.is_passed_by = False
-        await self._carry(reader, writer, target, greeting=b"HTTP/1.1 200 Connection established\r\n\r\n")
+        self.is_bypassed = False
+        await self._forward(reader, writer, target, greeting=b"HTTP/1.1 200 Connection established\r\n\r\n")
 
-    async def _carry(
+    async def _forward(
         self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, target: str, *, greeting: bytes
     ) -> None:
-        """Until one side closes, or dies; the other one sees it once the link is open."""
+        """Forwards data until one side closes. During a partition, the other side sees the close only after healing."""
         link, writers = self.link(target), [writer]
         try:
             await link.opened()
@@ -131,8 +132,8 @@ class _Outlet:
             writers.append(far_writer)
             writer.write(greeting)
             pumps = [
-                asyncio.create_task(_pump(reader, far_writer, link.there)),
-                asyncio.create_task(_pump(far_reader, writer, link.back)),
+                asyncio.create_task(_pump(reader, far_writer, link.outbound)),
+                asyncio.create_task(_pump(far_reader, writer, link.inbound)),
             ]
             try:
                 await asyncio.wait(pumps, return_when=asyncio.FIRST_COMPLETED)
@@ -142,67 +143,67 @@ class _Outlet:
                     pump.cancel()
                 await asyncio.gather(*pumps, return_exceptions=True)
         except OSError:
-            # The other process is not there, or this one is gone already.
+            # The target is down, or the client has disconnected.
             return
         finally:
             for one in writers:
                 one.transport.abort()
 
 
-async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, way: _Way) -> None:
+async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, direction: _Direction) -> None:
     while data := await reader.read(_CHUNK_BYTES):
-        await way.passed()
+        await direction.passed()
         writer.write(data)
         await writer.drain()
 
 
 class Network:
-    """Between all pairs of `names`. `where` says at which host:port those listen now that listen somewhere."""
+    """Connects all processes in `names`. `where` returns the current host:port of each one that listens."""
 
     def __init__(self, names: Collection[str], where: Callable[[], Mapping[str, str]]) -> None:
-        self._outlets = {name: _Outlet() for name in names}
+        self._proxies = {name: _Proxy() for name in names}
         self._where = where
 
     async def start(self) -> None:
-        for outlet in self._outlets.values():
-            await outlet.start()
+        for proxy in self._proxies.values():
+            await proxy.start()
 
     def proxy_of(self, name: str) -> str:
-        """host:port of the proxy through which it has to open all its connections."""
-        return self._outlets[name].proxy
+        """Returns the host:port of the proxy that process `name` must use for all its connections."""
+        return self._proxies[name].proxy
 
     async def entrance(self, source: str, target: str) -> int:
-        """A port of what `source` opens to `target`, wherever that listens when a connection is made."""
-        return await self._outlets[source].entrance(lambda: self._where().get(target))
+        """Returns a port through which `source` reaches `target`, whose address is looked up for each connection."""
+        return await self._proxies[source].entrance(lambda: self._where().get(target))
 
     def settings_of(self, name: str) -> dict[str, str]:
-        """What tells gRPC of it: for the environment of the process."""
-        self._outlets[name].is_passed_by = True
+        """Returns the environment variables that make gRPC in process `name` use its proxy."""
+        self._proxies[name].is_bypassed = True
         proxy = {"grpc_proxy": f"http://{self.proxy_of(name)}", "no_grpc_proxy": "", "no_proxy": ""}
         return {**inside.SETTINGS, **proxy}
 
     def cut(self, senders: Collection[str], receivers: Collection[str]) -> None:
-        """What `senders` send does not reach `receivers`, whoever has opened the connection."""
-        if all(self._outlets[name].is_passed_by for name in (*senders, *receivers) if name in self._outlets):
-            raise RuntimeError("these processes open their connections past the proxies that they were told of")
+        """Blocks data from `senders` to `receivers`, whichever side opened the connection."""
+        if all(self._proxies[name].is_bypassed for name in (*senders, *receivers) if name in self._proxies):
+            raise RuntimeError("these processes bypass their proxies, so they cannot be partitioned")
         addresses = self._where()
         for sender in senders:
             for receiver in receivers:
                 if address := addresses.get(receiver):
-                    self._outlets[sender].link(address).there.cut()
+                    self._proxies[sender].link(address).outbound.cut()
                 if address := addresses.get(sender):
-                    self._outlets[receiver].link(address).back.cut()
+                    self._proxies[receiver].link(address).inbound.cut()
 
     def heal(self) -> None:
-        for outlet in self._outlets.values():
-            outlet.heal()
+        for proxy in self._proxies.values():
+            proxy.heal()
 
     async def close(self) -> None:
-        await asyncio.gather(*(outlet.close() for outlet in self._outlets.values()))
+        await asyncio.gather(*(proxy.close() for proxy in self._proxies.values()))
 
 
 class NetworkThread:
-    """A Network for a program of threads; carries from the first moment on."""
+    """A Network for synchronous tests. It runs in a background thread, which the constructor starts."""
 
     def __init__(self, names: Collection[str], where: Callable[[], Mapping[str, str]]) -> None:
         self._network = Network(names, where)

@@ -22,14 +22,14 @@ from utils.raft.io.transport import GrpcTransport
 from utils.raft.state_machine import StateMachine
 from utils.rpc.server import RpcServer
 
-# Generous: reached only when something is broken.
+# A generous timeout that only a failing test reaches.
 WAIT_S_MAX = 20.0
 
 _M = TypeVar("_M", bound=StateMachine)
 
 
 class PartitionedTransport(GrpcTransport):
-    """Real streams, from which the messages to some peers are taken out."""
+    """A real gRPC transport that drops the messages to the peers in `cut_off`."""
 
     def __init__(self, config: RaftConfig) -> None:
         super().__init__(cluster_id=config.cluster_id, node_id=config.node_id)
@@ -40,7 +40,7 @@ class PartitionedTransport(GrpcTransport):
 
 
 class _Watched:
-    """A machine that tells when it has applied or restored something."""
+    """Wraps a state machine, and sets `progress` after each apply or restore."""
 
     def __init__(self, machine: StateMachine) -> None:
         self._machine = machine
@@ -49,20 +49,20 @@ class _Watched:
 
     def apply(self, index: int, command: bytes) -> Any:
         result = self._machine.apply(index, command)
-        self._tell()
+        self._notify()
         return result
 
     def restore(self, snapshot: bytes) -> None:
         self._machine.restore(snapshot)
-        self._tell()
+        self._notify()
 
-    def _tell(self) -> None:
+    def _notify(self) -> None:
         self.progress.set()
         self.progress = asyncio.Event()
 
 
 class Member(Generic[_M]):
-    """One node: its machine and server. After a restart it is another Member."""
+    """One node with its state machine and server. A restart creates a new Member."""
 
     def __init__(self, config: RaftConfig, machine: _M, add_services: Callable[["Member[_M]"], None]) -> None:
         self.config = config
@@ -88,14 +88,14 @@ class Member(Generic[_M]):
                 await self._watched.progress.wait()
 
     async def until(self, condition: Callable[[], bool]) -> None:
-        """Waits until it holds; it is looked at whenever this node's role, term, leader or configuration changes."""
+        """Waits until `condition` holds. Checks it whenever the node's role, term, leader or configuration changes."""
         async with asyncio.timeout(WAIT_S_MAX):
             while not condition():
                 await self.node.changed()
 
 
 class RaftCluster(Generic[_M]):
-    """Use `raft_cluster`."""
+    """Create one with `raft_cluster`."""
 
     def __init__(
         self,
@@ -119,7 +119,7 @@ class RaftCluster(Generic[_M]):
         return tuple(next(iter(self.configs.values())).peers.values())
 
     def add_config(self, node_id: str, directory: Path, *, join: str) -> None:
-        """Of a node that knows one address of a member, and nothing else."""
+        """Adds the settings of a new node that knows only its own address and `join`, the address of a member."""
         [port] = reserve_ports(1)
         self.configs[node_id] = dataclasses.replace(
             next(iter(self.configs.values())),
@@ -131,7 +131,7 @@ class RaftCluster(Generic[_M]):
         )
 
     async def start(self, node_id: str) -> Member[_M]:
-        """Starts a node, also one that was stopped, on its old port and directory."""
+        """Starts a node. A restarted node keeps its port and data directory."""
         member = Member(self.configs[node_id], self._machine_factory(), self._add_services)
         await member.node.start()
         await member.server.start()
@@ -144,7 +144,7 @@ class RaftCluster(Generic[_M]):
         await member.server.stop(grace_s=0)
 
     async def leader(self) -> Member[_M]:
-        """The one that leads, is ready, and is followed by a majority of the voters."""
+        """Waits for a ready leader that a majority of the voters follows, and returns it."""
         async with asyncio.timeout(WAIT_S_MAX):
             while (leader := self._followed_leader()) is None:
                 changes = [asyncio.create_task(member.node.changed()) for member in self.members.values()]
@@ -154,7 +154,7 @@ class RaftCluster(Generic[_M]):
         return leader
 
     def partition(self, *groups: Sequence[Member[_M]]) -> None:
-        """Nodes of different groups do not hear each other until `heal`."""
+        """Drops all messages between nodes of different groups until `heal`."""
         for group in groups:
             inside = {member.config.node_id for member in group}
             for member in group:
@@ -205,7 +205,7 @@ async def raft_cluster(
 
 @contextlib.asynccontextmanager
 async def running(cluster: _C, settings: Mapping[str, int]) -> AsyncIterator[_C]:
-    """From the start of every node to the stop of the last."""
+    """Starts every node on entry, and stops the running ones on exit."""
     for node_id, config in cluster.configs.items():
         cluster.configs[node_id] = dataclasses.replace(config, **settings)
     try:

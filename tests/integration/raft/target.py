@@ -1,4 +1,4 @@
-"""One node of three at its real port, with real files. The others are what a test says in their names."""
+"""One real node of a three-node cluster, with a real port and real files. The test sends its peers' messages."""
 
 import asyncio
 import contextlib
@@ -24,9 +24,9 @@ _DELIVER = "/bookstore.v1.raft.RaftService/Deliver"
 
 @dataclass(frozen=True)
 class Target:
-    """The first of the three. No election timeout ends while a test lasts: what changes, the messages have changed.
+    """The node under test. Its election timeout never expires during a test, so only messages change its state.
 
-    `second`: the port of the second one, which takes connections until a test closes it.
+    `second` listens on the second node's port, and accepts connections until the test closes it.
     """
 
     node: RaftNode
@@ -35,19 +35,19 @@ class Target:
     second: socket.socket
 
     async def deliver(self, *batches: bytes, credentials: Credentials | None = None) -> None:
-        """On a stream of its own, until its end. Raises what the node says of it."""
+        """Sends the batches on a new stream and closes it. Raises AioRpcError if the node rejects them."""
         async with open_channel(self.address, credentials) as channel:
             deliver: Any = channel.stream_unary(_DELIVER)
             await deliver(iter(batches), timeout=WAIT_S_MAX)
 
-    async def has_heard(self) -> None:
-        """Returns once the node has made of everything that was delivered what it makes of it."""
-        heard = asyncio.Event()
-        self.node._owner.tell(lambda _: heard.set())
-        await heard.wait()
+    async def processed(self) -> None:
+        """Waits until the node has processed all delivered messages."""
+        done = asyncio.Event()
+        self.node._owner.tell(lambda _: done.set())
+        await done.wait()
 
     async def until(self, condition: Callable[[RaftStatus], bool]) -> None:
-        """It polls, because `changed` does not announce an append."""
+        """Polls until `condition` holds, because `RaftNode.changed` does not report appended entries."""
         await eventually_async(
             lambda: condition(self.node.status), lambda: f"the status changes from {self.node.status}", WAIT_S_MAX
         )
@@ -83,7 +83,7 @@ async def running_target(
         yield Target(node, peers[config.node_id], directory, second)
 
 
-def leader_says(sender: str, *, recipient: str, term: int, cluster_id: str = "bookstore") -> bytes:
-    """A heartbeat: `sender` leads."""
+def heartbeat_from(sender: str, *, recipient: str, term: int, cluster_id: str = "bookstore") -> bytes:
+    """Returns a serialized batch with one heartbeat from the leader `sender`."""
     message = pb.Message(sender=sender, recipient=recipient, append_entries_request=pb.AppendEntriesRequest(term=term))
     return pb.MessageBatch(cluster_id=cluster_id, messages=[message]).SerializeToString()

@@ -1,4 +1,4 @@
-"""What no node would send comes to the Raft port of a real one: it is refused with a reason, and nothing changes."""
+"""A real node rejects invalid messages on its Raft port with a reason, and its state does not change."""
 
 from collections.abc import AsyncIterator, Mapping
 from hashlib import sha256
@@ -17,7 +17,7 @@ from utils.raft.core.ready import RaftRole
 _TERM = 3
 _LEADS_IN = 4
 _HUGE = 2**63
-# -1, as a program writes it that does not know that the field has no sign.
+# -1 as it arrives from a sender that treats the unsigned field as signed.
 _NEGATIVE = 2**64 - 1
 
 
@@ -37,16 +37,16 @@ async def target(tmp_path: Path) -> AsyncIterator[Target]:
 
 @pytest.fixture
 async def leader(target: Target) -> AsyncIterator[Target]:
-    """It leads in term 4 by the vote of node_2, which has its entries but for the third, of its own term."""
+    """The node as leader of term 4, elected by node_2. node_2 has its first two entries, but not its no-op."""
     await target.deliver(batch(message(timeout_now_request={"term": _TERM})))
     await target.until(lambda status: status.role is RaftRole.CANDIDATE)
     await target.deliver(batch(message(request_vote_response={"term": _LEADS_IN, "granted": True})))
     await target.until(lambda status: status.role is RaftRole.LEADER)
-    await target.deliver(batch(held(2)))
-    # Of each node, as the leader knows it.
+    await target.deliver(batch(ack(2)))
+    # Wait for the leader's match_index of each node.
     await target.until(lambda _: [member.match_index for member in target.node.members] == [3, 2, 0])
     yield target
-    # Otherwise it would hand over before it stops, and nobody is there to take it.
+    # Depose the node. Otherwise it would try to transfer leadership when it stops, and no peer is running.
     await target.deliver(batch(append(0, 0, term=9)))
     await target.until(lambda status: status.role is RaftRole.FOLLOWER)
 
@@ -56,7 +56,7 @@ def files_of(target: Target) -> dict[str, bytes]:
 
 
 def state_of(target: Target) -> object:
-    """With a digest of each file: pytest would compare the files themselves line by line."""
+    """Returns the node's state. Files are hashed, because pytest would diff their content line by line."""
     digests = {name: sha256(content).hexdigest() for name, content in files_of(target).items()}
     return target.node.status, target.node.members, digests
 
@@ -66,7 +66,7 @@ async def has_entries(target: Target, count: int) -> None:
 
 
 async def refusal(target: Target, *batches: bytes) -> tuple[grpc.StatusCode, str]:
-    """What the node says of them."""
+    """Delivers the batches, and returns the stream's status code and details."""
     try:
         await target.deliver(*batches)
     except grpc.aio.AioRpcError as error:
@@ -75,7 +75,7 @@ async def refusal(target: Target, *batches: bytes) -> tuple[grpc.StatusCode, str
 
 
 async def expect_refusals(target: Target, refused: Mapping[str, tuple[bytes, str]]) -> None:
-    """Each with its reason; and nothing changes."""
+    """Asserts that each batch is rejected with its reason and leaves the node's state unchanged."""
     before = state_of(target)
     for what, (data, reason) in refused.items():
         code, why = await refusal(target, data)
@@ -103,12 +103,12 @@ def append(prev_index: int, prev_term: int, *entries: pb.Entry, sender: str = "n
     return message(sender, append_entries_request=request)
 
 
-def held(match_index: int, sender: str = "node_2", **fields: int) -> pb.Message:
-    answer = {"term": _LEADS_IN, "success": True, "match_index": match_index, **fields}
-    return message(sender, append_entries_response=answer)
+def ack(match_index: int, sender: str = "node_2", **fields: int) -> pb.Message:
+    response = {"term": _LEADS_IN, "success": True, "match_index": match_index, **fields}
+    return message(sender, append_entries_response=response)
 
 
-def lacked(rejected_index: int, **fields: int) -> pb.Message:
+def rejection(rejected_index: int, **fields: int) -> pb.Message:
     return message(append_entries_response={"term": _LEADS_IN, "rejected_index": rejected_index, **fields})
 
 
@@ -128,9 +128,9 @@ def vote(term: int, last_index: int, last_term: int) -> pb.Message:
 
 GOOD = append(2, 3, entry(3, 3))
 REFUSED = {
-    "an unknown node": (batch(append(2, 3, sender="node_9")), "'node_9' is no member"),
-    "a name that no node has": (batch(append(2, 3, sender="")), "'' is no"),
-    "itself": (batch(append(2, 3, sender="node_1")), "'node_1' is no"),
+    "an unknown node": (batch(append(2, 3, sender="node_9")), "'node_9' is not a member"),
+    "an empty sender": (batch(append(2, 3, sender="")), "'' is not a peer"),
+    "itself": (batch(append(2, 3, sender="node_1")), "'node_1' is not a peer"),
     "a message for another node": (batch(message(recipient="node_2", timeout_now_request={"term": 3})), "'node_2'"),
     "another cluster": (batch(GOOD, cluster_id="other"), "cluster 'other'"),
     "no cluster": (batch(GOOD, cluster_id=""), "cluster ''"),
@@ -142,64 +142,64 @@ REFUSED = {
     "a negative index": (batch(append(_NEGATIVE, 3)), "prev_log_index is"),
     "a negative commit index": (batch(append(2, 3, leader_commit=_NEGATIVE)), "leader_commit is"),
     "a vote for a term of 2^63": (batch(vote(_HUGE, 2, 3)), "term is"),
-    "a vote for a log of the future": (batch(vote(4, 2, 4)), "which is above 3"),
-    "an index without a term": (batch(append(2, 0)), "both are 0, or neither"),
+    "a vote request whose last entry is too new": (batch(vote(4, 2, 4)), "which is above 3"),
+    "an index without a term": (batch(append(2, 0)), "both must be 0, or neither"),
     "an earlier entry of a later term": (batch(append(2, 4)), "which is above 3"),
-    "entries that do not follow what is before": (batch(append(2, 3, entry(4, 3))), "entry 4 follows 2"),
+    "entries that do not follow prev_log_index": (batch(append(2, 3, entry(4, 3))), "entry 4 follows 2"),
     "entries with a gap": (batch(append(2, 3, entry(3, 3), entry(5, 3))), "entry 5 follows 3"),
     "entries with an index twice": (batch(append(2, 3, entry(3, 3), entry(3, 3))), "entry 3 follows 3"),
     "entries whose terms decrease": (batch(append(2, 3, entry(3, 2))), "of term 2, after 3"),
     "an entry of a later term": (batch(append(2, 3, entry(3, 4))), "of term 4, after 3 and in 3"),
     "an entry of no kind": (batch(append(2, 3, entry(3, 3, kind=0))), "0 is not a valid EntryKind"),
-    "an entry of a kind of the future": (batch(append(2, 3, entry(3, 3, kind=99))), "99 is not a valid EntryKind"),
+    "an entry of an unknown kind": (batch(append(2, 3, entry(3, 3, kind=99))), "99 is not a valid EntryKind"),
     "a configuration that cannot be read": (
         batch(append(2, 3, entry(3, 3, pb.Entry.KIND_CONFIGURATION, b"\xff"))),
         "configuration cannot be read",
     ),
     "an entry that is too large": (batch(append(2, 3, entry(3, 3, data=bytes(2**21 + 1)))), "2097153 bytes"),
-    "a snapshot of nothing": (batch(chunk(last_included_index=0, last_included_term=0)), "snapshot of nothing"),
+    "a snapshot of no entries": (batch(chunk(last_included_index=0, last_included_term=0)), "covers no entries"),
     "a snapshot of a later term": (batch(chunk(last_included_term=4)), "which is above 3"),
     "a negative offset": (batch(chunk(offset=_NEGATIVE)), "offset is"),
     "a chunk that is too large": (batch(chunk(data=bytes(2**22 + 1))), "4194305 bytes"),
     "a good message before a bad one": (batch(GOOD, append(_HUGE, 3)), "prev_log_index is"),
-    "what is no protobuf": (b"\xff\xff\xff", ""),
+    "invalid protobuf": (b"\xff\xff\xff", ""),
 }
 
 
-async def test_what_makes_no_sense_is_refused_with_a_reason_and_changes_nothing(target: Target) -> None:
+async def test_invalid_messages_are_refused_with_a_reason_and_change_nothing(target: Target) -> None:
     await expect_refusals(target, REFUSED)
     before = state_of(target)
     code, _ = await refusal(target, batch(GOOD) + bytes(17 * 2**20))
     assert code is grpc.StatusCode.RESOURCE_EXHAUSTED
     assert state_of(target) == before
-    # It still listens to those who make sense; and what was sent on a stream before it was refused counts.
+    # The node still accepts valid batches, including one that precedes an invalid batch on the same stream.
     code, _ = await refusal(target, batch(GOOD), batch(append(_HUGE, 3)))
     assert code is grpc.StatusCode.INVALID_ARGUMENT
     await has_entries(target, 3)
 
 
 async def test_chunks_out_of_order_change_nothing(target: Target) -> None:
-    """They may be late, so nobody is blamed; but a snapshot is taken only from its first byte on, without gaps."""
+    """Such chunks may just be delayed, so they are no error. But a snapshot is installed only if it has no gaps."""
     before = state_of(target)
     await target.deliver(batch(chunk(offset=5)))
     await target.deliver(batch(chunk(offset=0, data=b"st", done=False), chunk(offset=3, data=b"te")))
     await target.deliver(batch(chunk(offset=0, data=b"st", done=False), chunk(offset=0, data=b"ate")))
-    await target.has_heard()
+    await target.processed()
     assert state_of(target) == before
     await target.deliver(batch(chunk(offset=2, data=b"", done=False), GOOD))
     await has_entries(target, 3)
 
 
-REFUSED_ANSWERS = {
-    "a term of 2^63": (batch(held(3, term=_HUGE)), "term is"),
-    "a term of 0": (batch(held(3, term=0)), "term 0"),
-    "a match index of 2^63": (batch(held(_HUGE)), "match_index is"),
-    "a negative match index": (batch(held(_NEGATIVE)), "match_index is"),
-    "a negative rejected index": (batch(lacked(_NEGATIVE)), "rejected_index is"),
-    "a conflict at 2^63": (batch(lacked(2, conflict_index=_HUGE)), "conflict_index is"),
-    "a conflict with a later term": (batch(lacked(2, conflict_term=5)), "an entry of term 5 in term 4"),
-    "a read of 2^63": (batch(held(3, read_id=_HUGE)), "read_id is"),
-    "a negative probe": (batch(held(3, probe_id=_NEGATIVE)), "probe_id is"),
+REFUSED_RESPONSES = {
+    "a term of 2^63": (batch(ack(3, term=_HUGE)), "term is"),
+    "a term of 0": (batch(ack(3, term=0)), "term 0"),
+    "a match index of 2^63": (batch(ack(_HUGE)), "match_index is"),
+    "a negative match index": (batch(ack(_NEGATIVE)), "match_index is"),
+    "a negative rejected index": (batch(rejection(_NEGATIVE)), "rejected_index is"),
+    "a conflict at 2^63": (batch(rejection(2, conflict_index=_HUGE)), "conflict_index is"),
+    "a conflict with a later term": (batch(rejection(2, conflict_term=5)), "an entry of term 5 in term 4"),
+    "a read of 2^63": (batch(ack(3, read_id=_HUGE)), "read_id is"),
+    "a negative probe": (batch(ack(3, probe_id=_NEGATIVE)), "probe_id is"),
     "a snapshot in term 0": (batch(installed(3, term=0, done=True)), "term 0"),
     "a snapshot with a negative offset": (batch(installed(3, offset=_NEGATIVE)), "offset is"),
     "a vote in term 0": (batch(message(request_vote_response={"term": 0, "granted": True})), "term 0"),
@@ -208,29 +208,29 @@ REFUSED_ANSWERS = {
 }
 
 
-# They would commit the third entry, take back what is proven, or depose the leader.
-COUNT_FOR_NOTHING = {
-    "to what this leader has not sent": held(4),
-    "to a read that nobody asked for": held(3, read_id=99),
-    "of an earlier term": held(3, term=_TERM),
-    "of a stranger": held(3, "node_9"),
-    "of a stranger in a later term": held(3, "node_9", term=9),
-    "that it lacks what no log has": lacked(9, conflict_index=9),
-    "that it lacks what no log has, with a term": lacked(9, conflict_index=9, conflict_term=_LEADS_IN),
-    "that it lacks what it had acknowledged, to no question": lacked(1, conflict_index=1, probe_id=99),
-    "of a snapshot of what no log has": installed(9, done=True),
-    "of chunks that were never sent": installed(2, offset=2**40),
-    "that elects a leader again": message("node_3", request_vote_response={"term": _LEADS_IN, "granted": True}),
-    "that would elect it in a later term": message("node_3", pre_vote_response={"term": 5, "granted": True}),
+# If the leader accepted these responses, it would commit the third entry, lower a match index, or step down.
+IGNORED_RESPONSES = {
+    "an ack of unsent entries": ack(4),
+    "an ack of an unknown read": ack(3, read_id=99),
+    "an ack from an earlier term": ack(3, term=_TERM),
+    "an ack from a non-member": ack(3, "node_9"),
+    "an ack from a non-member in a later term": ack(3, "node_9", term=9),
+    "a rejection beyond the log": rejection(9, conflict_index=9),
+    "a rejection beyond the log, with a term": rejection(9, conflict_index=9, conflict_term=_LEADS_IN),
+    "a rejection of acknowledged entries with an unknown probe id": rejection(1, conflict_index=1, probe_id=99),
+    "an ack of a snapshot beyond the log": installed(9, done=True),
+    "an ack of chunks that were never sent": installed(2, offset=2**40),
+    "a vote after the election": message("node_3", request_vote_response={"term": _LEADS_IN, "granted": True}),
+    "a pre-vote for a later term": message("node_3", pre_vote_response={"term": 5, "granted": True}),
 }
 
 
-async def test_answers_that_make_no_sense_or_answer_nothing_change_nothing(leader: Target) -> None:
-    await expect_refusals(leader, REFUSED_ANSWERS)
+async def test_invalid_or_unsolicited_responses_change_nothing(leader: Target) -> None:
+    await expect_refusals(leader, REFUSED_RESPONSES)
     before = state_of(leader)
-    for what, answer in COUNT_FOR_NOTHING.items():
-        await leader.deliver(batch(answer))
-        await leader.has_heard()
+    for what, response in IGNORED_RESPONSES.items():
+        await leader.deliver(batch(response))
+        await leader.processed()
         assert state_of(leader) == before, what
-    await leader.deliver(batch(held(3)))
+    await leader.deliver(batch(ack(3)))
     await leader.until(lambda status: status.commit_index == 3)

@@ -1,4 +1,4 @@
-"""A Raft port with certificates: a node speaks for itself alone, and what others say in its name changes nothing."""
+"""With mutual TLS, a Raft node accepts a message only from the node that the message names as its sender."""
 
 import asyncio
 import contextlib
@@ -12,7 +12,7 @@ import grpc
 import pytest
 
 from bookstore.launcher.ports import reserve_ports
-from tests.integration.raft.target import Target, leader_says, running_target
+from tests.integration.raft.target import Target, heartbeat_from, running_target
 from tests.support.identities import Identities
 from tests.support.journal import Journal
 from tests.support.raft_cluster import WAIT_S_MAX
@@ -41,7 +41,7 @@ async def target(tmp_path: Path, identities: Identities) -> AsyncIterator[Target
         yield started
 
 
-async def test_a_node_speaks_for_itself_and_nobody_else_for_it(target: Target, identities: Identities) -> None:
+async def test_a_message_is_accepted_only_with_its_senders_certificate(target: Target, identities: Identities) -> None:
     before = target.node.status
     for caller, cluster_id, code in (
         ("order_queue/order_queue_3", CLUSTER, grpc.StatusCode.PERMISSION_DENIED),
@@ -50,32 +50,32 @@ async def test_a_node_speaks_for_itself_and_nobody_else_for_it(target: Target, i
         ("operator/order_queue_2", CLUSTER, grpc.StatusCode.PERMISSION_DENIED),
         ("order_queue/order_queue_2", "db_node", grpc.StatusCode.INVALID_ARGUMENT),
     ):
-        said = leader_says("order_queue_2", recipient=NODES[0], term=7, cluster_id=cluster_id)
+        batch = heartbeat_from("order_queue_2", recipient=NODES[0], term=7, cluster_id=cluster_id)
         with pytest.raises(grpc.aio.AioRpcError) as refused:
-            await target.deliver(said, credentials=identities.of(caller))
+            await target.deliver(batch, credentials=identities.of(caller))
         assert refused.value.code() is code, caller
         assert target.node.status == before, caller
-    # It could have changed something: who may say it is heard.
-    said = leader_says("order_queue_2", recipient=NODES[0], term=7, cluster_id=CLUSTER)
-    await target.deliver(said, credentials=identities.of("order_queue/order_queue_2"))
+    # Control case: the same message takes effect with the sender's own certificate.
+    batch = heartbeat_from("order_queue_2", recipient=NODES[0], term=7, cluster_id=CLUSTER)
+    await target.deliver(batch, credentials=identities.of("order_queue/order_queue_2"))
     await target.until(lambda status: (status.term, status.leader_id) == (7, "order_queue_2"))
 
 
 async def test_a_caller_without_a_certificate_cannot_deliver_messages(target: Target) -> None:
     before = target.node.status
-    heartbeat = leader_says("order_queue_2", recipient=NODES[0], term=7, cluster_id=CLUSTER)
+    heartbeat = heartbeat_from("order_queue_2", recipient=NODES[0], term=7, cluster_id=CLUSTER)
     with pytest.raises(grpc.aio.AioRpcError):
         await target.deliver(heartbeat, credentials=CLEAR_TEXT)
-    await target.has_heard()
+    await target.processed()
     assert target.node.status == before
 
 
-async def test_a_node_joins_under_its_own_name_alone(target: Target, identities: Identities) -> None:
+async def test_a_node_can_join_only_with_its_own_id(target: Target, identities: Identities) -> None:
     channel = Channel(target.address, identities.of("order_queue/order_queue_3"))
     stub: Any = raft_pb2_grpc.RaftAdminServiceStub(channel)
     with pytest.raises(PermissionDenied, match="cannot speak for 'order_queue_2'"):
         await stub.Join(pb.JoinRequest(cluster_id=CLUSTER, node_id="order_queue_2", address="h:1"), timeout=10)
-    # Its own name passes, to be refused for what it says.
+    # With its own id the caller passes the identity check, and fails on the wrong cluster id.
     with pytest.raises(InvalidArgument, match="not of 'another'"):
         await stub.Join(pb.JoinRequest(cluster_id="another", node_id="order_queue_3", address="h:1"), timeout=10)
     await channel.close()
@@ -84,14 +84,14 @@ async def test_a_node_joins_under_its_own_name_alone(target: Target, identities:
 async def test_three_nodes_elect_a_leader_and_agree_while_their_certificates_are_renewed(
     tmp_path: Path, identities: Identities, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # The last one that stops would wait for somebody to take over.
+    # Otherwise the last node to stop would wait for a leadership transfer.
     monkeypatch.setattr(RaftNode, "_hand_over", AsyncMock())
     peers = {node: f"127.0.0.1:{port}" for node, port in zip(NODES, reserve_ports(3), strict=True)}
     async with contextlib.AsyncExitStack() as stack:
         nodes, machines = {}, {}
         for name in NODES:
             credentials = identities.of(f"order_queue/{name}")
-            # So that a machine that has much to do changes no leader by itself.
+            # The long election timeout prevents spurious elections on a busy machine.
             config = RaftConfig(
                 node_id=name,
                 port=1,
@@ -101,7 +101,7 @@ async def test_three_nodes_elect_a_leader_and_agree_while_their_certificates_are
                 election_timeout_ms=3_000,
             )
             machines[name] = Journal()
-            # The first one asks for votes at once: nobody has to wait for a timeout that is long.
+            # The first node starts an election after one tick, so the test need not wait for the long timeout.
             random_ticks = random.randint if name != NODES[0] else lambda *_: 1
             nodes[name] = RaftNode(config, machines[name], credentials=credentials, random_ticks=random_ticks)
             server = RpcServer(peers[name], node_id=name, credentials=credentials)

@@ -1,4 +1,4 @@
-"""Nodes move, and operators change the members at the same time: real files and streams, in one event loop."""
+"""Address changes and concurrent membership changes, with real files and streams in one event loop."""
 
 import asyncio
 import dataclasses
@@ -15,7 +15,7 @@ from utils.raft.errors import NotLeaderError
 
 
 async def move(cluster: RaftCluster[Journal], *node_ids: str) -> dict[str, str]:
-    """They stop, and start at other ports; each is told of the new ones. Where everybody is then."""
+    """Restarts the nodes on new ports, with updated peer settings. Returns the addresses of all nodes."""
     for node_id in node_ids:
         await cluster.stop(cluster.members[node_id])
     ports = dict(zip(node_ids, reserve_ports(len(node_ids)), strict=True))
@@ -26,7 +26,7 @@ async def move(cluster: RaftCluster[Journal], *node_ids: str) -> dict[str, str]:
     return dict(peers)
 
 
-async def test_a_node_that_comes_back_with_another_address_is_found_there_and_all_may_move_at_once(
+async def test_one_node_or_all_nodes_can_restart_at_new_addresses(
     tmp_path: Path,
 ) -> None:
     async with raft_cluster(tmp_path, Journal) as cluster:
@@ -35,10 +35,10 @@ async def test_a_node_that_comes_back_with_another_address_is_found_there_and_al
             node_id = others_than(cluster, leader)[0].config.node_id
             peers = await move(cluster, node_id)
             moved = cluster.members[node_id]
-            # From now on addresses are in the log.
+            # The leader records the new address in the log.
             await leader.until(lambda: addresses(leader) == peers)
-            await traffic.flows()
-            # Whoever asks another node is sent there.
+            await traffic.progresses()
+            # Other nodes redirect clients to the new address.
             await leader.node.transfer_leadership(node_id, timeout_s=TIMEOUT_S)
             [third] = others_than(cluster, leader, moved)
             await third.until(lambda: third.node.status.leader_address == moved.address)
@@ -46,10 +46,10 @@ async def test_a_node_that_comes_back_with_another_address_is_found_there_and_al
         async with traffic_on(cluster) as traffic:
             leader = await cluster.leader()
             await leader.until(lambda: addresses(leader) == peers)
-            await traffic.flows()
+            await traffic.progresses()
 
 
-async def test_changes_of_two_operators_follow_each_other(tmp_path: Path) -> None:
+async def test_concurrent_membership_changes_are_serialized(tmp_path: Path) -> None:
     node_ids = ("node_1", "node_2", "node_3", "node_4", "node_5")
     async with raft_cluster(tmp_path, Journal, node_ids=node_ids) as cluster:
         leader = await cluster.leader()

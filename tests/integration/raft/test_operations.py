@@ -1,4 +1,4 @@
-"""What operators do to a cluster while it acknowledges commands: python -m bookstore cluster."""
+"""Runs the operator commands of `python -m bookstore cluster` against a cluster under load."""
 
 import argparse
 import contextlib
@@ -19,21 +19,21 @@ from tests.support.waiting import eventually_async
 from utils.raft.core.ready import RaftRole
 from utils.rpc.errors import ServiceError
 
-# Cells of a row of `status`. A role may have several words.
+# Column indexes in a row of `status`. Later columns count from the end, because a role may have several words.
 _ROLE = 2
 _TERM, _COMMIT, _, _HELD, _LAG, _SNAPSHOT = range(-6, 0)
-# Commands follow each other: at most so many are on their way.
+# Commands are proposed one at a time, so a healthy node lags by at most this many entries.
 _LAG_MAX = 8
 
 
 @pytest.fixture(autouse=True)
-def patience(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A node that is slow is there all the same; one that is not refuses at once."""
+def long_status_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keeps a slow node from being reported as down. A stopped node still refuses connections immediately."""
     monkeypatch.setattr(command_line, "_LOOK_TIMEOUT_S", 60.0)
 
 
 async def cluster_command(address: str, action: str, *arguments: str) -> tuple[int, str]:
-    """Its status, and what it printed or complained about."""
+    """Returns the command's exit status, and its output or error message."""
     parser = argparse.ArgumentParser()
     command_line.add_parser(parser.add_subparsers())
     parsed = parser.parse_args(["cluster", "--nodes", address, action, "order_queue", *arguments])
@@ -51,14 +51,14 @@ async def command(via: Member[Journal], action: str, *arguments: str) -> str:
     return output
 
 
-async def complaint(via: Member[Journal], action: str, *arguments: str) -> str:
+async def failing_command(via: Member[Journal], action: str, *arguments: str) -> str:
     status, output = await cluster_command(via.address, action, *arguments)
     assert status == 1, output
     return output
 
 
 async def shown(via: Member[Journal], condition: Callable[[dict[str, list[str]]], bool]) -> dict[str, list[str]]:
-    """What `status` shows of each node, once the condition holds."""
+    """Polls `status` until its rows satisfy `condition`, and returns the rows by node id."""
 
     async def matching() -> dict[str, list[str]] | None:
         table = await command(via, "status")
@@ -75,31 +75,31 @@ async def test_nodes_are_added_removed_and_replaced_and_a_restart_with_the_old_e
         async with traffic_on(cluster) as traffic:
             first = await cluster.leader()
             second, third = others_than(cluster, first)
-            # One comes, by the address of a follower, and knows where the others are.
+            # A new node joins through a follower, and learns the addresses of all members.
             cluster.add_config("node_4", tmp_path, join=second.address)
             fourth = await cluster.start("node_4")
             assert "node_4 is a voter" in await command(second, "add", "node_4", fourth.address)
             everybody = {node_id: config.peers[node_id] for node_id, config in cluster.configs.items()}
             await fourth.until(lambda: addresses(fourth) == everybody)
-            # The leader goes.
+            # Remove the leader.
             assert f"{first.config.node_id} is removed" in await command(third, "remove", first.config.node_id)
             await first.until(lambda: first.node.status.role is not RaftRole.LEADER)
-            await traffic.flows()
+            await traffic.progresses()
             await cluster.stop(first)
-            # One loses its disk and comes back under its old name, to get a state of many chunks. The cluster still
-            # counts on what it has forgotten: it must not vote, and is not let in before it was removed.
+            # A node loses its disk and restarts with its old id, so it needs a snapshot of many chunks. It has lost its
+            # vote and its log, so it must not vote or rejoin until it has been removed.
             leader = await cluster.leader()
             for number in range(40):
                 await leader.node.propose(bytes([number]) * 30_000, timeout_s=20)
             await cluster.stop(fourth)
             shutil.rmtree(fourth.config.data_dir)
             fourth = await cluster.start("node_4")
-            assert "remove it first" in await complaint(third, "add", "node_4", "127.0.0.1:1")
-            await traffic.flows()
+            assert "remove it first" in await failing_command(third, "add", "node_4", "127.0.0.1:1")
+            await traffic.progresses()
             assert (fourth.node.status.term, fourth.node.status.last_log_index) == (0, 0)
             assert "node_4 is a voter" in await command(third, "replace", "node_4")
-            await traffic.flows()
-        # Everything stops, and starts with what it was started with the first time.
+            await traffic.progresses()
+        # Restart all nodes with their original settings.
         for member in list(cluster.members.values()):
             await cluster.stop(member)
         for member in (second, third, fourth):
@@ -107,18 +107,18 @@ async def test_nodes_are_added_removed_and_replaced_and_a_restart_with_the_old_e
         async with traffic_on(cluster) as traffic:
             leader = await cluster.leader()
             assert addresses(leader).keys() == {second.config.node_id, third.config.node_id, "node_4"}
-            # The fourth is needed for a majority now.
+            # With the second node down, a majority needs node_4.
             await cluster.stop(cluster.members[second.config.node_id])
-            await traffic.flows()
+            await traffic.progresses()
 
 
-async def test_operators_see_how_far_each_node_is_hand_leadership_on_and_hear_why_something_cannot_be_done(
+async def test_operators_see_each_nodes_lag_transfer_leadership_and_get_clear_errors(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with raft_cluster(tmp_path, Journal, snapshot_entries=50) as cluster:
         async with traffic_on(cluster) as traffic:
             old = await cluster.leader()
-            first, away = others_than(cluster, old)
+            first, stopped = others_than(cluster, old)
             assert f"{first.config.node_id} leads now" in await command(old, "transfer", first.config.node_id)
             snapshots = (await command(old, "snapshot")).splitlines()
             saved = "(node_[123]): a snapshot of the entries up to [1-9][0-9]* is on its disk"
@@ -127,12 +127,12 @@ async def test_operators_see_how_far_each_node_is_hand_leadership_on_and_hear_wh
             for row in rows.values():
                 assert int(row[_HELD]) >= int(row[_SNAPSHOT]) > 0
 
-            # One lags.
-            await cluster.stop(away)
-            await traffic.flows(10 * _LAG_MAX)
+            # A stopped follower falls behind.
+            await cluster.stop(stopped)
+            await traffic.progresses(10 * _LAG_MAX)
             before = {member.config.node_id: member.node.status for member in (first, old)}
             rows = await shown(first, lambda _: True)
-            lost = rows.pop(away.config.node_id)
+            lost = rows.pop(stopped.config.node_id)
             assert lost[_ROLE:_HELD] == ["does", "not", "answer", "-", "-", "-"]
             assert int(lost[_LAG]) >= 10 * _LAG_MAX
             for node_id, row in rows.items():
@@ -140,13 +140,13 @@ async def test_operators_see_how_far_each_node_is_hand_leadership_on_and_hear_wh
                 assert int(row[_TERM]) == before[node_id].term == after.term
                 assert 0 < before[node_id].commit_index <= int(row[_COMMIT]) <= after.commit_index
                 assert 0 <= int(row[_LAG]) <= _LAG_MAX
-            await cluster.start(away.config.node_id)
-            await shown(first, lambda rows: rows[away.config.node_id][_LAG] in map(str, range(_LAG_MAX + 1)))
+            await cluster.start(stopped.config.node_id)
+            await shown(first, lambda rows: rows[stopped.config.node_id][_LAG] in map(str, range(_LAG_MAX + 1)))
 
-        assert "the members are node_1, node_2, node_3" in await complaint(first, "remove", "node_9")
-        assert "host:port" in await complaint(first, "add", "node_4", "nowhere")
-        assert "is not one of the other voters" in await complaint(first, "transfer", "node_9")
-        assert "RAFT_JOIN" in await complaint(first, "add", "node_4", "127.0.0.1:1", "--wait", "0")
+        assert "the members are node_1, node_2, node_3" in await failing_command(first, "remove", "node_9")
+        assert "host:port" in await failing_command(first, "add", "node_4", "nowhere")
+        assert "is not one of the other voters" in await failing_command(first, "transfer", "node_9")
+        assert "RAFT_JOIN" in await failing_command(first, "add", "node_4", "127.0.0.1:1", "--wait", "0")
         await shown(first, lambda rows: rows["node_4"][_ROLE] == "does")
         for member in others_than(cluster, first):
             await cluster.stop(member)
@@ -154,4 +154,4 @@ async def test_operators_see_how_far_each_node_is_hand_leadership_on_and_hear_wh
         nobody = await cluster_command(f"127.0.0.1:{port}", "status")
         assert nobody == (1, f"no node answers at 127.0.0.1:{port}")
         monkeypatch.setattr(command_line, "TIMEOUT_S", 1.0)
-        assert "majority of the voters" in await complaint(first, "remove", "node_4")
+        assert "majority of the voters" in await failing_command(first, "remove", "node_4")

@@ -1,4 +1,4 @@
-"""Leaders that stand still or are gone, as processes: the next one has everything that was accepted."""
+"""When a leader process is paused or killed, the next leader has every acknowledged write."""
 
 import asyncio
 import os
@@ -9,7 +9,7 @@ from pathlib import Path
 
 from bookstore.launcher.ports import reserve_ports
 from tests.integration.order_queue.queue_cluster import TIMEOUT_S, QueueProcesses, queue_processes
-from tests.integration.raft.target import leader_says, running_target
+from tests.integration.raft.target import heartbeat_from, running_target
 from tests.support.waiting import eventually_async
 from utils.raft.core.ready import RaftRole
 
@@ -17,16 +17,16 @@ _ROOT = Path(__file__).parents[3]
 
 
 async def follows(queue: QueueProcesses, node_id: str, term: int) -> None:
-    """Waits until it does, in this term or a later one."""
+    """Waits until the node follows another node, in `term` or later."""
 
-    async def is_so() -> bool:
+    async def is_following() -> bool:
         status = await queue.status(node_id)
         return status is not None and status.term >= term and status.leader_id not in ("", node_id)
 
-    await eventually_async(is_so, f"{node_id} follows a leader", TIMEOUT_S)
+    await eventually_async(is_following, f"{node_id} follows a leader", TIMEOUT_S)
 
 
-async def test_a_leader_that_stands_still_is_replaced_and_one_whose_log_is_damaged_does_not_start(
+async def test_a_paused_leader_is_replaced_and_a_node_with_a_damaged_log_does_not_start(
     tmp_path: Path,
 ) -> None:
     async with queue_processes(tmp_path) as queue:
@@ -51,10 +51,10 @@ async def test_a_leader_that_stands_still_is_replaced_and_one_whose_log_is_damag
         assert "move its data directory away" in queue.log(damaged.node_id)
 
 
-async def test_a_leader_whose_port_is_closed_is_missed_long_before_the_election_timeout(tmp_path: Path) -> None:
+async def test_a_leader_whose_port_is_closed_is_suspected_before_the_election_timeout(tmp_path: Path) -> None:
     async with running_target(tmp_path) as follower:
         follower.second.close()
-        await follower.deliver(leader_says("node_2", recipient="node_1", term=1))
+        await follower.deliver(heartbeat_from("node_2", recipient="node_1", term=1))
         await follower.until(lambda status: status.role is not RaftRole.FOLLOWER)
 
 
@@ -80,6 +80,6 @@ async def test_the_service_in_the_readme_runs_as_it_is_written(tmp_path: Path) -
             pass
         assert line == b"locks_1 leads, and locks_1 holds the lock\n"
         process.terminate()
-        # A full pipe would hold the process up.
+        # Drain the pipe, or the process could block on it.
         await process.stdout.read()
         assert await process.wait() == 0

@@ -1,7 +1,7 @@
-"""A rolling upgrade of the order queue under load, from the last version that had a second Raft transport.
+"""A rolling upgrade of the order queue under load, from a version that had a second Raft transport.
 
-A node of that version listens on an extra "direct" port and advertises it in its gRPC batches. It connects to the direct
-port of each peer that advertises one, and uses gRPC with all other peers.
+A node of that version listens on an extra "direct" port and advertises it in its gRPC batches. It connects to the
+direct port of each peer that advertises one, and uses gRPC with all other peers.
 """
 
 import asyncio

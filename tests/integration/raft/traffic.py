@@ -1,4 +1,4 @@
-"""Commands that follow each other while nodes come, go and move; and what must be true of them in the end."""
+"""Proposes commands continuously while a test changes the cluster, and then checks that none was lost."""
 
 import asyncio
 import contextlib
@@ -14,7 +14,7 @@ _numbers = itertools.count()
 
 
 class Traffic:
-    """What was acknowledged is in every journal in the end."""
+    """Proposes one command after another, and records those that were acknowledged."""
 
     def __init__(self, cluster: RaftCluster[Journal]) -> None:
         self._cluster = cluster
@@ -32,8 +32,8 @@ class Traffic:
                     self._more.notify_all()
             await asyncio.sleep(0.001)
 
-    async def flows(self, count: int = 5) -> None:
-        """Waits until so many more are acknowledged."""
+    async def progresses(self, count: int = 5) -> None:
+        """Waits until `count` more commands are acknowledged."""
         enough = len(self.acknowledged) + count
         async with asyncio.timeout(TIMEOUT_S), self._more:
             await self._more.wait_for(lambda: len(self.acknowledged) >= enough)
@@ -49,7 +49,7 @@ async def traffic_on(cluster: RaftCluster[Journal]) -> AsyncIterator[Traffic]:
         flowing.cancel()
         await asyncio.gather(flowing, return_exceptions=True)
     leader = await cluster.leader()
-    # The log may end with an entry that no machine sees, so nobody could wait for it.
+    # Append a command to wait for, because the log may end with an entry that state machines never see.
     index, _ = await leader.node.propose(b"last of %d" % len(leader.machine.commands), timeout_s=TIMEOUT_S)
     await cluster.applied(index)
     assert set(traffic.acknowledged) <= set(leader.machine.commands)
@@ -59,7 +59,7 @@ async def traffic_on(cluster: RaftCluster[Journal]) -> AsyncIterator[Traffic]:
 
 
 def addresses(member: Member[Journal]) -> dict[str, str]:
-    """Of the voters, as this node knows them."""
+    """Returns the voters' addresses in this node's configuration."""
     return {other.node_id: other.address for other in member.node.members if other.is_voter}
 
 

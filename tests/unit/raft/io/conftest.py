@@ -1,4 +1,4 @@
-"""Disks of both kinds, and processes that end without taking the tests along."""
+"""Fixtures for file and in-memory storage, and for intercepting a node's process exit."""
 
 import asyncio
 from collections.abc import Iterator
@@ -20,26 +20,26 @@ def storage(request: pytest.FixtureRequest, tmp_path: Path) -> Storage:
 
 @pytest.fixture
 def held() -> Iterator[HeldStorage]:
-    """No thread goes on waiting for a test that has failed."""
+    """Releases all blocked threads afterwards, so that a failed test does not hang."""
     storage = HeldStorage()
     yield storage
     storage.begun.release(100)
     storage.let.release(100)
 
 
-class ProcessEnded(BaseException):
-    """Nothing after it happens."""
+class ProcessExited(BaseException):
+    """Raised in place of a process exit, so that the code after the exit does not run."""
 
 
 @pytest.fixture
-def ended(monkeypatch: pytest.MonkeyPatch) -> "asyncio.Queue[tuple[int, str]]":
-    """Of each process that has ended: its status, and why."""
-    told: asyncio.Queue[tuple[int, str]] = asyncio.Queue()
+def exits(monkeypatch: pytest.MonkeyPatch) -> "asyncio.Queue[tuple[int, str]]":
+    """Intercepts `end_process`, and returns a queue of the (exit status, message) of each call."""
+    calls: asyncio.Queue[tuple[int, str]] = asyncio.Queue()
 
     def end_process(status: int, what: str, error: BaseException) -> NoReturn:
-        told.put_nowait((status, what))
-        raise ProcessEnded from error
+        calls.put_nowait((status, what))
+        raise ProcessExited from error
 
     for module in (applier, owner, writer):
         monkeypatch.setattr(module, "end_process", end_process)
-    return told
+    return calls

@@ -1,4 +1,4 @@
-"""What tests of a node's disk have in common."""
+"""Helpers for tests of a node's storage."""
 
 import contextlib
 import fcntl
@@ -47,7 +47,7 @@ def flip_bit(path: Path, position: int) -> None:
 
 @contextlib.contextmanager
 def files_up_to(bytes_max: int) -> Iterator[None]:
-    """To this process the disk is full where a file would be larger."""
+    """Simulates a full disk by limiting the size of the files that this process writes."""
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (bytes_max, limits[1]))
     try:
@@ -59,11 +59,11 @@ def files_up_to(bytes_max: int) -> Iterator[None]:
 def break_call(monkeypatch: pytest.MonkeyPatch, call: str, number: int) -> None:
     """Makes the function `call` of `os` fail with this errno. On macOS, every sync is a call of fcntl instead."""
     module, name = (fcntl, "fcntl") if call.endswith("sync") and not portability.is_linux() else (os, call)
-    monkeypatch.setattr(module, name, mock.Mock(side_effect=OSError(number, "the disk says so")))
+    monkeypatch.setattr(module, name, mock.Mock(side_effect=OSError(number, "injected disk error")))
 
 
 class HeldStorage(MemoryStorage):
-    """Each write waits to be let through."""
+    """Each write blocks until the test releases `let`."""
 
     def __init__(self) -> None:
         super().__init__()

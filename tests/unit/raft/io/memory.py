@@ -1,4 +1,4 @@
-"""A disk and a network in memory, for tests of whole nodes. Neither ever lets a node wait."""
+"""In-memory storage and network, for tests of whole nodes. Neither ever blocks."""
 
 import asyncio
 from collections.abc import Callable, Collection, Sequence
@@ -79,7 +79,7 @@ class MemoryNetwork:
         self._receivers.pop(node_id, None)
 
     def carry(self, message: RaftMessage) -> None:
-        """Delivers the message soon, unless one of its ends is cut off or not connected by then."""
+        """Schedules the delivery. The message is dropped if its sender or recipient is partitioned or down by then."""
         asyncio.get_running_loop().call_soon(self._deliver, message)
 
     def _deliver(self, message: RaftMessage) -> None:
@@ -90,7 +90,7 @@ class MemoryNetwork:
 
 
 class MemoryTransport:
-    """The end of one node: a `utils.raft.io.transport.Transport`."""
+    """One node's `utils.raft.io.transport.Transport` on a MemoryNetwork."""
 
     def __init__(self, network: MemoryNetwork, node_id: str) -> None:
         self._network = network

@@ -1,4 +1,4 @@
-"""How the snapshots of a state machine get to the disk, and what the core is told then."""
+"""The applier saves snapshots, and lets the core compact the log only afterwards."""
 
 import asyncio
 import errno
@@ -19,14 +19,14 @@ from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.io.storage import Storage
 
 
-class Desk:
-    """An applier for which a snapshot is due after 20 entries. The test plays the core."""
+class Harness:
+    """An applier with a mock core. A snapshot is due every 20 entries."""
 
     def __init__(self, storage: Storage) -> None:
-        # What the core was called with: compact(index) or bring_snapshot(snapshot).
-        self.told: asyncio.Queue[int | RaftSnapshot] = asyncio.Queue()
-        core = mock.Mock(compact=self.told.put_nowait, bring_snapshot=self.told.put_nowait)
-        tell: Callable[[Callable[[RaftCore], None]], None] = lambda news: news(core)  # noqa: E731
+        # The arguments of the core's calls: compact(index) or bring_snapshot(snapshot).
+        self.core_calls: asyncio.Queue[int | RaftSnapshot] = asyncio.Queue()
+        core = mock.Mock(compact=self.core_calls.put_nowait, bring_snapshot=self.core_calls.put_nowait)
+        tell: Callable[[Callable[[RaftCore], None]], None] = lambda call: call(core)  # noqa: E731
         schedule = SnapshotSchedule(entries=20, log_bytes=2**20)
         self.machine = Journal()
         self.applier = Applier(self.machine, Proposals(), storage, schedule, tell)
@@ -40,70 +40,74 @@ class Desk:
 
 
 @pytest.fixture
-async def desk(held: HeldStorage) -> AsyncIterator[Desk]:
-    desk = Desk(held)
-    yield desk
+async def harness(held: HeldStorage) -> AsyncIterator[Harness]:
+    harness = Harness(held)
+    yield harness
     held.let.release(5)
-    await desk.applier.stop()
+    await harness.applier.stop()
 
 
-async def test_one_snapshot_at_a_time_is_saved_and_then_the_log_may_be_compacted(desk: Desk, held: HeldStorage) -> None:
-    desk.apply(19)
-    assert not desk.is_saving()
-    desk.apply(1)
-    assert desk.is_saving()
-    # Another one is due meanwhile. It is taken with the first entry after the other is saved.
-    desk.apply(30)
+async def test_one_snapshot_at_a_time_is_saved_and_then_the_log_may_be_compacted(
+    harness: Harness, held: HeldStorage
+) -> None:
+    harness.apply(19)
+    assert not harness.is_saving()
+    harness.apply(1)
+    assert harness.is_saving()
+    # A second snapshot becomes due meanwhile. It is taken at the first entry applied after the first is saved.
+    harness.apply(30)
     held.let.release()
-    assert await desk.told.get() == 18
-    assert (desk.applier.snapshot_index, held.snapshot.last_included_index) == (20, 20)
+    assert await harness.core_calls.get() == 18
+    assert (harness.applier.snapshot_index, held.snapshot.last_included_index) == (20, 20)
     await asyncio.sleep(0)
-    assert not desk.is_saving()
-    desk.apply(1)
+    assert not harness.is_saving()
+    harness.apply(1)
     held.let.release()
-    assert await desk.told.get() == 49
+    assert await harness.core_calls.get() == 49
     assert held.snapshot.last_included_index == 51
-    desk.applier.bring_snapshot()
-    assert await desk.told.get() == held.snapshot
+    harness.applier.bring_snapshot()
+    assert await harness.core_calls.get() == held.snapshot
 
 
-async def test_one_that_has_stopped_tells_nobody(desk: Desk, held: HeldStorage) -> None:
-    desk.apply(20)
+async def test_a_stopped_applier_does_not_call_the_core(harness: Harness, held: HeldStorage) -> None:
+    harness.apply(20)
     held.let.release()
-    await desk.applier.stop()
-    assert desk.told.empty()
+    await harness.applier.stop()
+    assert harness.core_calls.empty()
 
 
-async def test_without_space_the_log_is_kept_and_it_is_tried_again_later(desk: Desk, held: HeldStorage) -> None:
+async def test_a_full_disk_keeps_the_log_and_the_snapshot_is_retried(harness: Harness, held: HeldStorage) -> None:
     held.is_full = True
-    desk.apply(20)
+    harness.apply(20)
     held.let.release(2)
     with pytest.raises(ProposalRefusedError, match="no space for a snapshot"):
-        await desk.applier.save_snapshot()
-    assert desk.told.empty()
+        await harness.applier.save_snapshot()
+    assert harness.core_calls.empty()
     held.is_full = False
     held.let.release()
-    assert await desk.applier.save_snapshot() == 20
-    assert await desk.told.get() == 18
+    assert await harness.applier.save_snapshot() == 20
+    assert await harness.core_calls.get() == 18
 
 
 @pytest.mark.parametrize(("call", "number"), [("fsync", errno.EIO), ("fsync", errno.ENOSPC), ("pwrite", errno.EIO)])
-async def test_a_failed_write_or_sync_of_a_snapshot_ends_the_process_before_the_log_forgets_anything(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ended: "asyncio.Queue[tuple[int, str]]", call: str, number: int
+async def test_a_failed_snapshot_write_or_sync_exits_the_process_before_the_log_is_compacted(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, exits: "asyncio.Queue[tuple[int, str]]", call: str, number: int
 ) -> None:
     storage = storage_in(tmp_path)
     storage.open()
-    desk = Desk(storage)
+    harness = Harness(storage)
     break_call(monkeypatch, call, number)
-    desk.apply(20)
-    assert await ended.get() == (74, "a snapshot cannot be written or read")
-    await desk.applier.stop()
-    assert desk.told.empty()
+    harness.apply(20)
+    assert await exits.get() == (74, "a snapshot cannot be written or read")
+    await harness.applier.stop()
+    assert harness.core_calls.empty()
     assert storage.read_snapshot() == RaftSnapshot()
 
 
-async def test_a_state_that_is_not_bytes_is_not_blamed_on_the_disk(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(desk.machine, "snapshot", lambda: "text")
+async def test_a_state_that_is_not_bytes_is_not_blamed_on_the_disk(
+    harness: Harness, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(harness.machine, "snapshot", lambda: "text")
     with pytest.raises(TypeError, match="must return bytes, not str"):
-        desk.apply(20)
-    assert not desk.is_saving()
+        harness.apply(20)
+    assert not harness.is_saving()

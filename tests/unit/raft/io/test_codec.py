@@ -1,4 +1,4 @@
-"""Messages survive the wire."""
+"""Raft messages are unchanged by a round trip through protobuf."""
 
 import pytest
 
@@ -22,7 +22,7 @@ from utils.raft.core.messages import (
 from utils.raft.io.codec import message_from_proto, message_to_proto
 
 _CONFIGURATION = Configuration({"node_1": "host:1"}, {"node_2": "host:2"}).encoded()
-# No two fields of one body have the same value, so that none can be taken for another.
+# All fields of a body have different values, so that swapped fields are detected.
 _BODIES: list[Body] = [
     PreVoteRequest(1, 2, 3),
     PreVoteResponse(1, granted=True),

@@ -1,4 +1,4 @@
-"""Files of the operating system. What is made durable when is tried in tests/simulation/test_power_cuts.py."""
+"""Tests of OsFiles. tests/simulation/test_power_cuts.py tests the order of writes and syncs."""
 
 import os
 import subprocess
@@ -13,7 +13,7 @@ from utils.raft.io.files import OsFiles
 _SIZE = 64 * 1024
 
 
-def test_each_new_directory_is_durable_in_the_one_it_lies_in(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_creating_a_directory_syncs_its_parent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     synced: list[int] = []
     monkeypatch.setattr(portability, "sync", lambda descriptor: synced.append(os.fstat(descriptor).st_ino))
     OsFiles().make_directory(tmp_path / "node_1" / "raft")
@@ -21,8 +21,8 @@ def test_each_new_directory_is_durable_in_the_one_it_lies_in(tmp_path: Path, mon
 
 
 @needs_linux("posix_fadvise")
-def test_what_is_read_is_what_the_disk_has(tmp_path: Path) -> None:
-    """After a failed sync the page cache may show what was never written: reading drops it first."""
+def test_reads_bypass_the_page_cache(tmp_path: Path) -> None:
+    """After a failed fsync the page cache may hold data that is not on disk, so `read` drops the cache first."""
     path = tmp_path / "file"
     path.write_bytes(bytes(_SIZE))
     kind = subprocess.run(["stat", "-f", "-c", "%T", str(path)], capture_output=True, text=True, check=True).stdout
@@ -35,6 +35,6 @@ def test_what_is_read_is_what_the_disk_has(tmp_path: Path) -> None:
 
 
 def _bytes_fetched() -> int:
-    """What this process has caused to be fetched from a disk (proc(5), /proc/self/io)."""
+    """Returns the number of bytes that this process has read from disk (proc(5), /proc/self/io)."""
     lines = Path("/proc/self/io").read_text().splitlines()
     return next(int(line.partition(":")[2]) for line in lines if line.startswith("read_bytes"))

@@ -1,4 +1,4 @@
-"""Frames: what is read back is what was written; a torn end is cut, anything else broken is reported."""
+"""Frames are read back as written. A torn last frame is dropped, and any other corruption is an error."""
 
 import pytest
 from hypothesis import given, settings, strategies as st
@@ -25,15 +25,13 @@ def test_frames_are_read_back_as_they_were_written(payloads: list[bytes], space:
 
 @settings(deadline=None)
 @given(_PAYLOADS, st.data())
-def test_a_last_frame_of_which_only_some_sectors_reached_the_disk_is_cut_off(
-    payloads: list[bytes], data: st.DataObject
-) -> None:
+def test_a_last_frame_with_missing_sectors_is_dropped(payloads: list[bytes], data: st.DataObject) -> None:
     kept, last = _file(payloads[:-1]), encode_frame(len(payloads), payloads[-1])
     sectors = [last[start : start + _SECTOR_BYTES] for start in range(0, len(last), _SECTOR_BYTES)]
     missing = data.draw(st.sets(st.sampled_from(range(len(sectors))), min_size=1))
     torn = b"".join(bytes(len(sector)) if number in missing else sector for number, sector in enumerate(sectors))
     found = scan("log", kept + torn + bytes(1_000), 0, 1)
-    # A sector of zeros may be what was to be written.
+    # The frame is intact if the zeroed sectors contained only zeros anyway.
     expected = payloads if torn == last else payloads[:-1]
     assert [frame.payload for frame in found.frames] == expected
     assert found.end == len(_file(expected))

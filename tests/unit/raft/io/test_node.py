@@ -1,4 +1,4 @@
-"""RaftNode: what outlives it, and what callers are told when it stops. More in tests/scenarios/test_callers.py."""
+"""RaftNode's restarts, timeouts and shutdown. tests/scenarios/test_callers.py has more cases."""
 
 import asyncio
 import contextlib
@@ -33,9 +33,9 @@ async def _alone(disk: MemoryStorage) -> AsyncIterator[tuple[RaftNode, Journal]]
     await node.stop()
 
 
-async def test_a_long_log_is_replaced_by_a_snapshot_and_a_restart_goes_on_from_there() -> None:
+async def test_a_long_log_is_compacted_and_a_restart_resumes_from_the_snapshot() -> None:
     disk = MemoryStorage()
-    # Too few for a second snapshot, which the stop might find half done.
+    # Too few commands for a second snapshot, which the stop could interrupt.
     commands = [b"%d" % number for number in range(15)]
     async with asyncio.timeout(_WAIT_S), _alone(disk) as (node, machine):
         while not node.status.ready:
@@ -59,7 +59,7 @@ async def test_a_long_log_is_replaced_by_a_snapshot_and_a_restart_goes_on_from_t
         assert (status.role, status.term, status.leader_address) == (RaftRole.LEADER, term + 1, "host_1:1")
 
 
-def test_leadership_stays_when_the_target_is_away() -> None:
+def test_a_leadership_transfer_to_a_partitioned_node_fails() -> None:
     stage = Stage()
     leader = stage.leader()
     target = stage.others(leader)[0]
@@ -68,7 +68,7 @@ def test_leadership_stays_when_the_target_is_away() -> None:
     stage.cut_off(target)
     transfer = stage.ask(leader, lambda raft: raft.transfer_leadership(target.node_id, timeout_s=10))
     stage.run_while(lambda: raft.status.ready)
-    # Meanwhile nothing is proposed, and nobody is sent to the node that just said no.
+    # During the transfer the leader rejects proposals, and does not redirect callers to itself.
     meanwhile = stage.propose(leader)
     stage.run_while(lambda: not transfer.done())
     with pytest.raises(NotLeaderError) as refused:
@@ -82,7 +82,7 @@ def test_leadership_stays_when_the_target_is_away() -> None:
     assert raft.status.term == term
 
 
-def test_callers_have_only_so_much_time_and_stopping_ends_what_is_in_flight() -> None:
+def test_calls_time_out_and_stopping_fails_those_in_flight() -> None:
     stage = Stage()
     leader = stage.leader()
     assert leader.raft is not None
@@ -111,14 +111,14 @@ def test_callers_have_only_so_much_time_and_stopping_ends_what_is_in_flight() ->
     assert (raft.status.role, raft.status.leader_id, raft.status.ready) == (RaftRole.FOLLOWER, None, False)
 
 
-async def test_a_state_machine_that_raises_ends_the_process(ended: "asyncio.Queue[tuple[int, str]]") -> None:
-    """The node can neither skip the entry nor apply what comes after it."""
+async def test_a_state_machine_that_raises_ends_the_process(exits: "asyncio.Queue[tuple[int, str]]") -> None:
+    """The node can neither skip the entry nor apply later ones."""
     async with asyncio.timeout(_WAIT_S), _alone(MemoryStorage()) as (node, machine):
         while not node.status.ready:
             await node.changed()
         with mock.patch.object(machine, "apply", side_effect=ZeroDivisionError):
             proposal = asyncio.create_task(node.propose(b"", timeout_s=_WAIT_S))
-            assert (await ended.get())[0] == 70
+            assert (await exits.get())[0] == 70
         assert not proposal.done()
     assert isinstance(proposal.exception(), OutcomeUnknownError)
 
@@ -134,7 +134,7 @@ async def test_a_command_that_is_not_bytes_never_gets_into_the_log() -> None:
         assert machine.commands == [b"command"]
 
 
-async def test_a_node_that_has_stopped_says_that_it_cannot_start_again() -> None:
+async def test_a_stopped_node_cannot_be_started_again() -> None:
     async with asyncio.timeout(_WAIT_S), _alone(MemoryStorage()) as (node, _):
         pass
     with pytest.raises(RuntimeError, match="starts only once"):

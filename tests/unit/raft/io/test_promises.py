@@ -1,4 +1,4 @@
-"""No promise leaves a node before its disk has it (paper, figure 2: "updated on stable storage before responding")."""
+"""A node sends a vote only once it is durable (paper, figure 2: "updated on stable storage before responding")."""
 
 import asyncio
 
@@ -10,12 +10,12 @@ from utils.raft.core.messages import RaftMessage, RequestVoteRequest, RequestVot
 from utils.raft.core.ready import HardState
 from utils.raft.io.node import RaftNode
 
-# The test plays the peers; the node itself must not get impatient.
+# An election timeout so long that the node never starts an election during the test.
 _NEVER_MS = 60_000
 _WAIT_S = 60.0
 
 
-async def test_a_vote_is_told_when_it_is_durable(held: HeldStorage) -> None:
+async def test_a_vote_is_sent_only_when_it_is_durable(held: HeldStorage) -> None:
     disk, network = held, MemoryNetwork()
     sent: asyncio.Queue[list[RaftMessage]] = asyncio.Queue()
     network.connect("node_2", sent.put_nowait)
@@ -24,21 +24,21 @@ async def test_a_vote_is_told_when_it_is_durable(held: HeldStorage) -> None:
     node = RaftNode(config, Journal(), storage=disk, transport=network.transport("node_1"))
     await node.start()
 
-    async def ask() -> None:
-        """And lets the node do all that it can without its disk."""
+    async def request_vote() -> None:
+        """Requests a vote, and lets the node run until only the disk write is outstanding."""
         node.receive([RaftMessage("node_2", "node_1", RequestVoteRequest(5, 0, 0))])
         for _ in range(20):
             await asyncio.sleep(0)
 
     async with asyncio.timeout(_WAIT_S):
-        await ask()
+        await request_vote()
         await asyncio.to_thread(disk.begun.acquire)
-        # Asked again meanwhile there is nothing new to write, and still nothing to tell.
-        await ask()
+        # A repeated request needs no new write, but its response must also wait for the first write.
+        await request_vote()
         assert sent.empty()
         disk.let.release()
         for _ in range(2):
-            [answer] = await sent.get()
-            assert answer.body == RequestVoteResponse(5, granted=True)
+            [response] = await sent.get()
+            assert response.body == RequestVoteResponse(5, granted=True)
             assert disk.hard_state == HardState(5, "node_2")
         await node.stop()

@@ -1,4 +1,4 @@
-"""How proposals end. The core is real; the cluster around it is played by the test."""
+"""The outcomes of proposals. The core is real, and the test simulates the rest of the cluster."""
 
 import asyncio
 from typing import Any
@@ -14,13 +14,13 @@ from utils.raft.io.proposals import Proposal, Proposals
 
 
 def _leader() -> RaftCore:
-    """It leads a cluster of itself, in term 1; entry 1 is its no-op."""
+    """Returns the leader of a one-node cluster in term 1. Entry 1 is its no-op."""
     bench = Bench(voters=("a",))
     bench.campaign()
     return bench.core
 
 
-async def test_a_follower_proposes_nothing_and_says_who_leads() -> None:
+async def test_a_follower_rejects_proposals_and_names_the_leader() -> None:
     proposals = Proposals()
     proposal = proposals.add(b"one", None)
     bench = Bench()
@@ -35,7 +35,7 @@ async def test_a_follower_proposes_nothing_and_says_who_leads() -> None:
 async def _outcome(proposal: Proposal) -> Any:
     try:
         return await asyncio.wait_for(proposal.future, TIMEOUT_S)
-    except Exception as error:  # noqa: BLE001 the outcome
+    except Exception as error:  # noqa: BLE001 the error is the outcome under test
         return type(error)
 
 
@@ -69,7 +69,7 @@ async def test_a_command_for_another_term_is_not_proposed() -> None:
     assert await _outcome(right) == "two"
 
 
-async def test_a_command_whose_caller_is_gone_is_not_proposed() -> None:
+async def test_a_command_whose_caller_has_cancelled_is_not_proposed() -> None:
     proposals = Proposals()
     core = _leader()
     proposals.add(b"one", None).future.cancel()
@@ -77,7 +77,7 @@ async def test_a_command_whose_caller_is_gone_is_not_proposed() -> None:
     assert core.last_index == 1
 
 
-async def test_commands_of_earlier_terms_end_unknown() -> None:
+async def test_commands_of_earlier_terms_have_an_unknown_outcome() -> None:
     proposals = Proposals()
     proposal = proposals.add(b"one", None)
     proposals.propose(_leader(), None)
@@ -88,7 +88,7 @@ async def test_commands_of_earlier_terms_end_unknown() -> None:
     assert not proposals.is_any_in_log
 
 
-async def test_a_command_that_a_snapshot_may_hold_ends_unknown() -> None:
+async def test_a_command_that_a_snapshot_covers_has_an_unknown_outcome() -> None:
     proposals = Proposals()
     first, second = proposals.add(b"one", None), proposals.add(b"two", None)
     proposals.propose(_leader(), None)
@@ -98,7 +98,7 @@ async def test_a_command_that_a_snapshot_may_hold_ends_unknown() -> None:
     assert await _outcome(second) == "two"
 
 
-async def test_closing_ends_all_of_them() -> None:
+async def test_closing_fails_all_proposals() -> None:
     proposals = Proposals()
     in_log = proposals.add(b"one", None)
     proposals.propose(_leader(), None)
@@ -107,7 +107,7 @@ async def test_closing_ends_all_of_them() -> None:
     assert [await _outcome(in_log), await _outcome(waiting)] == [OutcomeUnknownError, NotLeaderError]
 
 
-async def test_what_is_in_flight_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_proposals_in_flight_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "PROPOSALS_MAX", 2)
     monkeypatch.setattr(module, "PROPOSALS_BYTES_MAX", 100)
     proposals = Proposals()
@@ -121,7 +121,7 @@ async def test_what_is_in_flight_is_bounded(monkeypatch: pytest.MonkeyPatch) -> 
         proposals.add(b"", None)
     proposals.propose(_leader(), None)
     proposals.committed(2, 1, None)
-    # What has ended gives its place and its bytes back.
+    # A resolved proposal no longer counts against the limits.
     proposals.add(bytes(60), None)
 
 

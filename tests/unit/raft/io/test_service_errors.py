@@ -1,4 +1,4 @@
-"""Every way in which a proposal can fail has its place in the table of errors."""
+"""Each error of a proposal maps to an RPC error."""
 
 import pytest
 
@@ -16,7 +16,7 @@ from utils.rpc.errors import NotLeader, ResourceExhausted, ServiceError, Unavail
         (NotLeaderError("node_2", "127.0.0.1:15072"), NotLeader),
     ],
 )
-def test_errors_are_turned_into_those_of_calls(error: RaftError, expected: type[ServiceError]) -> None:
+def test_raft_errors_are_mapped_to_rpc_errors(error: RaftError, expected: type[ServiceError]) -> None:
     with pytest.raises(ServiceError) as caught, raft_errors():
         raise error
     assert type(caught.value) is expected

@@ -1,4 +1,4 @@
-"""Snapshots on disk, and logs that begin anew. With power cuts at any moment: tests/simulation/test_power_cuts.py."""
+"""Snapshot files and log compaction. tests/simulation/test_power_cuts.py adds a power cut at every step."""
 
 import tracemalloc
 from pathlib import Path
@@ -21,7 +21,7 @@ from utils.raft.io.storage import Storage, StoredState
 _OF_TWO = RaftSnapshot(2, 1, b"who", b"state after two")
 
 
-def test_a_log_goes_on_from_its_base_after_a_restart(storage: Storage) -> None:
+def test_a_log_resumes_from_its_base_after_a_restart(storage: Storage) -> None:
     storage.open()
     storage.append(HardState(3, "node_2"), entries(1, 4))
     storage.save_snapshot(_OF_TWO)
@@ -87,7 +87,7 @@ def test_a_log_that_the_snapshot_was_to_replace_is_gone_after_a_power_cut(storag
     storage.close()
 
 
-def test_what_is_obsolete_is_removed_also_if_a_clean_up_was_interrupted(tmp_path: Path) -> None:
+def test_obsolete_files_are_removed_after_an_interrupted_clean_up(tmp_path: Path) -> None:
     storage = storage_in(tmp_path, file_bytes_max=1)
     storage.open()
     for index in range(1, 4):
@@ -100,7 +100,7 @@ def test_what_is_obsolete_is_removed_also_if_a_clean_up_was_interrupted(tmp_path
     storage.close()
     left = ["lock", "log-0000000000000004.raft", "snapshot-0000000000000002.raft"]
     assert sorted(path.name for path in tmp_path.iterdir()) == left
-    # The power went before they were all removed, in whatever order the file system did it.
+    # Simulate a power cut after which only some of the removals were durable.
     for path, data in list(obsolete.items())[1:]:
         path.write_bytes(data)
     (tmp_path / "snapshot-0000000000000001.raft").write_bytes(b"an older one")
@@ -150,7 +150,7 @@ def test_a_snapshot_that_is_not_whole_is_damage(tmp_path: Path, content: object,
     ("missing", "why"),
     [
         ("snapshot-*", "the snapshot of the entries up to 2 is missing"),
-        # Term and vote would be forgotten.
+        # Starting without the log would lose the term and the vote.
         ("log-*", "the log beside the snapshot is missing"),
     ],
 )

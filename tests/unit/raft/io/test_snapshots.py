@@ -1,4 +1,4 @@
-"""When a snapshot is due, and what of the log stays."""
+"""When a snapshot is due, and how many entries stay in the log afterwards."""
 
 import pytest
 
@@ -16,7 +16,7 @@ def apply(schedule: SnapshotSchedule, count: int, size: int = 1) -> None:
 
 
 @pytest.mark.parametrize(("count", "size"), [(19, 1), (1, 999)])
-def test_a_snapshot_is_due_after_so_many_entries_or_bytes(schedule: SnapshotSchedule, count: int, size: int) -> None:
+def test_a_snapshot_is_due_at_the_entry_or_byte_threshold(schedule: SnapshotSchedule, count: int, size: int) -> None:
     apply(schedule, count, size)
     before = schedule.is_due
     apply(schedule, 1)
@@ -28,7 +28,7 @@ def test_a_snapshot_is_due_after_so_many_entries_or_bytes(schedule: SnapshotSche
 def test_a_tenth_stays_in_the_log_for_followers_that_lag(schedule: SnapshotSchedule) -> None:
     apply(schedule, 30)
     assert schedule.kept_entries == 2
-    # The same holds for the bytes.
+    # The kept entries are also limited to a tenth of the byte threshold.
     apply(schedule, 1, 100)
     assert schedule.kept_entries == 1
     apply(schedule, 20, 101)
@@ -43,7 +43,7 @@ def test_a_large_state_is_not_taken_again_before_the_log_has_grown_as_much(sched
     assert (before, schedule.is_due) == (False, True)
 
 
-def test_a_restored_state_counts_like_one_that_was_taken_and_what_came_before_it_is_not_kept(
+def test_a_restore_resets_the_schedule_and_keeps_no_earlier_entries(
     schedule: SnapshotSchedule,
 ) -> None:
     apply(schedule, 19)

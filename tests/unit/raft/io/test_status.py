@@ -1,4 +1,4 @@
-"""A node remembers the last changes of its status for those who watch it."""
+"""A node keeps its latest status changes for clients that poll for them."""
 
 import pytest
 
@@ -11,7 +11,7 @@ def status(term: int, commit_index: int = 0) -> RaftStatus:
     return RaftStatus("node_1", RaftRole.FOLLOWER, term, None, None, commit_index, 0, 0, ready=False)
 
 
-def test_changes_are_numbered_and_progress_is_none() -> None:
+def test_changes_are_numbered_and_log_progress_is_not_a_change() -> None:
     watch = StatusWatch()
     for each in (status(1), status(1, commit_index=7), status(2)):
         watch.publish(each)
@@ -20,13 +20,13 @@ def test_changes_are_numbered_and_progress_is_none() -> None:
     assert watch.changes_after(2) == []
 
 
-def test_who_knows_more_changes_has_seen_an_earlier_process() -> None:
+def test_a_change_number_from_before_a_restart_returns_all_changes() -> None:
     watch = StatusWatch()
     watch.publish(status(1))
     assert [change.number for change in watch.changes_after(9)] == [1]
 
 
-def test_old_changes_are_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_old_changes_are_evicted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "CHANGES_KEPT", 2)
     watch = StatusWatch()
     for term in range(5):

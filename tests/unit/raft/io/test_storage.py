@@ -1,4 +1,4 @@
-"""The log on disk: what was acknowledged is there after a restart, and what cannot be trusted is not used."""
+"""The log on disk: acknowledged writes survive a restart, and a corrupt log is rejected."""
 
 from pathlib import Path
 
@@ -35,7 +35,7 @@ def test_an_entry_replaces_those_from_its_index_on(storage: Storage) -> None:
     storage.open()
     storage.append(HardState(1), [entry(1), entry(2), entry(3)])
     storage.append(HardState(2), [entry(2, 2)])
-    # Also within one write: two Readies that were written together.
+    # An entry also replaces earlier ones of the same write, as when two Readies are written together.
     storage.append(None, [entry(3, 2), entry(4, 2), entry(3, 3)])
     storage.close()
     assert storage.open().entries == (entry(1), entry(2, 2), entry(3, 3))
@@ -70,7 +70,7 @@ def test_a_broken_end_of_an_older_file_is_damage(tmp_path: Path) -> None:
         reopened(tmp_path)
 
 
-def test_a_torn_last_record_is_cut_off_and_the_log_goes_on(tmp_path: Path) -> None:
+def test_a_torn_last_record_is_truncated_and_the_log_stays_usable(tmp_path: Path) -> None:
     storage = storage_in(tmp_path)
     storage.open()
     storage.append(HardState(1, "node_1"), [entry(1)])
@@ -98,7 +98,7 @@ def test_a_flipped_bit_keeps_the_node_from_starting(tmp_path: Path, where: str) 
     storage.close()
     path = only_file(tmp_path)
     flip_bit(path, 30 if where == "header" else path.read_bytes().index(b"data"))
-    for _ in range(2):  # the lock is free again, and nothing was repaired on the way
+    for _ in range(2):  # The second attempt shows that the first released the lock and did not repair the file.
         with pytest.raises(LogDamagedError, match=where) as caught:
             reopened(tmp_path)
         assert caught.value.path == str(path)
@@ -126,7 +126,7 @@ def test_a_directory_that_cannot_be_used_is_named_with_its_setting(tmp_path: Pat
         storage_in(tmp_path / "file" / "raft").open()
 
 
-def test_what_did_not_fit_can_be_written_when_there_is_space(tmp_path: Path) -> None:
+def test_a_write_to_a_full_disk_can_be_retried_when_there_is_space(tmp_path: Path) -> None:
     storage = storage_in(tmp_path)
     storage.open()
     storage.append(HardState(1), [entry(1)])
@@ -134,7 +134,7 @@ def test_what_did_not_fit_can_be_written_when_there_is_space(tmp_path: Path) -> 
         for _ in range(2):
             with pytest.raises(StorageFullError, match=f"{only_file(tmp_path)} cannot be written: "):
                 storage.append(HardState(2, "node_3"), [entry(2, data=bytes(2_000_000))])
-        # What fits into space that is there already is still written.
+        # A record that fits into the preallocated space is still written.
         storage.append(HardState(2, "node_1"), [entry(2)])
     storage.append(None, [entry(3, data=bytes(2_000_000))])
     storage.close()

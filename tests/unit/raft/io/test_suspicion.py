@@ -1,4 +1,4 @@
-"""A peer whose stream has ended is suspected only if nobody serves at its port."""
+"""A peer whose stream has closed is suspected only if no server is running at its port."""
 
 import asyncio
 
@@ -25,8 +25,8 @@ async def test_a_peer_at_whose_address_nobody_listens_is_suspected() -> None:
     await suspicion.stop()
 
 
-async def test_a_peer_that_dies_while_it_is_asked_is_suspected() -> None:
-    """The kernel closes its sockets one after the other, and the port may still take a connection."""
+async def test_a_peer_that_dies_during_the_probe_is_suspected() -> None:
+    """The kernel closes a dead process's sockets one by one, so its port may still accept a connection."""
     suspected: asyncio.Queue[str] = asyncio.Queue()
     suspicion = Suspicion(suspected.put_nowait)
     async with await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0) as dying:
@@ -38,7 +38,7 @@ async def test_a_peer_that_dies_while_it_is_asked_is_suspected() -> None:
 
 @pytest.mark.parametrize("greeting", [b"SETTINGS", b""], ids=["in clear text", "one that TLS or a stop keeps silent"])
 async def test_a_peer_that_still_serves_is_not_suspected(greeting: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("utils.raft.io.suspicion._ANSWER_S_MAX", 0.2)
+    monkeypatch.setattr("utils.raft.io.suspicion._PROBE_TIMEOUT_S", 0.2)
     suspected: list[str] = []
     suspicion = Suspicion(suspected.append)
     left = asyncio.Event()
@@ -56,7 +56,7 @@ async def test_a_peer_that_still_serves_is_not_suspected(greeting: bytes, monkey
     assert suspected == []
 
 
-async def test_a_name_that_leads_nowhere_tells_nothing() -> None:
+async def test_a_peer_whose_name_does_not_resolve_is_not_suspected() -> None:
     suspected: list[str] = []
     suspicion = Suspicion(suspected.append)
     await suspicion._check("node_2", "no-such-host.invalid:1")

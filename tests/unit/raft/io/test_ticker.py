@@ -1,4 +1,4 @@
-"""A node is told how much time has passed, and is woken when it has to know."""
+"""The ticker counts elapsed ticks, and wakes the node only when needed."""
 
 import asyncio
 from collections.abc import Callable
@@ -20,7 +20,7 @@ class Timer:
 
 
 class Clock:
-    """An event loop whose time is what the test says."""
+    """A fake event loop whose clock the test advances."""
 
     def __init__(self) -> None:
         self.now = 0.0
@@ -41,7 +41,7 @@ class Clock:
 
 
 class Node:
-    """Notes when it is woken, and after how many ticks. Then it needs no call for `quiet_ticks`."""
+    """Records the time and the elapsed ticks of each wake-up, and then sleeps for `quiet_ticks`."""
 
     def __init__(self) -> None:
         self.quiet_ticks = 1
@@ -69,7 +69,7 @@ def test_a_node_is_woken_when_its_ticks_are_over(clock: Clock) -> None:
     assert node.woken == [(1.0, 1), (4.0, 3), (5.0, 1), (6.0, 1), (7.0, 1), (8.0, 1), (9.0, 1)]
 
 
-def test_a_node_that_works_anyway_is_not_woken(clock: Clock) -> None:
+def test_a_busy_node_is_not_woken(clock: Clock) -> None:
     node = Node()
     node.quiet_ticks = 3
     for now in range(1, 10):
@@ -79,7 +79,7 @@ def test_a_node_that_works_anyway_is_not_woken(clock: Clock) -> None:
     assert node.woken == [(float(now), 1) for now in range(1, 10)]
 
 
-def test_only_the_time_that_a_node_wanted_to_sleep_counts_if_its_process_was_held_up(clock: Clock) -> None:
+def test_only_the_planned_sleep_counts_if_the_process_was_paused(clock: Clock) -> None:
     node = Node()
     for now in (1.0, 2.25, 7.5, 8.5):
         clock.go_to(now)

@@ -1,4 +1,4 @@
-"""Streams between nodes: who is let in, and what becomes of a peer that is away or silent."""
+"""gRPC streams between nodes: which senders are accepted, and how an unavailable or silent peer is handled."""
 
 import asyncio
 import contextlib
@@ -27,7 +27,7 @@ _WAIT_S_MAX = 20.0
 
 
 class Inbox:
-    """Stands for node_2."""
+    """A fake node_2 that records the messages it receives."""
 
     def __init__(self) -> None:
         self.messages: asyncio.Queue[RaftMessage] = asyncio.Queue()
@@ -99,13 +99,13 @@ async def test_messages_arrive_in_order() -> None:
     async with _served(_servicer(inbox)) as port, _transport(port) as transport:
         sent = [_message(term) for term in range(1, 101)]
         transport.send(sent)
-        # To itself and to strangers: nobody is there to take them.
+        # Messages to the sender itself and to unknown nodes are dropped.
         transport.send([_message(1, recipient="node_1"), _message(1, recipient="node_9")])
         assert [await inbox.next() for _ in sent] == sent
         assert inbox.messages.empty()
 
 
-async def test_what_waits_for_a_peer_that_is_away_is_bounded() -> None:
+async def test_the_queue_for_an_unavailable_peer_is_bounded() -> None:
     inbox = Inbox()
     async with _served(_servicer(inbox)) as port:
         pass
@@ -129,11 +129,9 @@ class Counted(RaftServicer):
         return await super().Deliver(request_iterator, context)
 
 
-@pytest.mark.parametrize("answers", [True, False])
-async def test_only_a_peer_that_says_nothing_gets_a_new_connection(
-    monkeypatch: pytest.MonkeyPatch, answers: bool
-) -> None:
-    """The test lets time pass: less than a peer may be silent, and again."""
+@pytest.mark.parametrize("responds", [True, False])
+async def test_only_an_unresponsive_peer_gets_a_new_connection(monkeypatch: pytest.MonkeyPatch, responds: bool) -> None:
+    """Advances the clock in steps that are each shorter than the silence timeout, with one long idle period."""
     monkeypatch.setattr(module, "_SILENCE_S_MAX", 60.0)
     loop = asyncio.get_running_loop()
     now, passed_s = loop.time, 0.0
@@ -143,14 +141,14 @@ async def test_only_a_peer_that_says_nothing_gets_a_new_connection(
     async with _served(servicer) as port, _transport(port) as transport:
         for term, pause_s in enumerate((50, 50, 50, 50, 1_000, 50), start=1):
             await _deliver(_message(term), transport, inbox)
-            if answers:
+            if responds:
                 transport.heard("node_2")
             passed_s += pause_s
-    assert (servicer.streams == 1) is answers
+    assert (servicer.streams == 1) is responds
 
 
 async def test_a_peer_that_refuses_again_and_again_is_logged_once() -> None:
-    """Such as a node that was started without RAFT_JOIN, and has founded a cluster of its own."""
+    """This happens if the peer was started without RAFT_JOIN and has formed a cluster of its own."""
     inbox = Inbox()
     servicer = Counted(inbox, cluster_id="c", node_id="node_2")
     async with _served(servicer) as port, _transport(port) as transport:
@@ -177,13 +175,13 @@ async def test_a_peer_that_refuses_again_and_again_is_logged_once() -> None:
 
 
 class Renewed(Credentials):
-    """Stands for certificates: with another version they are new."""
+    """Fake credentials. Changing `version` simulates a certificate renewal."""
 
     version = 1
 
 
 async def test_no_message_goes_over_a_connection_that_is_older_than_the_certificate() -> None:
-    """Two followers say nothing to each other for days, and then one needs the other's vote at once."""
+    """The stream between two followers can be idle for days, and must then carry a vote request immediately."""
     inbox, credentials = Inbox(), Renewed()
     servicer = Counted(inbox, cluster_id="c", node_id="node_2")
     async with _served(servicer) as port, _transport(port, credentials) as transport:
@@ -231,16 +229,18 @@ async def test_the_first_message_to_a_restarted_peer_is_not_lost(monkeypatch: py
     ("cluster_id", "message", "why"),
     [
         ("other", _message(1), "for cluster 'other'"),
-        ("c", _message(1, sender=""), "'' is no peer"),
-        ("c", RaftMessage("node_8", "node_2", TimeoutNowRequest(1)), "'node_8' is no member"),
-        ("c", _message(1, sender="node_2"), "'node_2' is no peer"),
+        ("c", _message(1, sender=""), "'' is not a peer"),
+        ("c", RaftMessage("node_8", "node_2", TimeoutNowRequest(1)), "'node_8' is not a member"),
+        ("c", _message(1, sender="node_2"), "'node_2' is not a peer"),
         ("c", _message(1, recipient="node_3"), "for 'node_3'"),
         ("c", RaftMessage("node_1", "node_2", PreVoteResponse(1, granted=True)), ""),
-        # A candidate of a configuration that has not come here yet.
+        # The sender may be a candidate from a newer configuration than this node has.
         ("c", _message(1, sender="node_9"), ""),
     ],
 )
-async def test_strangers_are_refused(cluster_id: str, message: RaftMessage, why: str) -> None:
+async def test_messages_from_non_members_and_for_other_nodes_are_refused(
+    cluster_id: str, message: RaftMessage, why: str
+) -> None:
     inbox = Inbox()
     async with _served(_servicer(inbox)) as port, grpc.aio.insecure_channel(f"127.0.0.1:{port}") as channel:
         stream = raft_pb2_grpc.RaftServiceStub(channel).Deliver()

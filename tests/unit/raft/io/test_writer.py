@@ -1,4 +1,4 @@
-"""Nothing is said before it is durable, and what comes during one sync shares the next."""
+"""Messages are sent only after their Ready is durable. Readies that arrive during one fsync share the next."""
 
 import asyncio
 import errno
@@ -27,12 +27,12 @@ class Written(asyncio.Queue[Ready]):
             self.put_nowait(ready)
 
 
-async def test_what_comes_during_a_write_shares_the_next_one(held: HeldStorage) -> None:
+async def test_readies_that_arrive_during_a_write_share_the_next_one(held: HeldStorage) -> None:
     written = Written()
     writer = LogWriter(held, written.put_all, lambda _: None)
     writer.start()
     readies = [_ready(1, HardState(1)), _ready(2), _ready(3, HardState(2)), _ready(4, HardState(3)), _ready(5)]
-    # One that only has messages still waits for the promises before it.
+    # A Ready with only messages must still wait for the writes before it.
     readies.append(Ready(messages=(_MESSAGE,)))
     writer.put(readies[0])
     await asyncio.to_thread(held.begun.acquire)
@@ -48,7 +48,7 @@ async def test_what_comes_during_a_write_shares_the_next_one(held: HeldStorage) 
     assert [await written.get() for _ in readies[1:]] == readies[1:]
     assert held.writes == [(HardState(1), [1]), (HardState(3), [2, 3, 4, 5])]
     assert [*idle, writer.is_idle] == [False, True]
-    # Stopping lets a write end and begins no other.
+    # Stopping waits for the write in progress, and starts no new one.
     writer.put(_ready(6))
     await asyncio.to_thread(held.begun.acquire)
     writer.put(_ready(7))
@@ -58,7 +58,7 @@ async def test_what_comes_during_a_write_shares_the_next_one(held: HeldStorage) 
     assert held.writes[2:] == [(None, [6])]
 
 
-async def test_a_log_begins_anew_in_its_turn_and_after_its_snapshot() -> None:
+async def test_a_compaction_is_written_in_order_and_after_its_snapshot() -> None:
     storage = mock.Mock(spec=MemoryStorage)
     written = Written()
     writer = LogWriter(storage, written.put_all, lambda _: None)
@@ -82,22 +82,22 @@ async def test_a_log_begins_anew_in_its_turn_and_after_its_snapshot() -> None:
     await writer.stop()
 
 
-async def test_a_full_disk_is_told_and_the_same_is_written_when_there_is_space(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_full_disk_is_reported_and_the_write_is_retried(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("utils.raft.io.writer._FULL_RETRY_S", 0.001)
     storage = MemoryStorage()
     storage.is_full = True
-    told: asyncio.Queue[bool] = asyncio.Queue()
+    full_reports: asyncio.Queue[bool] = asyncio.Queue()
     written = Written()
-    writer = LogWriter(storage, written.put_all, told.put_nowait)
+    writer = LogWriter(storage, written.put_all, full_reports.put_nowait)
     writer.start()
     writer.put(_ready(1, HardState(1)))
-    assert await told.get() is True
+    assert await full_reports.get() is True
     assert written.empty()
     storage.is_full = False
-    assert await told.get() is False
+    assert await full_reports.get() is False
     assert await written.get() == _ready(1, HardState(1))
     assert storage.hard_state == HardState(1)
-    assert told.empty()
+    assert full_reports.empty()
     await writer.stop()
 
 
@@ -105,9 +105,9 @@ async def test_a_full_disk_is_told_and_the_same_is_written_when_there_is_space(m
     ("call", "number"), [("fdatasync", errno.EIO), ("fdatasync", errno.ENOSPC), ("pwrite", errno.EIO)]
 )
 async def test_a_failed_write_or_sync_ends_the_process_before_anything_is_acknowledged(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ended: "asyncio.Queue[tuple[int, str]]", call: str, number: int
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, exits: "asyncio.Queue[tuple[int, str]]", call: str, number: int
 ) -> None:
-    """A sync that finds no space counts among them: what was written before is in doubt, too."""
+    """ENOSPC from fsync is fatal, too, because earlier writes may have been lost."""
     storage = storage_in(tmp_path)
     storage.open()
     written: list[Sequence[Ready]] = []
@@ -115,6 +115,6 @@ async def test_a_failed_write_or_sync_ends_the_process_before_anything_is_acknow
     break_call(monkeypatch, call, number)
     writer.start()
     writer.put(_ready(1, HardState(1)))
-    assert await ended.get() == (74, "the log cannot be written")
+    assert await exits.get() == (74, "the log cannot be written")
     await writer.stop()
     assert written == []
