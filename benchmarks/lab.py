@@ -23,13 +23,13 @@ from bookstore.testing.running import RunningSystem
 
 CLIENTS: Final = 32
 WARM_UP_S: Final = 5.0
-# The second half in the reverse order, so that a bookstore that becomes slower with time treats both alike.
+# Whether the page is open in each turn. The ABBA order cancels out a slowdown of the bookstore over time.
 ORDER: Final = (False, True, True, False)
 
 
 @contextlib.contextmanager
 def watched(system: RunningSystem) -> Iterator[None]:
-    """Reads the stream of events meanwhile."""
+    """Reads the lab's event stream in a thread while the block runs."""
     is_over = threading.Event()
     with httpx.stream("GET", f"{system.state.lab}events", timeout=60, trust_env=False) as events:
         lines = events.iter_lines()
@@ -42,7 +42,7 @@ def watched(system: RunningSystem) -> Iterator[None]:
         reader = threading.Thread(target=read)
         reader.start()
         yield
-        # The stream is never silent for long.
+        # The reader exits soon, because the stream sends events or pings regularly.
         is_over.set()
         reader.join()
 

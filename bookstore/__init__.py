@@ -9,5 +9,5 @@ moved.install()
 # The supervisor uses gRPC while it starts processes, and gRPC's fork handlers sometimes abort a child. Children that
 # only call exec do not need these handlers. gRPC reads the variable when it is first imported.
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
-# Its remarks about connections that end would stand between the messages of `up`.
+# Keep gRPC's log lines about closed connections out of the output of `up`.
 os.environ.setdefault("GRPC_VERBOSITY", "ERROR")

@@ -1,1 +1,1 @@
-"""The lab: a page that shows the bookstore at work, and lets a person break it."""
+"""The lab: a web page that shows the running bookstore and injects faults into it."""

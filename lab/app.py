@@ -1,4 +1,4 @@
-"""The lab's page, its stream of events, and what the page can ask for."""
+"""The lab's web application: static files, the event stream, and the HTTP API."""
 
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
@@ -28,10 +28,9 @@ _BODY_BYTES_MAX: Final = 1_000
 
 
 class SameSiteOnly:
-    """Refuses requests of other pages.
+    """Rejects cross-origin requests, and requests with a foreign Host header.
 
-    A page elsewhere can give its own name the address 127.0.0.1 (DNS rebinding). Its requests then have that name as
-    their host.
+    The Host check stops DNS rebinding, in which another site points its own name at 127.0.0.1.
     """
 
     def __init__(self, app: ASGIApp, port: int) -> None:
@@ -49,7 +48,7 @@ class SameSiteOnly:
 
 
 class Views:
-    """What the page can ask for. Names that are not listed are refused with a ValueError."""
+    """The HTTP handlers. They raise ValueError (status 400) for an unknown process, action or experiment."""
 
     def __init__(
         self,
@@ -113,7 +112,7 @@ class Views:
         return Response(status_code=202)
 
     async def story(self, request: Request) -> Response:
-        """An order's story, or with ?format=shiviz its export."""
+        """Returns an order's event history, or its ShiViz export with ?format=shiviz."""
         order_id = request.path_params["order_id"]
         if not order_id.replace("-", "").isalnum():
             raise ValueError("this is no order's id")
@@ -123,7 +122,7 @@ class Views:
 
 
 def lab_app(token: str, port: int, views: Views) -> Starlette:
-    """Everything is below /TOKEN/, so that only those who have the link find it."""
+    """All routes are under /TOKEN/, so only someone who has the link can use them."""
     routes = [
         Route("/events", views.events),
         Route("/faults", views.fault, methods=["POST"]),

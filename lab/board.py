@@ -1,4 +1,4 @@
-"""What the page shows, in named parts. A page hears of a part only when it has changed."""
+"""The state that the lab's page shows, as named parts. A part is sent to a page only when it changes."""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -6,12 +6,12 @@ from typing import Any, Final
 
 import msgspec
 
-# Changes that come together reach a page together.
+# Changes within this interval are batched into one event.
 GATHER_S: Final = 0.05
 
 
 class Audience:
-    """Counts who is there: `with audience:`. Wakes those who wait for the first to come, or for the last to go."""
+    """Counts viewers, each inside `with audience:`. `some` is set while there are any, and `none` otherwise."""
 
     def __init__(self) -> None:
         self._count = 0
@@ -33,7 +33,7 @@ class Audience:
 
 class Board:
     def __init__(self) -> None:
-        # Every open page. Somebody has to look at the bookstore for them.
+        # The open pages. The lab polls the bookstore only while there is at least one.
         self.pages = Audience()
         self._parts: dict[str, tuple[int, Any]] = {}
         self._version = 0

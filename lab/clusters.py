@@ -17,7 +17,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError, Unimplemented
 
 SAMPLE_INTERVAL_S: Final = 0.5
-# A node that says nothing for so long is shown as silent.
+# A node that does not respond within this time is shown as unresponsive.
 PATIENCE_S: Final = 0.5
 QUEUE_SHOWN: Final = 12
 NEWS_KEPT: Final = 40
@@ -32,7 +32,7 @@ _ROLES: Final = {
 
 
 class News(msgspec.Struct, frozen=True):
-    """What has changed at a node. `at_ms` is Unix time."""
+    """A node's change of role. `at_ms` is Unix time."""
 
     at_ms: int
     node: str
@@ -41,7 +41,7 @@ class News(msgspec.Struct, frozen=True):
 
 
 class Election(msgspec.Struct):
-    """`votes` says who got the vote of each node. `leader` is "" if no node has told of one."""
+    """The votes of one term. `votes` maps each voter to its candidate. `leader` is "" if no node reported one."""
 
     term: int
     votes: dict[str, str] = {}
@@ -49,7 +49,7 @@ class Election(msgspec.Struct):
 
 
 class NodeView(msgspec.Struct, frozen=True, kw_only=True):
-    """The last answer of a node. `silent_since_ms` is set if it does not answer now."""
+    """A node's last reported status. `silent_since_ms` is non-zero while the node does not respond."""
 
     role: str = ""
     term: int = 0
@@ -58,22 +58,21 @@ class NodeView(msgspec.Struct, frozen=True, kw_only=True):
     commit_index: int = 0
     last_index: int = 0
     latest_terms: tuple[int, ...] = ()
-    # Only from the leader: up to where each node has its log.
+    # Reported only by the leader: the highest log index known to be replicated on each node.
     match_index: Mapping[str, int] = {}
     silent_since_ms: int = 0
 
 
 class ClusterWatch:
-    """Puts each node on the board as "node NAME", and of the cluster "elections CLUSTER" and "news CLUSTER"."""
+    """Publishes the board parts "node NAME" for each node, "elections CLUSTER" and "news CLUSTER"."""
 
     def __init__(self, board: Board, cluster: str, nodes: Mapping[str, str]) -> None:
-        """`nodes` are the addresses by name."""
+        """`nodes` maps node names to addresses."""
         self._board = board
         self._cluster = cluster
         self._nodes = nodes
         self._latest: dict[str, NodeView] = {}
         self._news: deque[News] = deque(maxlen=NEWS_KEPT)
-        # By term.
         self._elections: dict[int, Election] = {}
 
     async def run(self) -> None:
@@ -92,7 +91,7 @@ class ClusterWatch:
         stub = raft_pb2_grpc.RaftAdminServiceStub(channel)  # type: ignore[arg-type]
         last = raft_pb2.NodeChange()
         while True:
-            # The node answers as soon as something changes.
+            # This is a long poll: the node responds as soon as its state changes.
             request = raft_pb2.WatchNodeRequest(after=last.number, wait_ms=round(SAMPLE_INTERVAL_S * 1_000))
             try:
                 answer = await stub.WatchNode(request, timeout=SAMPLE_INTERVAL_S + PATIENCE_S)
@@ -110,7 +109,7 @@ class ClusterWatch:
             self._show(name, _node(answer, last))
 
     async def _watch_other(self, name: str, channel: Channel) -> None:
-        """For clusters by Bully or etcd, whose nodes only know who leads."""
+        """Polls a node that uses Bully or etcd. Such nodes report no votes or log entries."""
         while True:
             try:
                 status = await ask_status(channel, timeout_s=PATIENCE_S)
@@ -164,7 +163,7 @@ def _now_ms() -> int:
 
 
 async def watch_queue(board: Board, addresses: Collection[str]) -> None:
-    """Puts the first orders on the board as "queue"."""
+    """Publishes the first pending orders as the board part "queue"."""
     async with contextlib.aclosing(ClusterChannel(list(addresses))) as channel:
         stub = order_queue_pb2_grpc.OrderQueueServiceStub(channel)  # type: ignore[arg-type]
         request = order_queue_pb2.ListPendingOrdersRequest(max_orders=QUEUE_SHOWN)

@@ -1,4 +1,4 @@
-"""Customers at the push of a button. Each one asks until it knows what became of its order."""
+"""Simulated customers. Each one places an order and retries until it knows the outcome."""
 
 import asyncio
 import secrets
@@ -15,7 +15,7 @@ from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import LAB_EDITION, price_key, stock_key
 
 STREAM_INTERVAL_S: Final = 0.2
-# While so many orders wait, no new customer comes.
+# The order stream pauses while this many orders are pending.
 WAITING_MAX: Final = 40
 COPIES: Final = 1_000_000
 PRICE_CENTS: Final = 1500
@@ -23,15 +23,15 @@ LATEST_SHOWN: Final = 12
 _RETRY_S: Final = 0.3
 _ANSWER_S_MAX: Final = 30.0
 _APPROVED, _REJECTED = "Order Approved", "Order Rejected"
-# Payment always declines the second one.
+# The payment service always declines _DECLINED_CARD.
 _CARD, _DECLINED_CARD = "4242424242424242", "4000000000000002"
 _DECLINED_EVERY: Final = 15
 
 
 class Purchase(msgspec.Struct):
-    """What a customer knows of an order. `state`: asking, waiting, approved, rejected or lost."""
+    """A customer's view of an order. `state` is asking (not accepted yet), waiting, approved, rejected or lost."""
 
-    # Counts the purchases.
+    # The purchase's sequence number.
     key: int
     title: str
     copies: int
@@ -49,24 +49,24 @@ class Purchase(msgspec.Struct):
 
 
 class Customers:
-    """Their books are their own, so that others who shop meanwhile do not change the count.
+    """Orders only titles that the lab creates, so that real orders do not affect the lab's checks.
 
-    Calls `on_change` when a customer has heard something new.
+    Calls `on_change` when the summary changes.
     """
 
     def __init__(self, orchestrator_url: str, database: DatabaseClient, on_change: Callable[[], None]) -> None:
-        # The purchases whose end is not known.
+        # Purchases whose outcome is not known yet.
         self.open: list[Purchase] = []
-        # Those that ended. Whoever checks them takes them out.
+        # Completed purchases whose charge has not been checked. `Promises` removes them.
         self.unchecked: list[Purchase] = []
-        # By title, the copies that approved orders bought.
+        # Copies in approved orders, by title.
         self.sold: Counter[str] = Counter()
-        # Copies at the start, by title.
+        # Initial stock, by title.
         self.stocked: dict[str, int] = {}
         self.is_streaming = False
         self.count = 0
         self.longest_gap_ms = 0
-        # All titles of this visit begin with it.
+        # The prefix of all titles that this lab session creates.
         self.edition = f"{LAB_EDITION} {secrets.token_hex(2)}"
         self._database = database
         self._on_change = on_change
@@ -79,7 +79,7 @@ class Customers:
         self._latest: deque[Purchase] = deque(maxlen=LATEST_SHOWN)
 
     async def order(self, copies: int = 1, card: str = _CARD) -> Purchase:
-        """Returns at once, when a customer begins to order."""
+        """Starts an order, and returns without waiting for its outcome."""
         return self._begin(await self._stock(self.edition, COPIES), copies, card)
 
     async def contest(self) -> tuple[Purchase, Purchase]:
@@ -88,14 +88,14 @@ class Customers:
         return self._begin(title, 1, _CARD), self._begin(title, 1, _CARD)
 
     def stream(self) -> None:
-        """Customers come until `close_doors`."""
+        """Places orders continuously until `stop_stream` is called."""
         if not self.is_streaming:
             self.is_streaming = True
             self._stream = asyncio.create_task(self._keep_ordering())
             self._on_change()
 
     def close_doors(self) -> None:
-        """No new customers. Those who have begun to order stay."""
+        """Stops placing new orders. Orders in flight continue."""
         self.is_streaming = False
         if self._stream is not None:
             self._stream.cancel()
@@ -157,7 +157,7 @@ class Customers:
             self._hear(purchase, answer)
 
     async def _ask(self, method: str, path: str, **request: Any) -> dict[str, Any]:
-        """Returns {} if the answer only says that one should ask again."""
+        """Returns the JSON response, or {} after a pause if the request failed and should be retried."""
         try:
             response = await self._shop.request(method, path, **request)
             if response.status_code < 500:

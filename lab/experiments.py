@@ -1,4 +1,4 @@
-"""Eight experiments that break the bookstore at a chosen moment. The page tells what they mean."""
+"""Eight experiments that inject a fault at a chosen moment. Their explanations are in page/js/experiments.js."""
 
 import asyncio
 import time
@@ -14,13 +14,13 @@ from lab.faults.injector import WAITS, Fault, FaultKind, Faults
 from utils.rpc.errors import ServiceError
 
 _POLL_S: Final = 0.01
-# All faults of an experiment are over before that.
+# The time limit of an experiment. None of its faults lasts longer.
 _PATIENCE_S: Final = 60.0
 _PROMISES: Final = ("lost", "stock", "charges")
 
 
 class ExperimentProgress(msgspec.Struct, frozen=True):
-    """`state` is running, done or failed. `order_id` is the order to look at, if there is one."""
+    """`state` is running, done or failed. `order_id` is the order whose event history the page links to, if any."""
 
     name: str
     state: str
@@ -30,7 +30,7 @@ class ExperimentProgress(msgspec.Struct, frozen=True):
 
 
 class Experiments:
-    """Runs one at a time, and puts its progress on the board."""
+    """Runs one experiment at a time, and publishes its progress on the board."""
 
     def __init__(
         self,
@@ -57,7 +57,7 @@ class Experiments:
         }
 
     def start(self, name: str) -> None:
-        """Ends the one before it."""
+        """Starts an experiment, after stopping any that is running."""
         self.stop()
         self._task = asyncio.create_task(self._run(name))
 
@@ -121,7 +121,7 @@ class Experiments:
         await asyncio.sleep(1)
 
     async def _lose_executor(self, kind: FaultKind, moment: str, story: str) -> tuple[str, str]:
-        """Returns the lost leader, and the successor that has ended its order."""
+        """Stops the executors' leader during an order. Returns its name and that of the successor that completes it."""
         leader = await self._leader("order_executor")
         purchase = await self._order_until(kind, f"log-record-{moment}-executor", leader)
         self._tell(f"{leader} {story}")
@@ -173,8 +173,8 @@ class Experiments:
         self._tell("Fraud detection goes on, and the others follow. The vector clocks show the same order as always.")
 
     async def _order_until(self, kind: FaultKind, point: str, process: str) -> Purchase:
-        """Returns when the process has died or stands still at this point of the purchase."""
-        # Then the customers' books are on the shelf.
+        """Places an order, and returns when `process` has crashed or paused at `point` while handling it."""
+        # A first order stocks the lab's title, so that the fault is not armed during that write.
         await self._until_ended(await self._customers.order())
         self._tell(f"{process} is started again, so that it stops at one point of the next order.")
         self._strike(kind, process, _PATIENCE_S, point)
@@ -191,7 +191,7 @@ class Experiments:
         await self._until(lambda: all(purchase.has_ended for purchase in purchases))
 
     async def _leader(self, cluster: str, *, other_than: str = "") -> str:
-        """Waits for one. The node in the latest term leads, if two believe that they do."""
+        """Waits for a leader and returns its name. If two nodes claim to lead, the one with the higher term wins."""
 
         def leaders() -> list[tuple[int, str]]:
             nodes = {name: self._board[f"node {name}"] for name in self._clusters[cluster]}

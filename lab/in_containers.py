@@ -1,4 +1,4 @@
-"""Runs the lab in a container (the profile `lab` of docker-compose.yaml), where it looks and breaks nothing."""
+"""Runs the lab in a container (the profile `lab` of docker-compose.yaml), without fault injection."""
 
 import asyncio
 import contextlib
@@ -20,7 +20,7 @@ from utils.observe.logging import configure_logging
 from utils.rpc.service import run_service
 
 _PROBE_INTERVAL_S: Final = 2.0
-# The engine starts the containers, and the lab has no way to it.
+# The lab has no access to the container engine, so it cannot stop other containers.
 _LIMITS: Final = (
     "In containers, the lab only looks: it has no rights over others. With make up, it can break them, too."
 )
@@ -58,7 +58,7 @@ async def main(stopping: asyncio.Event) -> None:
 
 
 async def _components(shop: httpx.AsyncClient) -> Mapping[str, Any]:
-    """Returns what the orchestrator knows of each part, or nothing if it does not answer."""
+    """Returns the components' health as the orchestrator reports it, or {} if the orchestrator is unavailable."""
     with contextlib.suppress(httpx.HTTPError, ValueError):
         return dict((await shop.get("/readyz")).json()["components"])
     return {}

@@ -1,4 +1,4 @@
-"""Checks the shop's promises while it runs: compares what the lab's customers were told with what the services hold."""
+"""Checks the shop's guarantees at run time, by comparing the customers' responses with the services' data."""
 
 import asyncio
 import contextlib
@@ -17,14 +17,14 @@ from utils.rpc.channel import Channel
 from utils.rpc.errors import NotFound, ServiceError
 
 INTERVAL_S: Final = 1.0
-# The promise is 30 s after all faults are over. A fault lasts up to 60 s.
+# An order must complete within 30 s after all faults end, and a fault lasts up to 60 s.
 WAIT_S_MAX: Final = 90.0
 _TIMEOUT_S: Final = 2.0
 _CHECKED_AT_ONCE: Final = 100
 
 
 class Promise(msgspec.Struct, frozen=True):
-    """`figures` are the sums. `broken` names what breaks the promise. `unknown` says why it cannot be checked now."""
+    """The result of a check. `broken` lists the violating orders or titles. `unknown` says why it could not run."""
 
     figures: str
     broken: str = ""
@@ -32,7 +32,7 @@ class Promise(msgspec.Struct, frozen=True):
 
 
 class Promises:
-    """Puts three promises on the board."""
+    """Publishes the board parts "promise lost", "promise stock" and "promise charges"."""
 
     def __init__(self, board: Board, customers: Customers, database: DatabaseClient, payment_address: str) -> None:
         self._board = board
@@ -70,7 +70,7 @@ class Promises:
         customers = self._customers
         if not customers.stocked:
             return Promise("nothing sold yet")
-        # Who has been told of an approval before the reading has the copies. Who has not may have them.
+        # Orders approved before the read must be reflected in the stock. Other orders may or may not be.
         told, stocked = customers.sold.copy(), customers.stocked.copy()
         try:
             entries = await self._database.read_all(STOCK_PREFIX + customers.edition, timeout_s=_TIMEOUT_S)
@@ -86,7 +86,7 @@ class Promises:
         return Promise(f"{start:,} at first = {left:,} on the shelf + {sum(gone.values()):,} sold", ", ".join(broken))
 
     async def _check_charges(self, payment: Any) -> Promise:
-        """Asks payment once for each order that has ended. So ten thousand orders cost no more than the latest ones."""
+        """Checks each completed order's payment only once, so the cost does not grow with the number of past orders."""
         unchecked = self._customers.unchecked
         try:
             while unchecked:
@@ -114,7 +114,7 @@ class Promises:
 
 
 async def _charge(payment: Any, order_id: str) -> payment_pb2.GetPaymentResponse:
-    """Returns an empty response for an order that payment has never seen."""
+    """Returns the order's payment, or an empty response if the payment service has none."""
     if order_id:
         with contextlib.suppress(NotFound):
             request = payment_pb2.GetPaymentRequest(order_id=order_id)

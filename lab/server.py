@@ -1,4 +1,4 @@
-"""Starts the lab when somebody opens its link, and gives it the processes to watch and to break."""
+"""Starts the lab on the first connection to its port."""
 
 import asyncio
 import contextlib
@@ -22,7 +22,7 @@ _PAUSE_AFTER_ERROR_S: Final = 1.0
 
 
 class Lab:
-    """Listens from its creation on, at `link`."""
+    """The lab's server. Its socket listens at `link` as soon as the object is created."""
 
     def __init__(self, processes: Mapping[str, Supervised], *, on_free_port: bool) -> None:
         self._processes = processes
@@ -33,15 +33,12 @@ class Lab:
         self.link = f"http://localhost:{self._listening.getsockname()[1]}/{self._token}/"
 
     def changed(self) -> None:
-        """A process has started or ended, or its health or its fault has changed."""
+        """Publishes the current processes and faults. Call it when a process starts, exits or changes health."""
         self._board.put("processes", tuple(map(state_of, self._processes.values())))
         self._board.put("faults", tuple(self._faults.active.values()))
 
     async def run(self) -> None:
-        """Runs until it is cancelled. Then all faults are over.
-
-        After an error, the lab starts again at the same link.
-        """
+        """Serves until cancelled, and then ends all faults. After an error, the lab restarts at the same link."""
         while True:
             await _readable(self._listening)
             try:
@@ -51,7 +48,7 @@ class Lab:
             await asyncio.sleep(_PAUSE_AFTER_ERROR_S)
 
     async def _serve(self) -> None:
-        # Who does not open the lab does not pay for its libraries.
+        # Imported lazily, so that the web libraries use no memory until somebody opens the lab.
         from lab import session  # noqa: PLC0415
 
         addresses = {name: f"{HOST}:{process.spec.port}" for name, process in self._processes.items()}
@@ -61,7 +58,7 @@ class Lab:
         }
         places = session.Places(nodes, addresses[ORCHESTRATOR], addresses[PAYMENT])
         try:
-            # The server closes its socket when it ends. The other one keeps the port.
+            # uvicorn closes its socket on exit, so it gets a duplicate and the original keeps the port.
             with self._listening.dup() as listening:
                 await session.run(self._board, places, self._faults, listening, self._token)
         finally:
@@ -75,7 +72,7 @@ def state_of(process: Supervised) -> ProcessState:
 
 
 def _listen(*, on_free_port: bool) -> socket.socket:
-    """The usual port, if it is free."""
+    """Listens on PORT, or on any free port if PORT is taken or `on_free_port` is set."""
     with contextlib.suppress(OSError):
         if not on_free_port:
             return socket.create_server((HOST, PORT))

@@ -1,4 +1,4 @@
-"""Looks at the bookstore while a page shows it, and ends what a person has begun there when no page is open."""
+"""Polls the bookstore while a lab page is open, and ends faults and order streams when the last page closes."""
 
 import asyncio
 import socket
@@ -22,7 +22,7 @@ from utils.observe.logging import get_logger
 log = get_logger()
 
 CLUSTERS: Final = ("order_queue", "order_executor", "db_node")
-# A page that is loaded again comes back within this time. After it, faults end and no more customers come.
+# The grace period for a page reload. If no page is open for this long, faults and order streams end.
 ABSENCE_S_MAX: Final = 3.0
 
 Watch = Callable[[], Coroutine[Any, Any, None]]
@@ -30,7 +30,7 @@ Watch = Callable[[], Coroutine[Any, Any, None]]
 
 @dataclass(frozen=True)
 class Places:
-    """Where the processes listen, as host:port. `nodes` has each cluster's, by name."""
+    """The services' addresses, as host:port. `nodes` is keyed by cluster and then by node name."""
 
     nodes: Mapping[str, Mapping[str, str]]
     orchestrator: str
@@ -46,7 +46,7 @@ async def run(
     *,
     watches: Sequence[Watch] = (),
 ) -> None:
-    """Serves the page until SIGTERM. `watches` run only while somebody sees what they put on the board."""
+    """Serves the page until SIGTERM. `watches` are extra tasks that run only while a page is open."""
     board.put("limits", faults.limits)
     board.put("unavailable", unavailable_faults())
     board.put("clusters", {cluster: list(nodes) for cluster, nodes in places.nodes.items()})
@@ -86,7 +86,7 @@ async def run(
 
 
 async def _attend(pages: Audience, watches: Sequence[Watch], leave: Callable[[], None]) -> None:
-    """Runs the watches while a page is open. Calls `leave` when the last one is gone and does not come back."""
+    """Runs the watches while a page is open. Calls `leave` when no page has been open for ABSENCE_S_MAX."""
     while True:
         await pages.some.wait()
         watching = [asyncio.create_task(watch()) for watch in watches]

@@ -1,4 +1,4 @@
-"""The commands that messages suggest, and the data directory that the commands use without --data-dir."""
+"""Formats the commands that messages suggest, and finds the default data directory."""
 
 import shlex
 import shutil
@@ -8,12 +8,12 @@ from pathlib import Path
 from platformdirs import user_data_path
 
 COMMAND = "bookstore"
-# These are also targets of the Makefile.
+# These commands are also Makefile targets.
 _MAKE = ("up", "down", "status", "reset")
 
 
 def _checkout() -> Path | None:
-    """Returns the checkout of this repository that the current directory is in, or None."""
+    """Returns the repository checkout that contains the current directory, or None."""
     here = Path.cwd()
     for folder in (here, *here.parents):
         if (folder / "pyproject.toml").exists() and (folder / "bookstore/__main__.py").exists():
@@ -26,7 +26,7 @@ def _from_here(path: Path) -> str:
 
 
 def _program() -> str:
-    """Returns how this program was started: as the installed command, or as a module of this interpreter."""
+    """Returns the command that started this program: the installed script, or `python -m bookstore`."""
     if Path(sys.argv[0]).name != COMMAND:
         return shlex.join((_from_here(Path(sys.executable)), "-m", "bookstore"))
     is_on_path = shutil.which(COMMAND) == shutil.which(sys.argv[0])
@@ -39,7 +39,7 @@ PROGRAM = _program()
 
 
 def command(data_directory: Path, *arguments: str) -> str:
-    """Returns a command that a person can paste. It runs `arguments` for the bookstore in `data_directory`."""
+    """Returns a shell command that runs `arguments` for the bookstore in `data_directory`."""
     if data_directory != DATA_DIRECTORY.resolve():
         arguments = ("--data-dir", _from_here(data_directory), *arguments)
     elif Path.cwd() == CHECKOUT and len(arguments) == 1 and arguments[0] in _MAKE:
@@ -48,8 +48,5 @@ def command(data_directory: Path, *arguments: str) -> str:
 
 
 def description(text: str | None) -> str:
-    """Returns a module's docstring for --help, with commands that a person can paste.
-
-    `text` is None if Python runs with -OO.
-    """
+    """Adapts the example commands in a module's docstring for --help. `text` is None under `python -OO`."""
     return (text or "").replace("    python -m bookstore", f"    {PROGRAM}")

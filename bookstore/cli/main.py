@@ -1,4 +1,4 @@
-"""Starts a bookstore on this machine, and keeps the shop."""
+"""Runs a bookstore on this machine, and manages its books and orders."""
 
 import argparse
 import importlib.metadata
@@ -26,7 +26,7 @@ def main() -> None:
     environment.prepare()
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
-            # A terminal without accents should show a title with question marks, and not end the command.
+            # Print unencodable characters as question marks instead of failing.
             stream.reconfigure(errors="replace")
     parser = argparse.ArgumentParser(prog=hints.PROGRAM, description=__doc__)
     parser.add_argument("--version", action="version", version=f"bookstore {_version()}")
@@ -46,7 +46,7 @@ def main() -> None:
         module.add_parser(commands)
     arguments = parser.parse_args()
     data_directory = arguments.data_dir.resolve()
-    # Whoever names a folder or nodes knows which bookstore it is.
+    # Name the bookstore unless the user chose it with --data-dir or --nodes.
     if arguments.data_dir == hints.DATA_DIRECTORY and not getattr(arguments, "nodes", None):
         print(f"The bookstore in {data_directory}:", file=sys.stderr)
     try:
@@ -55,7 +55,7 @@ def main() -> None:
     except KeyboardInterrupt:
         sys.exit("Stopped.")
     except BrokenPipeError:
-        # `head` has read enough. Python would complain when it writes the rest at its end.
+        # The reader (`head`, say) closed the pipe. Redirect stdout, so that the flush at exit does not fail too.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         sys.exit(1)
     except OSError as error:

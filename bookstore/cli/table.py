@@ -9,7 +9,7 @@ from rich.table import Table
 from bookstore.launcher.state import SystemState
 from bookstore.launcher.system import HOST
 
-# Wider than any table.
+# A console width that exceeds any table's, so that rich never wraps or truncates a cell.
 _WIDTH: Final = 10_000
 
 
@@ -22,12 +22,12 @@ def table_of(*columns: str, numbers: Collection[str]) -> Table:
 
 
 def print_table(table: Table, *, markup: bool = True) -> None:
-    """In a narrow terminal whole lines wrap, and in a pipe no line does. No cell is cut."""
+    """Prints each row as one line, without truncating cells, whatever the terminal's width."""
     Console(width=_WIDTH, markup=markup, emoji=False).print(table)
 
 
 def process_table(system: SystemState, memory: dict[str, int] | None = None) -> Table:
-    """Has a row for each process. With `memory` (PSS in bytes by process name) it also shows that, and the sum."""
+    """Returns a table of the processes. `memory` (PSS in bytes by process name) adds a column and a total."""
     columns = ("process", "address", "pid", "health", "restarts", *(("PSS MB",) if memory is not None else ()))
     table = table_of(*columns, numbers=("pid", "restarts", "PSS MB"))
     for process in system.processes:

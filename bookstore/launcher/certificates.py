@@ -19,13 +19,13 @@ _RENEWAL_INTERVAL_S = 3_600.0
 
 @dataclass(frozen=True)
 class Switch:
-    """Off by default, so that any tool on this machine can call any process. Other machines cannot."""
+    """Mutual TLS is off by default, so that local tools can call the services, which listen only on loopback."""
 
     mutual_tls: str = variable("MUTUAL_TLS", default="off", choices=("on", "off"))
 
 
 class Certificates:
-    """Keeps the certificates and their authority in `directory`."""
+    """Stores the certificates and their certificate authority in `directory`."""
 
     def __init__(self, directory: Path, specs: Sequence[ProcessSpec]) -> None:
         self._directory = directory
@@ -34,18 +34,18 @@ class Certificates:
 
     @property
     def operators(self) -> Path:
-        """The directory of the operator's certificate, as TLS_DIR."""
+        """The directory of the operator's certificate, for use as TLS_DIR."""
         return self._directory / OPERATOR
 
     def give(self) -> None:
-        """Issues the certificates that are missing or due."""
-        # The last word of the command is the module, which has the name of the service.
+        """Issues the certificates that are missing or due for renewal."""
+        # The command's last argument is the Python module, whose name is the service's name.
         names = [f"{spec.command[-1]}/{spec.name}" for spec in self._specs]
         members = [CertificateOwner.parse(name) for name in (*names, f"{OPERATOR}/{OPERATOR}")]
         distribute(self._authorities, members, self._directory)
 
     async def keep(self) -> None:
-        """Renews the certificates until it is cancelled."""
+        """Renews the certificates periodically until cancelled."""
         while True:
             await asyncio.sleep(_RENEWAL_INTERVAL_S)
             await asyncio.to_thread(self.give)
@@ -64,5 +64,5 @@ def without(spec: ProcessSpec) -> ProcessSpec:
 
 
 def call_as(directory: str) -> None:
-    """Lets this process call with the certificate in `directory`, or in clear text if it is "". Raises ConfigError."""
+    """Makes this process's RPCs use the certificate in `directory`, or plaintext if it is "". Raises ConfigError."""
     use_credentials(credentials_from(TlsConfig(tls_dir=directory)))

@@ -1,28 +1,28 @@
-"""Removes environment variables that other programs use, before they reach the bookstore."""
+"""Removes environment variables that are meant for other programs but would affect the bookstore."""
 
 import os
 from collections.abc import Mapping
 from pathlib import Path
 
-# libpq would use PGSSLMODE or PGHOSTADDR for our PostgreSQL, Python would use PYTHONPATH or PYTHONWARNINGS for our
-# processes, and Google's library would call another address. OpenSSL writes the keys of connections to SSLKEYLOGFILE.
+# Prefixes of the variables to remove. PGSSLMODE and PGHOSTADDR affect libpq, PYTHONPATH and PYTHONWARNINGS affect our
+# processes, GOOGLE_GEMINI_* redirects Google's client, and SSLKEYLOGFILE makes OpenSSL log TLS keys.
 _OF_OTHERS = ("PG", "PYTHON", "GOOGLE_GEMINI_", "SSLKEYLOGFILE")
 
 
 def without_others(environment: Mapping[str, str]) -> dict[str, str]:
-    """Returns what the bookstore may see. Settings for proxies stay, because generative AI may be behind one."""
+    """Returns `environment` without variables for other programs. Proxy settings stay: the AI client may need them."""
     return {name: value for name, value in environment.items() if not name.startswith(_OF_OTHERS)}
 
 
 def with_own(environment: Mapping[str, str], own: Mapping[str, str]) -> dict[str, str]:
-    """Returns `environment` with the settings in `own`, which also replace values from files (`<NAME>_FILE`)."""
+    """Returns `environment` overridden by `own`. An override also removes the matching `<NAME>_FILE` variable."""
     return {name: value for name, value in environment.items() if name.removesuffix("_FILE") not in own} | dict(own)
 
 
 def prepare() -> None:
-    """Removes them for this process, which also calls PostgreSQL, and for its children.
+    """Cleans the environment of this process, which also connects to PostgreSQL, and of its children.
 
-    Children find our packages from any folder, and do not take a folder `utils` of the user's for ours.
+    It also sets the import path, so that children find our packages and never import a user's own `utils` folder.
     """
     for name in os.environ.keys() - without_others(os.environ).keys():
         del os.environ[name]

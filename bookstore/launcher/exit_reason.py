@@ -1,4 +1,4 @@
-"""Why a process has ended, and what a person can do about it."""
+"""Explains why a process exited, and how to fix it."""
 
 import re
 import shlex
@@ -16,7 +16,7 @@ _DAMAGED: Final = LogDamagedError.__name__
 
 
 def problem_of(spec: ProcessSpec, output: str) -> str:
-    """Returns the reason at the end of the `output` of a process, and the commands that mend it if we know them."""
+    """Returns the exit reason from the end of the process's `output`, with repair commands if any are known."""
     reason = _reason(output)
     kind, _, message = reason.partition(": ")
     if kind != _DAMAGED:
@@ -33,12 +33,12 @@ def problem_of(spec: ProcessSpec, output: str) -> str:
 
 
 def _reason(output: str) -> str:
-    """Returns the last line. If it is an entry of our logs, returns the last line of its traceback or its event."""
+    """Returns the last line of `output`. For a JSON log entry, returns the last line of its traceback, or its event."""
     line = output.strip().rpartition("\n")[2]
     try:
         entry = msgspec.json.decode(line, type=dict[str, Any])
     except msgspec.DecodeError:
         return line
     last = str(entry.get("exception") or entry.get("event", "")).strip().rpartition("\n")[2]
-    # A person does not need the module of the exception.
+    # Strip the module path from the exception's name.
     return re.sub(r"^[\w.]+\.(?=\w+: )", "", last)

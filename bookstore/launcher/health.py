@@ -15,7 +15,7 @@ PROBE_TIMEOUT_S = 2.0
 
 
 class Prober:
-    """Keeps one channel to each gRPC process."""
+    """Runs health checks, and reuses one channel for each gRPC process."""
 
     def __init__(self, database_url: str) -> None:
         self._database_url = database_url
@@ -23,7 +23,7 @@ class Prober:
         self._http = httpx.AsyncClient(timeout=PROBE_TIMEOUT_S, trust_env=False)
 
     async def healthy(self, spec: ProcessSpec) -> bool:
-        """Returns whether the process says that it can serve, within about PROBE_TIMEOUT_S. Never raises."""
+        """Returns whether the process passes its health check within about PROBE_TIMEOUT_S. Never raises."""
         if spec.probe == "grpc":
             return await self._grpc(spec)
         if spec.probe == "http":

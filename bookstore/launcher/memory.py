@@ -1,4 +1,4 @@
-"""The memory of the processes as proportional set size (PSS), which counts shared pages only once."""
+"""Measures process memory as proportional set size (PSS), which counts shared pages only once."""
 
 import contextlib
 
@@ -21,7 +21,7 @@ def _family_pss(pid: int) -> int:
 
 
 def _pss(process: psutil.Process) -> int:
-    """Returns the resident set size where the system does not know the PSS, or does not tell it."""
+    """Returns the PSS, or the resident set size if the operating system does not report PSS."""
     for ask in (process.memory_full_info, process.memory_info):
         with contextlib.suppress(psutil.Error):
             memory = ask()

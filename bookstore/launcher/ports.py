@@ -1,7 +1,7 @@
 """Reserves TCP ports for servers that are started later, or are restarted on the same port.
 
-Probing a port and binding it later is a race with everybody else who probes. So a port is reserved by a lock on the
-byte with its number, in a file that all of the user's processes share. The kernel releases it when the process ends.
+Probing a port and binding it later races with other processes that probe. So port N is reserved by locking byte N of a
+file that all of the user's processes share. The kernel releases the lock when the process exits.
 """
 
 import fcntl

@@ -1,4 +1,4 @@
-"""The PostgreSQL of a run without containers: its files, and how to run it."""
+"""Initialises and configures the PostgreSQL server of a bookstore that runs without containers."""
 
 import contextlib
 import os
@@ -19,12 +19,12 @@ _LEFTOVER_TIMEOUT_S = 10
 
 
 def database_url(data_directory: Path, port: int) -> str:
-    """Returns the URL for services, with the password."""
+    """Returns the connection URL, including the password."""
     return f"postgresql://{USER}:{secret(data_directory, POSTGRES)}@{HOST}:{port}/{DATABASE}"
 
 
 def prepare(data_directory: Path, port: int) -> ProcessSpec:
-    """Creates the files of a new PostgreSQL, and returns how to run the server. Raises PostgresError."""
+    """Runs initdb if needed, and returns how to run the server. Raises PostgresError."""
     files = data_directory / POSTGRES
     _stop_leftover(files)
     if not (files / "PG_VERSION").exists():
@@ -69,15 +69,15 @@ def _initialise(files: Path, data_directory: Path) -> None:
 
 
 def _stop_leftover(files: Path) -> None:
-    """Ends a server that is left from a killed supervisor, and removes its lock file.
+    """Stops a server that a killed supervisor left behind, and removes its lock file.
 
-    The lock file has the pid of the server. After a power cut another process may have this pid, and PostgreSQL would
-    refuse to start. So its processes are found by their working directory `files`.
+    After a power failure, the pid in the lock file may belong to an unrelated process, and PostgreSQL would refuse to
+    start. So the server's processes are identified by their working directory, `files`.
     """
     leftovers = [process for process in psutil.process_iter() if _works_in(process, files)]
     for process in leftovers:
         with contextlib.suppress(psutil.NoSuchProcess):
-            # This is the server. The other processes end when it does.
+            # Signal only the postmaster. Its child processes exit with it.
             if str(files) in process.cmdline():
                 process.send_signal(signal.SIGINT)
     _, alive = psutil.wait_procs(leftovers, timeout=_LEFTOVER_TIMEOUT_S)
@@ -91,18 +91,18 @@ def _works_in(process: psutil.Process, directory: Path) -> bool:
     try:
         return process.name().startswith("postgres") and Path(process.cwd()) == directory.resolve()
     except psutil.Error:
-        # It has ended, or belongs to another user.
+        # The process has exited, or belongs to another user.
         return False
 
 
 def _environment() -> dict[str, str]:
-    """Leaves out the user's settings, such as LD_LIBRARY_PATH for another PostgreSQL, or a locale that is missing."""
+    """Returns a minimal environment, since the user's may name another PostgreSQL's libraries or a missing locale."""
     # Without a locale, macOS looks one up in a second thread, and the server refuses to start with threads.
     return {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C"}
 
 
 def _not_as_root() -> tuple[str, ...]:
-    """Returns a prefix for PostgreSQL's commands. Raises PostgresError."""
+    """Returns a command prefix that runs PostgreSQL as a non-root user. Raises PostgresError."""
     try:
         return portability.not_as_root()
     except PermissionError:

@@ -1,7 +1,7 @@
 """`python -m bookstore.launcher.postgres_programs` downloads PostgreSQL with pgvector and prints its directory.
 
-The programs come from conda-forge. They are kept in this virtual environment, or in the user's cache if there is none.
-Set POSTGRES_BIN to the folder of other programs to use those.
+The binaries come from conda-forge. They are stored in the virtual environment, or in the user's cache if there is none.
+Set POSTGRES_BIN to use another installation's binaries.
 """
 
 import asyncio
@@ -19,7 +19,7 @@ CHANNEL: Final = "conda-forge"
 # Another major version could not read the existing data.
 PACKAGES: Final = ("postgresql 18.*", "pgvector")
 VARIABLE: Final = "POSTGRES_BIN"
-# Enough for 40 MB over a slow line. The library itself has no timeout.
+# Enough to download 40 MB over a slow connection. The rattler library has no timeout of its own.
 FETCH_TIMEOUT_S: Final = 600.0
 _IS_VIRTUAL: Final = sys.prefix != sys.base_prefix
 _HOME: Final = (Path(sys.prefix) if _IS_VIRTUAL else user_cache_path("bookstore", appauthor=False)) / "postgresql"
@@ -57,7 +57,7 @@ def _install(complete: Path) -> None:
     with _HOME.with_suffix(".lock").open("ab") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if complete.exists():
-            # Another process has installed them while this one waited.
+            # Another process completed the installation while this one waited for the lock.
             return
         print(f"Fetching PostgreSQL from {CHANNEL} (40 MB)...", file=sys.stderr)
         shutil.rmtree(_HOME, ignore_errors=True)
@@ -66,7 +66,7 @@ def _install(complete: Path) -> None:
 
 
 async def _fetch() -> None:
-    """Raises TimeoutError and the errors of the library."""
+    """Raises TimeoutError, or any of rattler's errors."""
     try:
         async with asyncio.timeout(FETCH_TIMEOUT_S):
             packages = await rattler.solve([CHANNEL], PACKAGES, virtual_packages=rattler.VirtualPackage.detect())

@@ -1,4 +1,4 @@
-"""Lets other commands find a running bookstore, by a lock and a small file in its data directory."""
+"""The lock file and the state file, through which other commands find a running bookstore."""
 
 import fcntl
 import os
@@ -22,16 +22,16 @@ class ProcessState(msgspec.Struct, frozen=True):
     pid: int | None
     healthy: bool
     restarts: int
-    # Why it has ended and what to do, until it is healthy again.
+    # The exit reason and how to fix it. Cleared when the process is healthy again.
     problem: str = ""
 
 
 class SystemState(msgspec.Struct, frozen=True):
-    """`pid` is the supervisor's. `ready` means that all processes have been healthy at the same time, or
-    that a long wait for the last ones was given up.
+    """The content of the state file. `pid` is the supervisor's.
 
-    While the bookstore prepares its start, it has no processes. `tls_dir` is the directory of the operator's
-    certificate. It is empty if the processes speak clear text.
+    `ready` means that all processes have been healthy at the same time, or that the wait for the last ones timed out.
+    `processes` is empty while the start is being prepared. `tls_dir` holds the operator's certificate, and is ""
+    without TLS.
     """
 
     pid: int
@@ -39,7 +39,7 @@ class SystemState(msgspec.Struct, frozen=True):
     page: str
     processes: tuple[ProcessState, ...]
     tls_dir: str = ""
-    # The link to the lab, with its token.
+    # The lab's URL, including its token.
     lab: str = ""
 
     def process(self, name: str) -> ProcessState:
@@ -54,7 +54,7 @@ class SystemState(msgspec.Struct, frozen=True):
 
 
 def write_state(data_directory: Path, state: SystemState) -> None:
-    """Replaces the file at once, so that nobody reads half of it. Only its owner may read it."""
+    """Replaces the state file atomically. Only its owner may read it."""
     partial = data_directory / f"{STATE_FILE}.partial"
     with os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
         file.write(msgspec.json.encode(state))
@@ -70,12 +70,12 @@ def read_state(data_directory: Path) -> SystemState | None:
 
 
 def lock(data_directory: Path) -> IO[bytes] | None:
-    """Holds the data directory until the returned file is closed. Returns None if another bookstore holds it."""
+    """Locks the data directory until the returned file is closed. Returns None if another bookstore has the lock."""
     data_directory.mkdir(parents=True, exist_ok=True)
     for _ in range(_LOCK_TRIES):
         if file := _try_lock(data_directory):
             return file
-        # `is_locked` may hold it for a moment.
+        # Retry, because `is_locked` in another process holds the lock briefly.
         time.sleep(_LOCK_PAUSE_S)
     return None
 

@@ -1,4 +1,4 @@
-"""Starts the processes, watches them, restarts those that end, and stops all of them."""
+"""Starts processes, checks their health, restarts those that exit, and stops them."""
 
 import asyncio
 import contextlib
@@ -16,37 +16,37 @@ from utils.portability import cut_beginning, die_with_parent, killed_if_orphaned
 
 RESTART_DELAY_S_FIRST = 0.2
 RESTART_DELAY_S_MAX = 10.0
-# After a process has lived so long, the delay of its next restart begins anew.
+# The restart backoff is reset once a process has run for this long.
 STEADY_AFTER_S = 20.0
 STOP_TIMEOUT_S = 10.0
 PROBE_INTERVAL_S_STARTING = 0.25
 PROBE_INTERVAL_S_STEADY = 2.0
-# A multiple of the block size, as cut_beginning needs it.
+# `cut_beginning` requires a multiple of the file system's block size.
 LOG_BYTES_MAX = 10 * 1024 * 1024
 LOG_INTERVAL_S = 5.0
 
-# Enough for a traceback.
+# How much of a log's end is searched for the exit reason. This is enough for a traceback.
 _LAST_WORDS_BYTES = 64 * 1024
 
 
 @dataclass
 class Supervised:
-    """The present state of a process."""
+    """The current state of a supervised process."""
 
     spec: ProcessSpec
     pid: int | None = None
     healthy: bool = False
     restarts: int = 0
     exit_status: int | None = None
-    # Why it has ended by itself and what to do, until it is healthy again.
+    # The exit reason and how to fix it. Cleared when the process is healthy again.
     problem: str = ""
     process: asyncio.subprocess.Process | None = field(default=None, repr=False)
-    # Cleared, it keeps a process that has ended from being started again.
+    # While this event is cleared, the supervisor does not restart the process.
     may_run: asyncio.Event = field(default_factory=asyncio.Event, repr=False)
 
 
 class Supervisor:
-    """Starts `specs` in this order. Calls `on_change` when a process starts, ends, or changes its health."""
+    """Runs `specs` in the given order. Calls `on_change` when a process starts, exits or changes health."""
 
     def __init__(
         self, specs: list[ProcessSpec], log_directory: Path, prober: Prober, on_change: Callable[[], None]
@@ -70,11 +70,11 @@ class Supervisor:
         self._tasks.append(asyncio.create_task(self._keep_logs_short()))
 
     async def stop(self) -> None:
-        """Stops every process in the reverse order. Kills those that do not end in time."""
+        """Stops the processes in reverse order, and kills those that do not exit in time."""
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
-        # The first one is PostgreSQL. The others may still write to it while they stop.
+        # PostgreSQL is first in the list and stops last, because the others may write to it during shutdown.
         first, *others = self.processes.values()
         await asyncio.gather(*(_terminate(process) for process in reversed(others)))
         await _terminate(first)
@@ -122,7 +122,7 @@ class Supervisor:
     async def _keep_logs_short(self) -> None:
         while True:
             for process in self.processes.values():
-                # The disk may be full, but not for ever.
+                # If the disk is full, rotation is retried in the next round.
                 with contextlib.suppress(OSError):
                     await asyncio.to_thread(_shorten, self._log(process))
             await asyncio.sleep(LOG_INTERVAL_S)
@@ -132,15 +132,15 @@ class Supervisor:
 
 
 def _shorten(path: Path) -> None:
-    """Moves the beginning of a long log to <name>.log.1, while its process continues to write.
+    """Rotates the beginning of a long log to <name>.log.1 while its process keeps writing.
 
-    No line is lost between the two files, so they also have the last words of a process that crashes.
+    No line is lost between the two files, so the last output of a crashing process is kept.
     """
     while path.exists() and path.stat().st_size > LOG_BYTES_MAX:
         with path.open("r+b") as log, path.with_suffix(".log.1").open("wb") as older:
             older.write(log.read(LOG_BYTES_MAX))
             if not cut_beginning(log.fileno(), LOG_BYTES_MAX):
-                # On such a file system, a line that is written just now is lost.
+                # This file system cannot remove a file's beginning, so a line written during the copy may be lost.
                 shutil.copyfileobj(log, older)
                 log.truncate(0)
 
@@ -149,7 +149,7 @@ async def _terminate(supervised: Supervised) -> None:
     process = supervised.process
     if process is None or process.returncode is not None:
         return
-    # PostgreSQL stops at once on SIGINT. On SIGTERM it waits for its clients.
+    # PostgreSQL shuts down immediately on SIGINT. On SIGTERM it waits for its clients.
     process.send_signal(signal.SIGINT if supervised.spec.probe == "postgres" else signal.SIGTERM)
     # A paused process does not handle signals.
     process.send_signal(signal.SIGCONT)
@@ -162,11 +162,11 @@ async def _terminate(supervised: Supervised) -> None:
 
 
 def _written_after(position: int, path: Path) -> str:
-    """Returns the end of what a log has after `position`, or nothing if the log cannot be read."""
+    """Returns the tail of the log after byte `position`, or "" if the log cannot be read."""
     try:
         with path.open("rb") as log:
             size = log.seek(0, os.SEEK_END)
-            # If the log was shortened meanwhile, `position` is in the part that was moved away.
+            # If the log was rotated in the meantime, `position` may be past its end.
             log.seek(max(position if position <= size else 0, size - _LAST_WORDS_BYTES))
             return log.read().decode(errors="replace")
     except OSError:
@@ -174,5 +174,4 @@ def _written_after(position: int, path: Path) -> str:
 
 
 def tail(path: Path, lines: int) -> str:
-    """Returns the last lines of a log."""
     return "\n".join(path.read_text(errors="replace").splitlines()[-lines:]) if path.exists() else ""

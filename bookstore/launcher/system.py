@@ -29,13 +29,13 @@ PARTICIPANTS: Final = {
 # By cluster: how the names of its nodes begin, and the port of its first node. A cluster has the name of its module.
 _NAMES: Final = {"db_node": "db-node", "order_queue": "order_queue_", "order_executor": "order_executor_"}
 _FIRST_PORTS: Final = {"db_node": 15066, "order_queue": 15071, "order_executor": 15061}
-# A process that serves metrics for Prometheus does so at its own port plus this.
+# A process serves Prometheus metrics on its own port plus this offset.
 METRICS_PORTS_FROM: Final = 10_000
-# A log grows by 1 MB at a time, so writes fail before the last byte is used.
+# Below this much free space the disk counts as full: Raft logs grow by 1 MB at a time, so writes fail early.
 DISK_BYTES_FULL: Final = 20 * 1024 * 1024
 CLUSTER_NODES: Final = 3
 CLUSTER_NODES_MAX: Final = 5
-# With Bully, the highest executor leads, and takes over again when it is back.
+# With the Bully algorithm, the executor with the highest id leads, and takes over again when it recovers.
 BULLY_EXECUTORS: Final = 4
 
 
@@ -59,7 +59,7 @@ def usual_ports(cluster_nodes: int = CLUSTER_NODES) -> dict[str, int]:
     is_bully = from_environment(_Election).kind.lower() == "bully"
     executors = BULLY_EXECUTORS if is_bully else cluster_nodes
     counts = {"order_executor": executors, "db_node": cluster_nodes, "order_queue": cluster_nodes}
-    # These are below 32768, where the kernel's ephemeral ports begin.
+    # These ports are below 32768, where the kernel's ephemeral range begins.
     return {
         PAGE: 8080,
         ORCHESTRATOR: 8081,
@@ -81,26 +81,26 @@ PORTS: Final = usual_ports()
 
 @dataclass(frozen=True)
 class ProcessSpec:
-    """How to run a process, and how to ask whether it is healthy."""
+    """How to run a process and check its health."""
 
     name: str
     command: tuple[str, ...]
     environment: Mapping[str, str]
     port: int
     probe: Literal["grpc", "http", "postgres"]
-    # Of a node of a cluster: the addresses of the others.
+    # For a cluster node: the comma-separated addresses of its peers.
     peers: str = ""
 
 
 def moved_away(folder: Path) -> Path:
-    """Returns the name for the damaged data of a node, in `folder`, when a person moves them away."""
+    """Returns the path to which an operator moves a node's damaged data directory."""
     return folder.with_name(f"{folder.name}.damaged")
 
 
 def environment_now(spec: ProcessSpec) -> dict[str, str]:
     """Returns the environment to start the process with.
 
-    A node whose damaged data were moved away has forgotten its votes, so it has to join its cluster as a new one. A
+    A node whose damaged data was moved aside has lost its Raft votes, so it must join its cluster as a new member. A
     node that has data ignores RAFT_JOIN.
     """
     if spec.peers and moved_away(Path(spec.environment["DATA_DIR"])).exists():
@@ -108,7 +108,7 @@ def environment_now(spec: ProcessSpec) -> dict[str, str]:
     return dict(spec.environment)
 
 
-# Environment variables that only one process gets, by its name.
+# Extra environment variables, by process name.
 SettingsByProcess = Mapping[str, Mapping[str, str]]
 
 
@@ -118,7 +118,7 @@ def free_ports(names: Collection[str] = PORTS) -> dict[str, int]:
 
 
 def ports_in_use(ports: Mapping[str, int]) -> dict[str, int]:
-    """Returns those of `ports` on which somebody listens."""
+    """Returns the entries of `ports` on which a server is listening."""
     return {name: port for name, port in ports.items() if is_in_use(port)}
 
 
@@ -127,15 +127,15 @@ def disk_is_full(data_directory: Path) -> bool:
 
 
 def write_durably(path: Path, text: str) -> None:
-    """Writes all of `text` or nothing, even at a power cut. It is on the disk when this returns."""
+    """Replaces the file atomically, and fsyncs it and its directory."""
     write_file(path, text.encode(), mode=0o600)
     OsFiles().sync_directory(path.parent)
 
 
 def secret(data_directory: Path, name: str) -> str:
-    """Returns a random secret. The first call creates it in the data directory, where only the owner can read it.
+    """Returns a random secret. The first call stores it in the data directory, readable only by the owner.
 
-    It is on the disk before anybody uses it. Otherwise a power cut could leave data that no secret fits.
+    The secret is durable before its first use. Otherwise a power failure could leave data whose secret is lost.
     """
     path = data_directory / "secrets" / name
     if not path.exists() or not path.stat().st_size:
@@ -148,7 +148,7 @@ def secret(data_directory: Path, name: str) -> str:
 def processes(
     data_directory: Path, ports: Mapping[str, int], database_url: str, own_settings: SettingsByProcess
 ) -> list[ProcessSpec]:
-    """Returns every process except PostgreSQL, in the order in which to start them. Leaves out nodes without a port."""
+    """Returns every process except PostgreSQL, in start order. Nodes that are not in `ports` are left out."""
     clusters = {
         cluster: tuple(node for node in nodes_of(cluster, CLUSTER_NODES_MAX) if node in ports) for cluster in _NAMES
     }
@@ -164,7 +164,7 @@ def processes(
         ),
         *(_service(name, name, ports, {}) for name in VERIFICATION_SERVICES),
     ]
-    # These two come last, because they call the others.
+    # The orchestrator and the frontend start last, because they call the other services.
     origins = {"CORS_ORIGINS": ",".join(page_origins(ports))}
     specs.append(_service(ORCHESTRATOR, ORCHESTRATOR, ports, origins, "http"))
     specs.append(_service(PAGE, PAGE, ports, {"ORCHESTRATOR_PORT": str(ports[ORCHESTRATOR])}, "http"))
@@ -182,12 +182,12 @@ def processes(
         "FRAUD_KEY": secret(data_directory, "fraud_key"),
         # Numerical libraries would start a thread for each core, and slow the other processes down.
         "OPENBLAS_NUM_THREADS": "1",
-        # The remarks of gRPC's library are not in the format of our logs.
+        # gRPC's own log lines are not in our log format.
         "GRPC_VERBOSITY": "ERROR",
-        # gRPC's older way to wait for sockets takes a sixth less CPU time for a call, and wakes fewer threads.
+        # gRPC's older I/O poller uses a sixth less CPU time per call, and wakes fewer threads.
         "GRPC_EXPERIMENTS": "-event_engine_client,-event_engine_listener",
         "PYTHONUNBUFFERED": "1",
-        # Python then reads files as UTF-8 in every locale.
+        # Make Python read files as UTF-8 in every locale.
         "PYTHONUTF8": "1",
     }
     # A process also gets the user's environment, for settings such as GOOGLE_API_KEY and PAYMENT_SEED.
@@ -201,7 +201,7 @@ def processes(
 
 
 def page_origins(ports: Mapping[str, int]) -> tuple[str, str]:
-    """Returns the origins of the page on this machine."""
+    """Returns the storefront's origins, for CORS."""
     return f"http://localhost:{ports[PAGE]}", f"http://127.0.0.1:{ports[PAGE]}"
 
 

@@ -1,4 +1,4 @@
-"""Runs a bookstore for a test or benchmark, with data and ports of its own."""
+"""Runs a bookstore for a test or benchmark, with its own data directory and ports."""
 
 import os
 import signal
@@ -28,7 +28,7 @@ class RunningSystem:
         settings: Mapping[str, str] | None = None,
         own_settings: SettingsByProcess | None = None,
     ) -> None:
-        """`settings` are environment variables for all processes, and `own_settings` those for single ones."""
+        """`settings` are environment variables for all processes. `own_settings` adds variables by process name."""
         self.data_directory = data_directory
         self._settings = dict(settings or {})
         self._own_settings = own_settings or {}
@@ -42,7 +42,7 @@ class RunningSystem:
         self.stop()
 
     def start(self) -> None:
-        """Returns when it is ready. Raises RuntimeError with its output if it does not become ready."""
+        """Blocks until the bookstore is ready. Raises RuntimeError with the output of `up` if it fails to start."""
         self.data_directory.mkdir(parents=True, exist_ok=True)
         output = self.data_directory / "up.log"
         own_settings = self.data_directory / "process_settings.json"
@@ -64,7 +64,7 @@ class RunningSystem:
             time.sleep(_POLL_S)
 
     def stop(self) -> None:
-        """Stops it as Ctrl-C does."""
+        """Stops the bookstore with SIGINT, as Ctrl-C does."""
         if self._supervisor is None or self._supervisor.poll() is not None:
             return
         self._supervisor.send_signal(signal.SIGINT)
@@ -86,11 +86,11 @@ class RunningSystem:
         return f"http://{self.address(PAGE)}"
 
     def address(self, name: str) -> str:
-        """host:port of a process."""
+        """Returns the host:port of a process."""
         return f"{HOST}:{self.state.process(name).port}"
 
     def pid(self, name: str) -> int:
-        """Waits if the process is just being restarted."""
+        """Returns the pid of a process, waiting for it if it is being restarted."""
         deadline = time.monotonic() + READY_TIMEOUT_S
         while (pid := self.state.process(name).pid) is None:
             if time.monotonic() > deadline:

@@ -1,4 +1,4 @@
-"""Orders of invented customers, for the lab, tests and benchmarks."""
+"""Helpers that let tests and benchmarks call a running bookstore."""
 
 import contextlib
 from collections.abc import Awaitable, Callable
@@ -47,18 +47,18 @@ def expiration(years: int) -> str:
 
 @cache
 def runtime() -> BlockingRuntime:
-    """Returns the only event loop of this process, because gRPC always uses the first one."""
+    """Returns this process's single event loop. gRPC binds itself to the first loop that uses it."""
     return BlockingRuntime()
 
 
 async def with_channel(make: Callable[[], Channel | DatabaseClient], use: Callable[[Any], Awaitable[_T]]) -> _T:
-    """Makes the channel in the running event loop, where it must be used, too."""
+    """Creates a channel in the running event loop, passes it to `use`, and closes it."""
     async with contextlib.aclosing(make()) as channel:
         return await use(channel)
 
 
 def set_stock(system: RunningSystem, copies: dict[str, int]) -> None:
-    """Writes copies by title."""
+    """Sets the stock of each title in `copies`."""
 
     async def write(database: DatabaseClient) -> None:
         for title, count in copies.items():

@@ -1,8 +1,8 @@
-"""Faults that begin inside a process: it dies or stops at a named point of an order, or its disk is slow.
+"""In-process faults: a process crashes or pauses at a named crash point, or its disk writes are slow.
 
-The services know nothing of them. A process has them only if it was started for it: `python -m lab.faults.in_process
-order_queue` wraps what passes between the services, and then runs the module. INNER_FAULTS names a directory. A fault
-begins when a file with its name appears there, and who finds a point's file first takes it.
+The services contain no fault injection code. `python -m lab.faults.in_process order_queue` patches the RPC and disk
+layers and then runs the module. A fault is armed by creating a file with its name in the directory INNER_FAULTS. The
+first process to reach an armed crash point consumes the file.
 """
 
 import contextlib
@@ -20,7 +20,7 @@ from bookstore.launcher.system import CLUSTER_NODES_MAX, PAYMENT, nodes_of
 
 
 class Point(NamedTuple):
-    """A place in one call: before or after it is carried out, and whether its caller or its callee dies there."""
+    """A crash point: before or after one call (`moment`), in the calling executor or the called service (`victim`)."""
 
     service: str
     call: str
@@ -39,7 +39,7 @@ CALLS: Final = (
     ("database", "decide"),
     ("payment", "decide"),
     ("queue", "complete"),
-    # Of a refund.
+    # The remaining calls belong to a refund.
     ("queue", "poll_refunds"),
     ("payment", "compensate"),
     ("database", "compensate"),
@@ -56,7 +56,7 @@ SLOW_SYNC_S: Final = 0.2
 
 _ARMED, _SPRUNG = "armed", "sprung"
 _SERVICES = {"queue": "order_queue", "database": "db_node", "payment": PAYMENT}
-# What each of them brings.
+# For each polling call, the response field that holds the work items.
 _POLLS = {"dequeue": "orders", "poll_refunds": "refunds"}
 _ADDRESSES = {"queue": "ORDER_QUEUE", "database": "DB_NODES", "payment": "PAYMENT_SERVICE"}
 
@@ -68,14 +68,14 @@ def cluster_of(node: str) -> str:
 
 
 def points_of(cluster: str) -> list[Point]:
-    """Where a node of this cluster can be killed, or payment. The log is its leader's own: they die together."""
+    """Returns the crash points of a cluster, or of payment. The decision log runs in the executor and dies with it."""
     if cluster == "order_executor":
         return [point for point in POINTS if point.victim == "executor"]
     return [point for point in POINTS if point.victim == "service" and _SERVICES.get(point.service) == cluster]
 
 
 def arm(directory: Path, label: str, end: signal.Signals = signal.SIGKILL) -> None:
-    """Begins a fault. `label` is SLOW_DISK, or a point where the process sends itself the signal `end`."""
+    """Arms a fault. `label` is SLOW_DISK, or a crash point at which the process sends itself the signal `end`."""
     directory.mkdir(exist_ok=True)
     (directory / _SPRUNG).unlink(missing_ok=True)
     armed = directory / f"{_ARMED}-{label}"
@@ -84,12 +84,12 @@ def arm(directory: Path, label: str, end: signal.Signals = signal.SIGKILL) -> No
 
 
 def has_sprung(directory: Path) -> bool:
-    """Whether the fault has shown."""
+    """Returns whether the armed fault has been triggered."""
     return (directory / _SPRUNG).exists()
 
 
 def install() -> None:
-    """In a process that can have such faults. In any other it does nothing."""
+    """Installs the fault hooks if INNER_FAULTS is set and this process has crash points."""
     directory, node_id = os.environ.get("INNER_FAULTS"), os.environ.get("NODE_ID", "")
     cluster = cluster_of(node_id)
     if directory is None or not points_of(cluster):
@@ -117,7 +117,7 @@ class _Trap:
     def synced(self) -> None:
         if (self._directory / f"{_ARMED}-{SLOW_DISK}").exists():
             time.sleep(SLOW_SYNC_S)
-            # The fault may have ended meanwhile.
+            # The fault's directory may have been deleted during the sleep.
             with contextlib.suppress(FileNotFoundError):
                 (self._directory / _SPRUNG).touch()
 
@@ -148,7 +148,7 @@ def _wrap_disk(trap: _Trap) -> None:
 
 
 def _wrap_calls(trap: _Trap, services: Mapping[str, str]) -> None:
-    """What an executor asks of others."""
+    """Adds crash points around the executor's outgoing RPCs."""
     from utils.pb.order_queue_pb2 import DequeueResponse  # noqa: PLC0415
     from utils.pb.refund_pb2 import PollRefundsResponse  # noqa: PLC0415
     from utils.rpc.channel import Channel  # noqa: PLC0415
@@ -168,7 +168,7 @@ def _wrap_log(trap: _Trap) -> None:
 
 
 def _wrap_service(trap: _Trap, service: str) -> None:
-    """What a service is asked for. A node that only says who leads has carried out nothing."""
+    """Adds crash points around a service's RPC handlers. A redirect to the leader skips the "after" point."""
     from utils.rpc import server  # noqa: PLC0415
 
     _trap_call(trap, server, "run_unary", "service", lambda method, *_: (service, _name(method)))
@@ -183,7 +183,10 @@ def _trap_call(
     *,
     read: Callable[[str, Any], Any] = lambda _, response: response,
 ) -> None:
-    """`call_of` tells the service and the call from the function's arguments. A poll that brings nothing is no call."""
+    """Adds crash points around `owner.function`. `call_of` maps the function's arguments to (service, call).
+
+    A poll that returns no work skips the "after" point.
+    """
 
     call = getattr(owner, function)
 
@@ -203,7 +206,7 @@ def _wrap(owner: Any, name: str, trapped: Callable[[Any], Any]) -> None:
 
 
 def _name(method: str) -> str:
-    """/bookstore.v1.RefundService/PollRefunds is poll_refunds."""
+    """Converts a gRPC method path to a call name: /bookstore.v1.RefundService/PollRefunds becomes poll_refunds."""
     return re.sub(r"(?<=[a-z])(?=[A-Z])", "_", method.rpartition("/")[2]).lower()
 
 

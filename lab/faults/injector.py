@@ -1,4 +1,4 @@
-"""Faults that a person causes in the lab. Each one ends by itself, and `heal` ends all of them."""
+"""Injects the faults that the lab's user chooses. Each fault expires on its own, and `heal` ends it early."""
 
 import asyncio
 import contextlib
@@ -29,10 +29,10 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError, Unimplemented
 
 DURATION_S_MAX: Final = 60
-# The effect of DIE_AT and PAUSE_AT, until an order is there.
+# The `effect` of DIE_AT and PAUSE_AT until an order reaches the crash point.
 WAITS: Final = "it waits for an order that comes to this point"
 LOST_PACKETS_WHEN_SLOW: Final = 0.25
-# A connection that the process opens meanwhile is found after this time at the latest.
+# How often packet loss is extended to the connections that the process has opened since.
 _SPREAD_INTERVAL_S: Final = 0.005
 
 
@@ -49,15 +49,15 @@ class FaultKind(StrEnum):
 
 
 class Fault(msgspec.Struct, frozen=True):
-    """`effect` says how the fault shows, as the supervisor has found it. It is empty until then."""
+    """A requested or active fault. `effect` describes the observed result, and is empty until there is one."""
 
     kind: FaultKind
     process: str
     duration_s: Annotated[float, msgspec.Meta(gt=0, le=DURATION_S_MAX)]
     effect: str = ""
-    # Unix time, for people.
+    # Unix time, for display only.
     ends_at_ms: int = 0
-    # For DIE_AT and PAUSE_AT: the label of a point in lab/faults/in_process.py.
+    # For DIE_AT and PAUSE_AT: the label of a crash point in lab/faults/in_process.py.
     point: str = ""
 
 
@@ -68,7 +68,7 @@ def unavailable_faults() -> dict[FaultKind, str]:
 
 
 def check(fault: Fault) -> None:
-    """Raises ValueError if this process cannot have this fault."""
+    """Raises ValueError if the fault cannot be applied to its process."""
     if reason := unavailable_faults().get(fault.kind):
         raise ValueError(f"this fault is unavailable: {reason}")
     points = [str(point) for point in in_process.points_of(in_process.cluster_of(fault.process))]
@@ -79,14 +79,14 @@ def check(fault: Fault) -> None:
 
 
 class Faults:
-    """One at a time for each process: the next one replaces it. Calls `on_change` when one begins, shows or ends."""
+    """Runs at most one fault per process: a new one replaces the old. Calls `on_change` when `active` changes."""
 
     def __init__(self, processes: Mapping[str, Supervised], on_change: Callable[[], None], *, limits: str = "") -> None:
-        """`limits` says why nobody can break a process here. If it is empty, everybody can."""
+        """`limits` explains why fault injection is disabled, and is empty if it is enabled."""
         self.processes = processes
         self.limits = limits
         self._on_change = on_change
-        # With the names of the processes.
+        # Maps each fault's task to the name of its process.
         self._tasks: dict[asyncio.Task[None], str] = {}
         self._turns: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self.active: dict[str, Fault] = {}
@@ -98,13 +98,13 @@ class Faults:
         task.add_done_callback(self._tasks.pop)
 
     def heal(self, *names: str) -> None:
-        """Ends the faults of these processes, or all."""
+        """Ends the faults of the named processes, or all faults if no name is given."""
         for task, name in self._tasks.items():
             if not names or name in names:
                 task.cancel()
 
     async def end(self) -> None:
-        """Returns when all faults are over."""
+        """Ends all faults and waits for their cleanup."""
         self.heal()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
@@ -143,7 +143,7 @@ _Harm = Callable[[Supervised, list[Supervised], _Show], Coroutine[Any, Any, None
 
 
 async def _kill(process: Supervised, others: list[Supervised], show: _Show) -> None:
-    """Returns when the next process serves."""
+    """Kills the process, and returns when its replacement is healthy."""
     await _end(process, show)
     process.may_run.set()
     while not process.healthy:  # noqa: ASYNC110 the supervisor has one event for all processes
@@ -156,7 +156,7 @@ async def _keep_down(process: Supervised, others: list[Supervised], show: _Show)
 
 
 async def _end(process: Supervised, show: _Show) -> None:
-    """It is not started again before `may_run` is set, which happens at the end of the fault at the latest."""
+    """Kills the process. It stays down until `may_run` is set, at the latest when the fault ends."""
     process.may_run.clear()
     killed = process.pid
     _signal(process, signal.SIGKILL)
@@ -206,7 +206,7 @@ async def _slow_disk(process: Supervised, others: list[Supervised], show: _Show)
 def _end_at(point: str, end: signal.Signals) -> _Harm:
     async def end_at(process: Supervised, others: list[Supervised], show: _Show) -> None:
         async with _started_for_faults(process) as folder:
-            # Only a leader comes to the points.
+            # Only a leader reaches the crash points.
             await _hand_leadership(process, others)
             pid = process.pid
             process.may_run.clear()
@@ -221,9 +221,9 @@ def _end_at(point: str, end: signal.Signals) -> _Harm:
 
 @contextlib.asynccontextmanager
 async def _started_for_faults(process: Supervised) -> AsyncIterator[Path]:
-    """Starts the process again, as one that can break itself (lab/faults/in_process.py).
+    """Restarts the process with the hooks of lab/faults/in_process.py, and yields the folder for arming faults.
 
-    Yields the folder in which its faults begin. Without the folder it has none. Its next start is an ordinary one.
+    Deleting the folder disarms them. Later restarts of the process run without the hooks.
     """
     ordinary = process.spec
     with tempfile.TemporaryDirectory(prefix="bookstore-fault-") as folder:
@@ -254,7 +254,7 @@ async def _is_leader(process: Supervised) -> bool:
 
 
 async def _hand_leadership(process: Supervised, others: list[Supervised]) -> None:
-    """Returns when the process leads its cluster. Without our Raft, the cluster chooses."""
+    """Transfers leadership to the process and waits for it. Does nothing with etcd or Bully, which cannot transfer."""
     cluster = in_process.cluster_of(process.spec.name)
     peers = [f"{HOST}:{other.spec.port}" for other in others if in_process.cluster_of(other.spec.name) == cluster]
     if not peers:
@@ -278,7 +278,7 @@ def _signal(process: Supervised, number: signal.Signals) -> None:
             process.process.send_signal(number)
 
 
-# How a process ends at a point.
+# The signal that a process sends itself at a crash point.
 _AT_POINTS: Final[Mapping[FaultKind, signal.Signals]] = {
     FaultKind.DIE_AT: signal.SIGKILL,
     FaultKind.PAUSE_AT: signal.SIGSTOP,

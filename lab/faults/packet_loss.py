@@ -1,8 +1,8 @@
-"""Has the kernel drop packets of one of our processes, as a bad network does.
+"""Simulates a bad network by making the kernel drop packets of a supervised process.
 
-Linux filters what a socket receives, without privileges (SO_ATTACH_FILTER in socket(7)). The supervisor gets duplicates
-of its children's sockets (pidfd_getfd(2)), so the processes notice nothing but the loss. TCP repeats lost packets: what
-was under way arrives after the loss is over.
+Linux lets an unprivileged process filter a socket's incoming packets (SO_ATTACH_FILTER in socket(7)). The supervisor
+attaches filters to duplicates of its children's sockets (pidfd_getfd(2)), so the children need no support for it. TCP
+retransmits lost packets, so data in flight arrives after the fault ends.
 """
 
 import contextlib
@@ -20,14 +20,14 @@ from utils import portability
 
 _PIDFD_GETFD: Final = 438
 _SO_ATTACH_FILTER, _SO_DETACH_FILTER = 26, 27
-# The filter's instructions (linux/filter.h): load a random number, skip the next one if it is greater, return.
+# Classic BPF opcodes (linux/filter.h): load a word, jump if greater, return.
 _LOAD, _SKIP_IF_GREATER, _RETURN = 0x20, 0x25, 0x06
 _RANDOM_NUMBER: Final = 0xFFFFF000 + 56
 _ALL: Final = 0xFFFFFFFF
 
 
 class PacketLoss:
-    """The process `pid` loses this share of the packets that it receives, and `others` of those that it sends them."""
+    """Drops the fraction `share` of the packets that process `pid` receives, and of those that it sends to `others`."""
 
     def __init__(self, pid: int, others: Iterable[int], *, share: float) -> None:
         self._pid = pid
@@ -37,7 +37,7 @@ class PacketLoss:
         self._sockets: list[socket.socket] = []
 
     def __enter__(self) -> Self:
-        """The loss begins. Raises OSError if it is not possible here."""
+        """Starts dropping packets. Raises OSError if the system does not allow it."""
         if reason := portability.why_no_packet_loss():
             raise OSError(reason)
         try:
@@ -54,8 +54,7 @@ class PacketLoss:
         return self
 
     def __exit__(self, *_: object) -> None:
-        """The loss is over."""
-        # A connection that was accepted a moment ago has the filter of its listening socket.
+        # Include new sockets, because an accepted connection inherits the filter of its listening socket.
         for end in itertools.chain(self._sockets, _tcp_sockets(self._pid, self._known)):
             with contextlib.suppress(OSError):
                 end.setsockopt(socket.SOL_SOCKET, _SO_DETACH_FILTER, 0)
@@ -63,11 +62,11 @@ class PacketLoss:
 
     @property
     def connections(self) -> int:
-        """How many ends of connections lose packets."""
+        """The number of connected sockets that drop packets."""
         return sum(_ports(end)[1] != 0 for end in self._sockets)
 
     def spread(self) -> None:
-        """Includes the sockets that the process has opened since the last call."""
+        """Attaches the filter to the sockets that the process has opened since the last call."""
         self._take(_tcp_sockets(self._pid, self._known))
 
     def _take(self, ends: Iterable[socket.socket]) -> None:
@@ -79,7 +78,7 @@ class PacketLoss:
 
 
 def _filter(share: float) -> bytes:
-    """A socket filter keeps as many bytes of a packet as it returns."""
+    """Returns a BPF program that drops a random `share` of packets. Returning 0 from a filter drops the packet."""
     instructions = (
         (_LOAD, 0, 0, _RANDOM_NUMBER),
         (_SKIP_IF_GREATER, 1, 0, min(_ALL, int(share * (_ALL + 1)))),
@@ -90,7 +89,7 @@ def _filter(share: float) -> bytes:
 
 
 def _tcp_sockets(pid: int, known: set[str]) -> Iterator[socket.socket]:
-    """Yields duplicates of the sockets that are not `known`, and adds them to it. None if the process is gone."""
+    """Yields duplicates of the process's TCP sockets that are not in `known`, and adds them to it."""
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
         process = portability.open_pidfd(pid)
         try:
@@ -108,7 +107,7 @@ def _duplicate(process: int, descriptor: int) -> Iterator[socket.socket]:
     libc = ctypes.CDLL(None, use_errno=True)
     if (duplicate := libc.syscall(_PIDFD_GETFD, process, descriptor, 0)) < 0:
         if (error := ctypes.get_errno()) in {errno.EBADF, errno.ESRCH}:
-            # It was closed a moment ago.
+            # The socket was closed, or the process exited, after the descriptors were listed.
             return
         raise OSError(error, os.strerror(error))
     found = socket.socket(fileno=duplicate)
@@ -119,7 +118,7 @@ def _duplicate(process: int, descriptor: int) -> Iterator[socket.socket]:
 
 
 def _ports(end: socket.socket) -> tuple[int, int]:
-    """Returns the port of this end and that of the other one, or 0 for a socket that is not connected."""
+    """Returns the local and the remote port. The remote port is 0 if the socket is not connected."""
     here = int(end.getsockname()[1])
     try:
         return here, int(end.getpeername()[1])

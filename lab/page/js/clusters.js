@@ -87,7 +87,7 @@ function showLogs(cluster) {
   }
 }
 
-/** A node that has voted for another one points at it. */
+/** Shows each node's vote in each recent term. */
 export function showElections(elections, cluster) {
   const names = clusters[cluster];
   setRows(byId(`${cluster}-elections`), elections.toReversed(), (election) => election.term,

@@ -1,4 +1,4 @@
-// Customers at the push of a button, and what became of their orders.
+// The buttons that place simulated orders, and the outcomes of those orders.
 
 import { ask, byId, count, make, seconds, setRows, setText } from "./page.js";
 import { showStory } from "./story.js";

@@ -1,4 +1,4 @@
-// Eight experiments: what is done, what happens, and why.
+// The eight experiments, each with a title, a question and an explanation.
 
 import { announce, ask, byId, make, setText } from "./page.js";
 import { showStory } from "./story.js";

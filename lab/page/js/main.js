@@ -1,4 +1,4 @@
-// Receives the stream of events and hands each part to whoever shows it.
+// Receives the event stream and dispatches each part to its view.
 
 import { showClusters, showElections, showNews, showNode } from "./clusters.js";
 import { showCustomers } from "./customers.js";
@@ -27,7 +27,7 @@ stream.addEventListener("message", (event) => recording.add(JSON.parse(event.dat
 
 /** A part is named "view" or "view subject". */
 function show({ clusters, ...parts }) {
-  // All others have their place there.
+  // The clusters are drawn first, because other parts render into their elements.
   if (clusters) showClusters(clusters);
   for (const [name, value] of Object.entries(parts)) {
     const [view, subject] = name.split(" ");

@@ -1,4 +1,4 @@
-// What all parts of the page use: elements, requests and announcements.
+// Shared helpers: DOM elements, requests and screen reader announcements.
 
 export const byId = (id) => document.getElementById(id);
 

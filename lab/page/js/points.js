@@ -1,4 +1,4 @@
-// The points of an order at which a process can die or pause. Their names are those of lab/faults/in_process.py.
+// The crash points at which a process can die or pause. Their labels match lab/faults/in_process.py.
 
 const CALLS = {
   order_executor: {
@@ -20,7 +20,7 @@ export function pointsOf(process) {
   const cluster = Object.keys(CALLS).find((name) => process.startsWith(name));
   const victim = cluster === "order_executor" ? "executor" : "service";
   return Object.entries(CALLS[cluster] ?? {}).flatMap(([call, words]) =>
-    // The queue is also asked when there is no order.
+    // The queue is polled even when it is empty, so "before" would trigger without an order.
     (call === "queue-dequeue" ? ["after"] : ["before", "after"])
       .map((moment) => [`${call}-${moment}-${victim}`, `${moment} ${words}`]));
 }

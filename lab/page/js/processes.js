@@ -1,4 +1,4 @@
-// Every process as a button, and the faults that one can cause there.
+// Shows each process as a button that opens a dialog for injecting faults.
 
 import { announce, ask, byId, count, make, setText } from "./page.js";
 import { pointsOf } from "./points.js";
@@ -23,7 +23,7 @@ const WORDS = {
 const processes = {};
 let faults = {};
 let chosen = null;
-// Why nobody can break a process here, or "".
+// Why fault injection is disabled, or "" if it is enabled.
 let limits = "";
 
 export const processButton = (name) =>
@@ -39,7 +39,7 @@ export function showLimits(value) {
   limits = value;
   for (const part of document.querySelectorAll(".breaks")) part.hidden = Boolean(limits);
   for (const part of document.querySelectorAll(".limits")) setText(part, limits);
-  // There is nothing to find out by oneself.
+  // The experiments cannot be run, so show their explanations right away.
   if (limits) for (const answer of document.querySelectorAll(".answer")) answer.hidden = false;
 }
 

@@ -1,4 +1,4 @@
-// The promises with their figures, and the queue in its order.
+// Shows the results of the promise checks, and the pending orders in priority order.
 
 import { announce, byId, count, make, setRows, setText } from "./page.js";
 

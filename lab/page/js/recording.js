@@ -1,4 +1,4 @@
-// Keeps the last two minutes, and shows the present, a picture of the past, or what followed it in slow motion.
+// Records the last two minutes of events, for pausing, rewinding and slow-motion replay.
 
 import { byId } from "./page.js";
 
@@ -8,12 +8,12 @@ const SLOWNESS = 8;
 
 export class Recording {
   #show;
-  // All parts as they were before the first of `#changes`.
+  // The state of all parts before the first entry of `#changes`.
   #before = {};
   #changes = [];
-  // When the picture was paused, or 0.
+  // When the view was paused, or 0 while it is live.
   #pausedAt = 0;
-  // The moment that is shown while it is paused.
+  // The time that the paused view shows.
   #moment = 0;
   #replays = 0;
 
@@ -31,7 +31,7 @@ export class Recording {
   add(parts) {
     const now = Date.now();
     const last = this.#changes.at(-1);
-    // While the picture is paused, the minutes around that moment are kept, and later changes become one.
+    // While paused, keep two minutes on each side of the pause, and merge all later changes into one.
     if (this.#pausedAt && last?.at > this.#pausedAt + KEPT_MS) last.parts = { ...last.parts, ...parts };
     else this.#changes.push({ at: now, parts });
     const oldest = (this.#pausedAt || now) - KEPT_MS;
@@ -75,7 +75,7 @@ export class Recording {
   #at(time) {
     let parts = { ...this.#before };
     for (const change of this.#changes) {
-      // A part that was not known yet is shown as it first was.
+      // A part that did not exist at `time` is shown with its first value.
       parts = change.at < time ? { ...parts, ...change.parts } : { ...change.parts, ...parts };
     }
     return parts;

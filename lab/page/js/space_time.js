@@ -1,4 +1,4 @@
-// The events of an order as a space-time diagram: a lane for each host, and time runs down.
+// Draws an order's events as a space-time diagram, with one lane per host and time running downwards.
 
 import { draw } from "./page.js";
 

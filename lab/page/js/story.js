@@ -1,4 +1,4 @@
-// One order in full: its attempts with votes and decision, and its events with their vector clocks.
+// An order's event history: its commit attempts with votes and decisions, and its events with vector clocks.
 
 import { byId, make, setText } from "./page.js";
 import { spaceTimeDiagram } from "./space_time.js";
