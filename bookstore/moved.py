@@ -14,7 +14,7 @@ MOVED: Final = {
     "bookstore.shop_client": "bookstore.testing.shop_client",
 }
 
-# An import gives the new module itself, so both paths share classes and state.
+# Importing an old path returns the new module object, so both paths share classes and state.
 _ALIAS: Final = """
 import importlib, runpy, sys
 if __name__ == "__main__":

@@ -10,9 +10,9 @@ from typing import Any, Final
 import httpx
 import msgspec
 
-from bookstore.testing.shop_client import order_body
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import LAB_EDITION, price_key, stock_key
+from utils.sample_order import order_body
 
 STREAM_INTERVAL_S: Final = 0.2
 # The order stream pauses while this many orders are pending.

@@ -7,11 +7,11 @@ from typing import Final
 
 import msgspec
 
-from bookstore.launcher.system import PAYMENT
 from lab.board import Board
 from lab.customers import Customers, Purchase
 from lab.faults.injector import WAITS, Fault, FaultKind, Faults
 from utils.rpc.errors import ServiceError
+from utils.topology import PAYMENT
 
 _POLL_S: Final = 0.01
 # The time limit of an experiment. None of its faults lasts longer.

@@ -10,14 +10,14 @@ from typing import Any, Final
 
 import httpx
 
-from bookstore.launcher.state import ProcessState
-from bookstore.launcher.system import ORCHESTRATOR, PARTICIPANTS, VERIFICATION_SERVICES
 from lab import session
 from lab.board import Board
 from lab.faults.injector import Faults
+from lab.process import ProcessView
 from utils.config import from_environment, variable
 from utils.observe.logging import configure_logging
 from utils.rpc.service import run_service
+from utils.topology import ORCHESTRATOR, PARTICIPANTS, VERIFICATION_SERVICES
 
 _PROBE_INTERVAL_S: Final = 2.0
 # The lab has no access to the container engine, so it cannot stop other containers.
@@ -64,11 +64,11 @@ async def _components(shop: httpx.AsyncClient) -> Mapping[str, Any]:
     return {}
 
 
-def _processes(components: Mapping[str, Any]) -> list[ProcessState]:
+def _processes(components: Mapping[str, Any]) -> list[ProcessView]:
     parts = {**PARTICIPANTS, **{name: name for name in VERIFICATION_SERVICES}}
     healthy = {name: bool(components.get(part, {}).get("ready")) for name, part in parts.items()}
     healthy[ORCHESTRATOR] = bool(components)
-    return [ProcessState(name, 0, None, is_healthy, 0) for name, is_healthy in healthy.items()]
+    return [ProcessView(name, 0, None, is_healthy, 0) for name, is_healthy in healthy.items()]
 
 
 if __name__ == "__main__":

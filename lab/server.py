@@ -7,13 +7,13 @@ import socket
 from collections.abc import Mapping
 from typing import Final
 
-from bookstore.launcher.state import ProcessState
-from bookstore.launcher.supervisor import Supervised
-from bookstore.launcher.system import HOST, ORCHESTRATOR, PAYMENT
+import msgspec
+
 from lab.board import Board
-from lab.faults.in_process import cluster_of
 from lab.faults.injector import Faults
+from lab.process import Process, ProcessView
 from utils.observe.logging import get_logger
+from utils.topology import HOST, ORCHESTRATOR, PAYMENT, cluster_of
 
 log = get_logger()
 
@@ -24,7 +24,7 @@ _PAUSE_AFTER_ERROR_S: Final = 1.0
 class Lab:
     """The lab's server. Its socket listens at `link` as soon as the object is created."""
 
-    def __init__(self, processes: Mapping[str, Supervised], *, on_free_port: bool) -> None:
+    def __init__(self, processes: Mapping[str, Process], *, on_free_port: bool) -> None:
         self._processes = processes
         self._board = Board()
         self._faults = Faults(processes, self.changed)
@@ -34,7 +34,8 @@ class Lab:
 
     def changed(self) -> None:
         """Publishes the current processes and faults. Call it when a process starts, exits or changes health."""
-        self._board.put("processes", tuple(map(state_of, self._processes.values())))
+        views = msgspec.convert(tuple(self._processes.values()), tuple[ProcessView, ...], from_attributes=True)
+        self._board.put("processes", views)
         self._board.put("faults", tuple(self._faults.active.values()))
 
     async def run(self) -> None:
@@ -51,7 +52,7 @@ class Lab:
         # Imported lazily, so that the web libraries use no memory until somebody opens the lab.
         from lab import session  # noqa: PLC0415
 
-        addresses = {name: f"{HOST}:{process.spec.port}" for name, process in self._processes.items()}
+        addresses = {name: f"{HOST}:{process.port}" for name, process in self._processes.items()}
         nodes = {
             cluster: {name: address for name, address in addresses.items() if cluster_of(name) == cluster}
             for cluster in session.CLUSTERS
@@ -63,12 +64,6 @@ class Lab:
                 await session.run(self._board, places, self._faults, listening, self._token)
         finally:
             await self._faults.end()
-
-
-def state_of(process: Supervised) -> ProcessState:
-    return ProcessState(
-        process.spec.name, process.spec.port, process.pid, process.healthy, process.restarts, process.problem
-    )
 
 
 def _listen(*, on_free_port: bool) -> socket.socket:

@@ -4,22 +4,17 @@ import argparse
 import importlib.metadata
 import io
 import os
-import shutil
-import signal
 import sys
 import tomllib
 from pathlib import Path
 
-import psutil
 from rich.console import Console
 
 from bookstore.cli import books, cluster, database, hints, orders, up
 from bookstore.cli.table import process_table
-from bookstore.launcher import environment, state
+from bookstore.launcher import environment, shutdown, state
 from bookstore.launcher.memory import memory_by_process
 from bookstore.launcher.system import disk_is_full
-
-STOP_TIMEOUT_S = 40
 
 
 def main() -> None:
@@ -38,7 +33,7 @@ def main() -> None:
     )
     commands = parser.add_subparsers(required=True, metavar="command")
     up.add_parser(commands)
-    commands.add_parser("down", help="stop the bookstore that runs").set_defaults(run=_down)
+    commands.add_parser("down", help="stop the running bookstore").set_defaults(run=_down)
     status = commands.add_parser("status", help="show every process, its health and its memory (PSS)")
     status.set_defaults(run=_status)
     commands.add_parser("reset", help="stop the bookstore and delete its data").set_defaults(run=_reset)
@@ -76,35 +71,18 @@ def _version() -> str:
 
 
 def _down(data_directory: Path, _: argparse.Namespace) -> None:
-    system = state.read_state(data_directory)
-    if system is None:
-        print("No bookstore runs.")
-        return
-    supervisor = psutil.Process(system.pid)
-    os.kill(system.pid, signal.SIGTERM)
-    # After Ctrl-Z it does not handle signals.
-    os.kill(system.pid, signal.SIGCONT)
     try:
-        supervisor.wait(STOP_TIMEOUT_S)
-    except psutil.TimeoutExpired:
-        sys.exit(f"the bookstore (pid {system.pid}) has not stopped within {STOP_TIMEOUT_S} s")
-    print("Stopped.")
+        print("Stopped." if shutdown.stop(data_directory) else "No bookstore runs.")
+    except TimeoutError as error:
+        sys.exit(str(error))
 
 
 def _reset(data_directory: Path, arguments: argparse.Namespace) -> None:
     _down(data_directory, arguments)
-    lock = data_directory / state.LOCK_FILE
-    if not lock.exists():
+    if shutdown.delete_data(data_directory):
+        print(f"Deleted {data_directory}.")
+    else:
         print(f"There is no bookstore in {data_directory}, so nothing is deleted.")
-        return
-    # The lock file goes last. If this is interrupted, it can be repeated.
-    for path in data_directory.iterdir():
-        if path.is_dir() and not path.is_symlink():
-            shutil.rmtree(path)
-        elif path != lock:
-            path.unlink()
-    shutil.rmtree(data_directory)
-    print(f"Deleted {data_directory}.")
 
 
 def _status(data_directory: Path, _: argparse.Namespace) -> None:
@@ -118,6 +96,4 @@ def _status(data_directory: Path, _: argparse.Namespace) -> None:
         if process.problem:
             print(f"\n{process.problem}")
     if disk_is_full(data_directory):
-        print(
-            f"\nThe disk with {data_directory} is full: orders wait until you make room, and then go on by themselves."
-        )
+        print(f"\nThe disk with {data_directory} is full: orders will resume when you free some space.")

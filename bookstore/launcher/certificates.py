@@ -7,7 +7,7 @@ from pathlib import Path
 
 from bookstore.launcher.environment import with_own
 from bookstore.launcher.system import PAGE, ProcessSpec
-from utils.config import variable
+from utils.config import from_environment, variable
 from utils.identity.authority import Authorities
 from utils.identity.config import TlsConfig
 from utils.identity.distribution import CertificateOwner, distribute
@@ -37,25 +37,34 @@ class Certificates:
         """The directory of the operator's certificate, for use as TLS_DIR."""
         return self._directory / OPERATOR
 
-    def give(self) -> None:
+    def issue(self) -> None:
         """Issues the certificates that are missing or due for renewal."""
         # The command's last argument is the Python module, whose name is the service's name.
         names = [f"{spec.command[-1]}/{spec.name}" for spec in self._specs]
         members = [CertificateOwner.parse(name) for name in (*names, f"{OPERATOR}/{OPERATOR}")]
         distribute(self._authorities, members, self._directory)
 
-    async def keep(self) -> None:
+    async def keep_renewing(self) -> None:
         """Renews the certificates periodically until cancelled."""
         while True:
             await asyncio.sleep(_RENEWAL_INTERVAL_S)
-            await asyncio.to_thread(self.give)
+            await asyncio.to_thread(self.issue)
 
-    def told_to(self, spec: ProcessSpec) -> ProcessSpec:
+    def configure(self, spec: ProcessSpec) -> ProcessSpec:
         """Returns `spec` with the settings for its certificate."""
         if spec not in self._specs:
             return spec
         own = {"MUTUAL_TLS": "on", "TLS_DIR": str(self._directory / spec.name)}
         return replace(spec, environment=with_own(spec.environment, own))
+
+
+def issue_if_enabled(directory: Path, specs: Sequence[ProcessSpec]) -> Certificates | None:
+    """Issues certificates if MUTUAL_TLS is on, and otherwise returns None. Raises ConfigError."""
+    if from_environment(Switch).mutual_tls == "off":
+        return None
+    certificates = Certificates(directory, specs)
+    certificates.issue()
+    return certificates
 
 
 def without(spec: ProcessSpec) -> ProcessSpec:

@@ -6,12 +6,12 @@ from pathlib import Path
 
 # Prefixes of the variables to remove. PGSSLMODE and PGHOSTADDR affect libpq, PYTHONPATH and PYTHONWARNINGS affect our
 # processes, GOOGLE_GEMINI_* redirects Google's client, and SSLKEYLOGFILE makes OpenSSL log TLS keys.
-_OF_OTHERS = ("PG", "PYTHON", "GOOGLE_GEMINI_", "SSLKEYLOGFILE")
+_FOREIGN_PREFIXES = ("PG", "PYTHON", "GOOGLE_GEMINI_", "SSLKEYLOGFILE")
 
 
 def without_others(environment: Mapping[str, str]) -> dict[str, str]:
     """Returns `environment` without variables for other programs. Proxy settings stay: the AI client may need them."""
-    return {name: value for name, value in environment.items() if not name.startswith(_OF_OTHERS)}
+    return {name: value for name, value in environment.items() if not name.startswith(_FOREIGN_PREFIXES)}
 
 
 def with_own(environment: Mapping[str, str], own: Mapping[str, str]) -> dict[str, str]:

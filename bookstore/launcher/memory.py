@@ -22,8 +22,8 @@ def _family_pss(pid: int) -> int:
 
 def _pss(process: psutil.Process) -> int:
     """Returns the PSS, or the resident set size if the operating system does not report PSS."""
-    for ask in (process.memory_full_info, process.memory_info):
+    for measure in (process.memory_full_info, process.memory_info):
         with contextlib.suppress(psutil.Error):
-            memory = ask()
+            memory = measure()
             return int(getattr(memory, "pss", memory.rss))
     return 0

@@ -6,6 +6,7 @@ Set POSTGRES_BIN to use another installation's binaries.
 
 import asyncio
 import fcntl
+import logging
 import os
 import shutil
 import sys
@@ -39,7 +40,7 @@ def programs() -> Path:
             _install(complete)
         except Exception as error:  # the library's errors have no common base
             raise PostgresError(
-                f"PostgreSQL cannot be had from {CHANNEL}: {error}. "
+                f"PostgreSQL cannot be downloaded from {CHANNEL}: {error}. "
                 f"Try again, or name the folder of your own PostgreSQL 18 (with pgvector) in {VARIABLE}"
             ) from error
     return _HOME / "bin"
@@ -59,7 +60,7 @@ def _install(complete: Path) -> None:
         if complete.exists():
             # Another process completed the installation while this one waited for the lock.
             return
-        print(f"Fetching PostgreSQL from {CHANNEL} (40 MB)...", file=sys.stderr)
+        logging.getLogger(__name__).warning("Fetching PostgreSQL from %s (40 MB)...", CHANNEL)
         shutil.rmtree(_HOME, ignore_errors=True)
         asyncio.run(_fetch())
         complete.touch()
@@ -72,7 +73,7 @@ async def _fetch() -> None:
             packages = await rattler.solve([CHANNEL], PACKAGES, virtual_packages=rattler.VirtualPackage.detect())
             await rattler.install(packages, target_prefix=_HOME, show_progress=False)
     except TimeoutError:
-        raise TimeoutError(f"it did not come within {FETCH_TIMEOUT_S:g} s") from None
+        raise TimeoutError(f"the download timed out after {FETCH_TIMEOUT_S:g} s") from None
 
 
 if __name__ == "__main__":

@@ -5,11 +5,12 @@ import contextlib
 import os
 import shutil
 import signal
-from collections.abc import Callable
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from bookstore.launcher.exit_reason import problem_of
+from bookstore.launcher.environment import with_own
+from bookstore.launcher.exit_reason import FormatCommand, plain_command, problem_of
 from bookstore.launcher.health import Prober
 from bookstore.launcher.system import ProcessSpec, environment_now
 from utils.portability import cut_beginning, die_with_parent, killed_if_orphaned
@@ -26,7 +27,7 @@ LOG_BYTES_MAX = 10 * 1024 * 1024
 LOG_INTERVAL_S = 5.0
 
 # How much of a log's end is searched for the exit reason. This is enough for a traceback.
-_LAST_WORDS_BYTES = 64 * 1024
+_EXIT_OUTPUT_BYTES = 64 * 1024
 
 
 @dataclass
@@ -44,17 +45,48 @@ class Supervised:
     # While this event is cleared, the supervisor does not restart the process.
     may_run: asyncio.Event = field(default_factory=asyncio.Event, repr=False)
 
+    @property
+    def name(self) -> str:
+        return self.spec.name
+
+    @property
+    def port(self) -> int:
+        return self.spec.port
+
+    def send_signal(self, number: signal.Signals) -> None:
+        """Does nothing if the process is not running."""
+        if self.process is not None:
+            with contextlib.suppress(ProcessLookupError):
+                self.process.send_signal(number)
+
+    @contextlib.contextmanager
+    def wrapped(self, module: str, environment: Mapping[str, str]) -> Iterator[None]:
+        """Inside the block, a restart runs `python -m <module> <the service's module>` with these extra variables."""
+        original = self.spec
+        command = (*original.command[:-1], module, original.command[-1])
+        self.spec = replace(original, command=command, environment=with_own(original.environment, environment))
+        try:
+            yield
+        finally:
+            self.spec = original
+
 
 class Supervisor:
     """Runs `specs` in the given order. Calls `on_change` when a process starts, exits or changes health."""
 
     def __init__(
-        self, specs: list[ProcessSpec], log_directory: Path, prober: Prober, on_change: Callable[[], None]
+        self,
+        specs: list[ProcessSpec],
+        log_directory: Path,
+        prober: Prober,
+        on_change: Callable[[], None],
+        format_command: FormatCommand = plain_command,
     ) -> None:
         self.processes = {spec.name: Supervised(spec) for spec in specs}
         self._log_directory = log_directory
         self._prober = prober
         self._on_change = on_change
+        self._format_command = format_command
         self._tasks: list[asyncio.Task[None]] = []
 
     @property
@@ -67,7 +99,7 @@ class Supervisor:
         for process in self.processes.values():
             self._tasks.append(asyncio.create_task(self._keep_running(process)))
             self._tasks.append(asyncio.create_task(self._keep_probing(process)))
-        self._tasks.append(asyncio.create_task(self._keep_logs_short()))
+        self._tasks.append(asyncio.create_task(self._keep_rotating_logs()))
 
     async def stop(self) -> None:
         """Stops the processes in reverse order, and kills those that do not exit in time."""
@@ -81,12 +113,12 @@ class Supervisor:
 
     async def _keep_running(self, supervised: Supervised) -> None:
         loop = asyncio.get_running_loop()
-        quick_deaths = 0
+        quick_exits = 0
         supervised.may_run.set()
         while True:
             await supervised.may_run.wait()
             started_at = loop.time()
-            with self._log(supervised).open("ab") as log:
+            with self.log_of(supervised).open("ab") as log:
                 began_at = log.tell()
                 process = await asyncio.create_subprocess_exec(
                     *supervised.spec.command,
@@ -103,12 +135,13 @@ class Supervisor:
                 supervised.exit_status = await process.wait()
             supervised.pid, supervised.healthy = None, False
             if supervised.exit_status > 0:
-                supervised.problem = problem_of(supervised.spec, _written_after(began_at, self._log(supervised)))
+                output = _written_after(began_at, self.log_of(supervised))
+                supervised.problem = problem_of(supervised.spec, output, self._format_command)
             supervised.restarts += 1
             self._on_change()
             is_steady = loop.time() - started_at > STEADY_AFTER_S or not supervised.may_run.is_set()
-            quick_deaths = 0 if is_steady else quick_deaths + 1
-            await asyncio.sleep(min(RESTART_DELAY_S_MAX, RESTART_DELAY_S_FIRST * 2 ** max(0, quick_deaths - 1)))
+            quick_exits = 0 if is_steady else quick_exits + 1
+            await asyncio.sleep(min(RESTART_DELAY_S_MAX, RESTART_DELAY_S_FIRST * 2 ** max(0, quick_exits - 1)))
 
     async def _keep_probing(self, supervised: Supervised) -> None:
         while True:
@@ -119,19 +152,19 @@ class Supervisor:
                 self._on_change()
             await asyncio.sleep(PROBE_INTERVAL_S_STEADY if self.all_healthy else PROBE_INTERVAL_S_STARTING)
 
-    async def _keep_logs_short(self) -> None:
+    async def _keep_rotating_logs(self) -> None:
         while True:
             for process in self.processes.values():
                 # If the disk is full, rotation is retried in the next round.
                 with contextlib.suppress(OSError):
-                    await asyncio.to_thread(_shorten, self._log(process))
+                    await asyncio.to_thread(_rotate, self.log_of(process))
             await asyncio.sleep(LOG_INTERVAL_S)
 
-    def _log(self, supervised: Supervised) -> Path:
+    def log_of(self, supervised: Supervised) -> Path:
         return self._log_directory / f"{supervised.spec.name}.log"
 
 
-def _shorten(path: Path) -> None:
+def _rotate(path: Path) -> None:
     """Rotates the beginning of a long log to <name>.log.1 while its process keeps writing.
 
     No line is lost between the two files, so the last output of a crashing process is kept.
@@ -167,7 +200,7 @@ def _written_after(position: int, path: Path) -> str:
         with path.open("rb") as log:
             size = log.seek(0, os.SEEK_END)
             # If the log was rotated in the meantime, `position` may be past its end.
-            log.seek(max(position if position <= size else 0, size - _LAST_WORDS_BYTES))
+            log.seek(max(position if position <= size else 0, size - _EXIT_OUTPUT_BYTES))
             return log.read().decode(errors="replace")
     except OSError:
         return ""

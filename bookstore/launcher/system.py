@@ -1,4 +1,5 @@
 """The processes of a bookstore on one machine, with their settings and ports."""
+# ruff: noqa: PLC0414
 
 import os
 import secrets
@@ -12,51 +13,45 @@ from typing import Final, Literal
 from bookstore.launcher.environment import with_own
 from bookstore.launcher.ports import is_in_use, reserve_ports
 from utils.config import from_environment, variable
-from utils.identity import permissions
 from utils.identity.files import write_file
 from utils.raft.io.files import OsFiles
+from utils.topology import (
+    CLUSTER_NODES as CLUSTER_NODES,
+    CLUSTER_NODES_MAX as CLUSTER_NODES_MAX,
+    HOST as HOST,
+    NODE_PREFIXES,
+    ORCHESTRATOR as ORCHESTRATOR,
+    PARTICIPANTS as PARTICIPANTS,
+    PAYMENT as PAYMENT,
+    VERIFICATION_SERVICES as VERIFICATION_SERVICES,
+    nodes_of as nodes_of,
+)
 
-HOST: Final = "127.0.0.1"
 PAGE: Final = "frontend"
-ORCHESTRATOR: Final = "orchestrator"
 POSTGRES: Final = "postgres"
-VERIFICATION_SERVICES: Final = ("transaction_verification", "fraud_detection", "suggestions")
-PAYMENT: Final = "payment-service"
-# The participants of two-phase commit that are single processes: the name of each process, and its module.
-PARTICIPANTS: Final = {
-    PAYMENT if module == permissions.PAYMENT else module: module for module in permissions.PARTICIPANTS
-}
-# By cluster: how the names of its nodes begin, and the port of its first node. A cluster has the name of its module.
-_NAMES: Final = {"db_node": "db-node", "order_queue": "order_queue_", "order_executor": "order_executor_"}
+# The name under which this constant was released.
+TRIO: Final = VERIFICATION_SERVICES
+# The port of each cluster's first node.
 _FIRST_PORTS: Final = {"db_node": 15066, "order_queue": 15071, "order_executor": 15061}
 # A process serves Prometheus metrics on its own port plus this offset.
 METRICS_PORTS_FROM: Final = 10_000
 # Below this much free space the disk counts as full: Raft logs grow by 1 MB at a time, so writes fail early.
 DISK_BYTES_FULL: Final = 20 * 1024 * 1024
-CLUSTER_NODES: Final = 3
-CLUSTER_NODES_MAX: Final = 5
 # With the Bully algorithm, the executor with the highest id leads, and takes over again when it recovers.
 BULLY_EXECUTORS: Final = 4
-
-
-def nodes_of(cluster: str, count: int = CLUSTER_NODES) -> tuple[str, ...]:
-    """Returns the names of the first `count` nodes."""
-    return tuple(f"{_NAMES[cluster]}{number}" for number in range(1, count + 1))
-
-
 QUEUE_NODES: Final = nodes_of("order_queue")
 EXECUTOR_NODES: Final = nodes_of("order_executor")
 DB_NODES: Final = nodes_of("db_node")
 
 
 @dataclass(frozen=True)
-class _Election:
+class _ElectionSetting:
     kind: str = variable("EXECUTOR_ELECTION", default="", alias="ELECTION")
 
 
 def usual_ports(cluster_nodes: int = CLUSTER_NODES) -> dict[str, int]:
     """Returns the port of each process. Each cluster has `cluster_nodes` nodes, but Bully has four executors."""
-    is_bully = from_environment(_Election).kind.lower() == "bully"
+    is_bully = from_environment(_ElectionSetting).kind.lower() == "bully"
     executors = BULLY_EXECUTORS if is_bully else cluster_nodes
     counts = {"order_executor": executors, "db_node": cluster_nodes, "order_queue": cluster_nodes}
     # These ports are below 32768, where the kernel's ephemeral range begins.
@@ -150,7 +145,8 @@ def processes(
 ) -> list[ProcessSpec]:
     """Returns every process except PostgreSQL, in start order. Nodes that are not in `ports` are left out."""
     clusters = {
-        cluster: tuple(node for node in nodes_of(cluster, CLUSTER_NODES_MAX) if node in ports) for cluster in _NAMES
+        cluster: tuple(node for node in nodes_of(cluster, CLUSTER_NODES_MAX) if node in ports)
+        for cluster in NODE_PREFIXES
     }
     specs = [
         *(

@@ -2,7 +2,6 @@
 
 import contextlib
 from collections.abc import Awaitable, Callable
-from datetime import UTC, datetime
 from functools import cache
 from typing import Any, TypeVar
 
@@ -12,37 +11,12 @@ from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import stock_key
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
+from utils.sample_order import expiration as expiration, order_body as order_body  # noqa: PLC0414
 
 CLUSTERS = {"db_node": DB_NODES, "order_queue": QUEUE_NODES, "order_executor": EXECUTOR_NODES}
 RPC_TIMEOUT_S = 10.0
 
 _T = TypeVar("_T")
-
-
-def order_body(*items: tuple[str, int], **changes: Any) -> dict[str, Any]:
-    """Returns the body of a valid order. `changes` replace top-level fields."""
-    body: dict[str, Any] = {
-        "user": {"name": "Ada Lovelace", "contact": "ada.lovelace@example.com"},
-        "creditCard": {"number": "4111111111111111", "expirationDate": expiration(years=2), "cvv": "123"},
-        "items": [{"name": title, "quantity": quantity} for title, quantity in items],
-        "billingAddress": {
-            "street": "12 St James's Square",
-            "city": "London",
-            "state": "London",
-            "zip": "SW1Y 4JH",
-            "country": "United Kingdom",
-        },
-        "shippingMethod": "Standard",
-        "giftWrapping": False,
-        "termsAndConditionsAccepted": True,
-    }
-    return {**body, **changes}
-
-
-def expiration(years: int) -> str:
-    """Returns a date in `years` years, as MM/YY."""
-    now = datetime.now(UTC)
-    return f"{now.month:02d}/{(now.year + years) % 100:02d}"
 
 
 @cache

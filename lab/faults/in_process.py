@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from bookstore.launcher.system import CLUSTER_NODES_MAX, PAYMENT, nodes_of
+from utils.topology import PAYMENT, cluster_of
 
 
 class Point(NamedTuple):
@@ -59,12 +59,6 @@ _SERVICES = {"queue": "order_queue", "database": "db_node", "payment": PAYMENT}
 # For each polling call, the response field that holds the work items.
 _POLLS = {"dequeue": "orders", "poll_refunds": "refunds"}
 _ADDRESSES = {"queue": "ORDER_QUEUE", "database": "DB_NODES", "payment": "PAYMENT_SERVICE"}
-
-
-def cluster_of(node: str) -> str:
-    """The cluster of a node, or the name itself."""
-    clusters = ("order_queue", "order_executor", "db_node")
-    return next((cluster for cluster in clusters if node in nodes_of(cluster, CLUSTER_NODES_MAX)), node)
 
 
 def points_of(cluster: str) -> list[Point]:

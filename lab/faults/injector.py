@@ -2,9 +2,7 @@
 
 import asyncio
 import contextlib
-import dataclasses
 import signal
-import sys
 import tempfile
 import time
 from collections import defaultdict
@@ -16,17 +14,16 @@ from typing import Annotated, Any, Final
 import msgspec
 import psutil
 
-from bookstore.launcher.environment import with_own
-from bookstore.launcher.supervisor import Supervised
-from bookstore.launcher.system import HOST
 from lab.faults import in_process
 from lab.faults.packet_loss import PacketLoss
+from lab.process import Process
 from utils import portability
 from utils.node_status import ask_status
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError, Unimplemented
+from utils.topology import HOST, cluster_of
 
 DURATION_S_MAX: Final = 60
 # The `effect` of DIE_AT and PAUSE_AT until an order reaches the crash point.
@@ -71,7 +68,7 @@ def check(fault: Fault) -> None:
     """Raises ValueError if the fault cannot be applied to its process."""
     if reason := unavailable_faults().get(fault.kind):
         raise ValueError(f"this fault is unavailable: {reason}")
-    points = [str(point) for point in in_process.points_of(in_process.cluster_of(fault.process))]
+    points = [str(point) for point in in_process.points_of(cluster_of(fault.process))]
     if fault.kind is FaultKind.DISK and not points:
         raise ValueError(f"{fault.process} writes nothing that an order waits for")
     if (fault.point in points) is not (fault.kind in _AT_POINTS):
@@ -81,7 +78,7 @@ def check(fault: Fault) -> None:
 class Faults:
     """Runs at most one fault per process: a new one replaces the old. Calls `on_change` when `active` changes."""
 
-    def __init__(self, processes: Mapping[str, Supervised], on_change: Callable[[], None], *, limits: str = "") -> None:
+    def __init__(self, processes: Mapping[str, Process], on_change: Callable[[], None], *, limits: str = "") -> None:
         """`limits` explains why fault injection is disabled, and is empty if it is enabled."""
         self.processes = processes
         self.limits = limits
@@ -134,15 +131,15 @@ class Faults:
         self.active[fault.process] = msgspec.structs.replace(fault, effect=effect)
         self._on_change()
 
-    def _others(self, process: Supervised) -> list[Supervised]:
+    def _others(self, process: Process) -> list[Process]:
         return [other for other in self.processes.values() if other is not process]
 
 
 _Show = Callable[[str], None]
-_Harm = Callable[[Supervised, list[Supervised], _Show], Coroutine[Any, Any, None]]
+_Harm = Callable[[Process, list[Process], _Show], Coroutine[Any, Any, None]]
 
 
-async def _kill(process: Supervised, others: list[Supervised], show: _Show) -> None:
+async def _kill(process: Process, others: list[Process], show: _Show) -> None:
     """Kills the process, and returns when its replacement is healthy."""
     await _end(process, show)
     process.may_run.set()
@@ -150,36 +147,36 @@ async def _kill(process: Supervised, others: list[Supervised], show: _Show) -> N
         await asyncio.sleep(0.05)
 
 
-async def _keep_down(process: Supervised, others: list[Supervised], show: _Show) -> None:
+async def _keep_down(process: Process, others: list[Process], show: _Show) -> None:
     await _end(process, show)
     await asyncio.Event().wait()
 
 
-async def _end(process: Supervised, show: _Show) -> None:
+async def _end(process: Process, show: _Show) -> None:
     """Kills the process. It stays down until `may_run` is set, at the latest when the fault ends."""
     process.may_run.clear()
     killed = process.pid
-    _signal(process, signal.SIGKILL)
+    process.send_signal(signal.SIGKILL)
     while process.pid is not None:  # noqa: ASYNC110
         await asyncio.sleep(0.01)
     show(f"process {killed} has ended")
 
 
-async def _pause(process: Supervised, others: list[Supervised], show: _Show) -> None:
+async def _pause(process: Process, others: list[Process], show: _Show) -> None:
     try:
-        _signal(process, signal.SIGSTOP)
+        process.send_signal(signal.SIGSTOP)
         while process.pid is not None and psutil.Process(process.pid).status() != psutil.STATUS_STOPPED:  # noqa: ASYNC110
             await asyncio.sleep(0.01)
         show(f"the kernel says that process {process.pid} is stopped")
         await asyncio.Event().wait()
     finally:
-        _signal(process, signal.SIGCONT)
+        process.send_signal(signal.SIGCONT)
 
 
 def _lose(share: float, *, both_ways: bool) -> _Harm:
-    async def lose(process: Supervised, others: list[Supervised], show: _Show) -> None:
+    async def lose(process: Process, others: list[Process], show: _Show) -> None:
         if process.pid is None:
-            raise ProcessLookupError(f"{process.spec.name} does not run")
+            raise ProcessLookupError(f"{process.name} does not run")
         pids = [other.pid for other in others if other.pid is not None]
         with PacketLoss(process.pid, pids if both_ways else (), share=share) as loss:
             what = "packets" if share == 1 else f"{share:.0%} of the packets"
@@ -191,7 +188,7 @@ def _lose(share: float, *, both_ways: bool) -> _Harm:
     return lose
 
 
-async def _slow_disk(process: Supervised, others: list[Supervised], show: _Show) -> None:
+async def _slow_disk(process: Process, others: list[Process], show: _Show) -> None:
     has_led = await _is_leader(process)
     async with _started_for_faults(process) as folder:
         if has_led:
@@ -204,7 +201,7 @@ async def _slow_disk(process: Supervised, others: list[Supervised], show: _Show)
 
 
 def _end_at(point: str, end: signal.Signals) -> _Harm:
-    async def end_at(process: Supervised, others: list[Supervised], show: _Show) -> None:
+    async def end_at(process: Process, others: list[Process], show: _Show) -> None:
         async with _started_for_faults(process) as folder:
             # Only a leader reaches the crash points.
             await _hand_leadership(process, others)
@@ -220,25 +217,18 @@ def _end_at(point: str, end: signal.Signals) -> _Harm:
 
 
 @contextlib.asynccontextmanager
-async def _started_for_faults(process: Supervised) -> AsyncIterator[Path]:
+async def _started_for_faults(process: Process) -> AsyncIterator[Path]:
     """Restarts the process with the hooks of lab/faults/in_process.py, and yields the folder for arming faults.
 
     Deleting the folder disarms them. Later restarts of the process run without the hooks.
     """
-    ordinary = process.spec
     with tempfile.TemporaryDirectory(prefix="bookstore-fault-") as folder:
-        process.spec = dataclasses.replace(
-            ordinary,
-            command=(sys.executable, "-m", in_process.__name__, ordinary.command[-1]),
-            environment=with_own(ordinary.environment, {"INNER_FAULTS": folder}),
-        )
         try:
-            await _kill(process, [], lambda _: None)
-            process.spec = ordinary
+            with process.wrapped(in_process.__name__, {"INNER_FAULTS": folder}):
+                await _kill(process, [], lambda _: None)
             yield Path(folder)
         finally:
-            process.spec = ordinary
-            _signal(process, signal.SIGCONT)
+            process.send_signal(signal.SIGCONT)
 
 
 async def _until_sprung(folder: Path) -> None:
@@ -246,22 +236,22 @@ async def _until_sprung(folder: Path) -> None:
         await asyncio.sleep(0.01)
 
 
-async def _is_leader(process: Supervised) -> bool:
-    async with contextlib.aclosing(Channel(f"{HOST}:{process.spec.port}")) as channel:
+async def _is_leader(process: Process) -> bool:
+    async with contextlib.aclosing(Channel(f"{HOST}:{process.port}")) as channel:
         with contextlib.suppress(ServiceError):
             return (await ask_status(channel, timeout_s=1)).role == "leader"
     return False
 
 
-async def _hand_leadership(process: Supervised, others: list[Supervised]) -> None:
+async def _hand_leadership(process: Process, others: list[Process]) -> None:
     """Transfers leadership to the process and waits for it. Does nothing with etcd or Bully, which cannot transfer."""
-    cluster = in_process.cluster_of(process.spec.name)
-    peers = [f"{HOST}:{other.spec.port}" for other in others if in_process.cluster_of(other.spec.name) == cluster]
+    cluster = cluster_of(process.name)
+    peers = [f"{HOST}:{other.port}" for other in others if cluster_of(other.name) == cluster]
     if not peers:
         return
     async with contextlib.aclosing(ClusterChannel(peers)) as channel:
         stub = raft_pb2_grpc.RaftAdminServiceStub(channel)  # type: ignore[arg-type]
-        request = raft_pb2.TransferLeadershipRequest(node_id=process.spec.name)
+        request = raft_pb2.TransferLeadershipRequest(node_id=process.name)
         while not await _is_leader(process):
             try:
                 await stub.TransferLeadership(request, timeout=1)
@@ -270,12 +260,6 @@ async def _hand_leadership(process: Supervised, others: list[Supervised]) -> Non
             except ServiceError:
                 # There is no leader yet, or the process has not caught up.
                 await asyncio.sleep(0.05)
-
-
-def _signal(process: Supervised, number: signal.Signals) -> None:
-    with contextlib.suppress(ProcessLookupError):
-        if process.process is not None:
-            process.process.send_signal(number)
 
 
 # The signal that a process sends itself at a crash point.

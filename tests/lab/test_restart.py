@@ -7,9 +7,9 @@ from typing import Any
 import httpx
 import pytest
 
-from bookstore.launcher.system import ORCHESTRATOR, PAYMENT
 from lab import session
 from lab.server import Lab
+from utils.topology import ORCHESTRATOR, PAYMENT
 
 
 async def test_after_an_error_the_same_link_shows_the_lab_again(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -26,7 +26,7 @@ async def test_after_an_error_the_same_link_shows_the_lab_again(monkeypatch: pyt
 
     monkeypatch.setattr(session, "run", run_until_it_fails)
     names = (*session.CLUSTERS, ORCHESTRATOR, PAYMENT)
-    processes: Any = {name: SimpleNamespace(spec=SimpleNamespace(port=1)) for name in names}
+    processes: Any = {name: SimpleNamespace(port=1) for name in names}
     lab = Lab(processes, on_free_port=True)
     running = asyncio.create_task(lab.run())
     async with asyncio.timeout(60):

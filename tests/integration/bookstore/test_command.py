@@ -10,8 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore import __main__
-from bookstore.cli import hints
+from bookstore.cli import hints, main
 from bookstore.launcher import state, system
 from bookstore.launcher.environment import with_own, without_others
 from bookstore.launcher.system import HOST, PORTS, free_ports, ports_in_use, processes, secret, usual_ports
@@ -90,7 +89,7 @@ def test_status_says_what_is_wrong(
     assert held is not None
     with held:
         state.write_state(tmp_path, state.SystemState(os.getpid(), ready=True, page="", processes=(node,)))
-        __main__._status(tmp_path, argparse.Namespace())
+        main._status(tmp_path, argparse.Namespace())
     answer = capsys.readouterr().out
     assert "\nIts data are damaged.\n" in answer
     assert f"The disk with {tmp_path} is full" in answer

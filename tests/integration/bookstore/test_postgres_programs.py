@@ -32,7 +32,7 @@ def test_a_silent_registry_is_not_waited_for_for_ever(monkeypatch: pytest.Monkey
     monkeypatch.setattr(postgres_programs, "FETCH_TIMEOUT_S", 0.2)
     with socket.create_server((HOST, 0)) as silent:
         monkeypatch.setattr(postgres_programs, "CHANNEL", f"http://{HOST}:{silent.getsockname()[1]}/conda-forge")
-        with pytest.raises(PostgresError, match=r"it did not come within 0\.2 s\. Try again"):
+        with pytest.raises(PostgresError, match=r"the download timed out after 0\.2 s\. Try again"):
             programs()
 
 

@@ -34,8 +34,8 @@ def test_damaged_data_without_a_copy_need_a_backup(tmp_path: Path) -> None:
 
 def test_any_other_reason_is_quoted(tmp_path: Path) -> None:
     error = ConfigError("no port")
-    assert problem_of(node(tmp_path), logged(error)) == "db-node2 has ended: ConfigError: no port"
-    assert problem_of(node(tmp_path), "LOG: a\nFATAL: b\n") == "db-node2 has ended: FATAL: b"
+    assert problem_of(node(tmp_path), logged(error)) == "db-node2 exited: ConfigError: no port"
+    assert problem_of(node(tmp_path), "LOG: a\nFATAL: b\n") == "db-node2 exited: FATAL: b"
     assert problem_of(node(tmp_path), "") == ""
 
 

@@ -1,29 +1,39 @@
-"""`up` keeps a bookstore running on a full disk, and without one of its nodes."""
+"""`up` checks the machine before it starts, and survives a full disk or an unavailable node."""
 
 import asyncio
 import errno
 import io
 import os
+import re
 from pathlib import Path
 
 import pytest
 from rich.console import Console
 
-from bookstore.cli import up
-from bookstore.launcher import state
-from bookstore.launcher.health import Prober
-from bookstore.launcher.supervisor import Supervisor
-from bookstore.launcher.system import ORCHESTRATOR, PAGE, ProcessSpec
+from bookstore.cli import hints, up
+from bookstore.launcher import runner, startup, state
+from bookstore.launcher.runner import Runner
+from bookstore.launcher.startup import CannotStart, Plan
+from bookstore.launcher.system import ORCHESTRATOR, PAGE, PORTS, POSTGRES, ProcessSpec
 
 
-async def reports_until(event: asyncio.Event, supervisor: Supervisor, changed: asyncio.Event, folder: Path) -> None:
-    """Fails if the report ends before the event."""
-    system = state.SystemState(1, ready=False, page="", processes=())
-    started_at = asyncio.get_running_loop().time()
-    report = asyncio.create_task(up._report(supervisor, changed, folder, system, started_at))
+def unstarted(folder: Path) -> Runner:
+    return Runner(Plan(folder, PORTS, {}), ProcessSpec(POSTGRES, (), {}, 1, "postgres"), hints.command)
+
+
+async def reports_until(event: asyncio.Event, bookstore: Runner) -> None:
+    """Runs the progress report until `event` is set, and fails if the report exits first."""
+    report = asyncio.create_task(up._report(bookstore, "", asyncio.get_running_loop().time()))
     done, _ = await asyncio.wait((report, asyncio.create_task(event.wait())), return_when="FIRST_COMPLETED")
     assert report not in done
     report.cancel()
+
+
+def refusal(folder: Path, ports: dict[str, int]) -> str:
+    """Returns the message with which `up` exits after a failed machine check."""
+    with pytest.raises(CannotStart) as raised:
+        startup._check_machine(folder, ports)
+    return up._with_advice(raised.value, folder)
 
 
 class FileOnFullDisk(io.StringIO):
@@ -33,7 +43,7 @@ class FileOnFullDisk(io.StringIO):
         raise OSError(errno.ENOSPC, "No space left on device")
 
 
-async def test_a_bookstore_runs_on_when_the_disk_is_full(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+async def test_a_bookstore_keeps_running_when_the_disk_is_full(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     written = asyncio.Event()
     failures = [OSError(errno.ENOSPC, "No space left on device")]
 
@@ -43,27 +53,26 @@ async def test_a_bookstore_runs_on_when_the_disk_is_full(monkeypatch: pytest.Mon
         written.set()
 
     monkeypatch.setattr(state, "write_state", write)
-    monkeypatch.setattr(up, "WRITE_AGAIN_S", 0.01)
+    monkeypatch.setattr(runner, "WRITE_RETRY_S", 0.01)
     monkeypatch.setattr(up, "console", Console(file=FileOnFullDisk()))
-    changed = asyncio.Event()
-    changed.set()
-    supervisor = Supervisor([ProcessSpec("page", (), {}, 1, "http")], tmp_path, Prober(""), changed.set)
-    await reports_until(written, supervisor, changed, tmp_path)
+    bookstore = unstarted(tmp_path)
+    bookstore._changed.set()
+    await reports_until(written, bookstore)
 
 
 def test_data_of_another_user_are_refused(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     (tmp_path / "postgres").mkdir()
-    up._check_owner(tmp_path)
+    startup._check_owner(tmp_path)
     monkeypatch.setattr(os, "geteuid", lambda: tmp_path.stat().st_uid + 1)
-    with pytest.raises(up.CannotStart, match=f"chown -R {os.geteuid()} {tmp_path}"):
-        up._check_owner(tmp_path)
+    with pytest.raises(CannotStart, match=f"chown -R {os.geteuid()} {tmp_path}"):
+        startup._check_owner(tmp_path)
 
 
 def test_a_file_system_without_modes_is_refused(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(up, "DISK_BYTES_MIN", 0)
-    monkeypatch.setattr(up, "ports_in_use", lambda _: {})
+    monkeypatch.setattr(startup, "DISK_BYTES_MIN", 0)
+    monkeypatch.setattr(startup, "ports_in_use", lambda _: {})
     tmp_path.chmod(0o777)
-    up._check_machine(tmp_path, {"frontend": 1})
+    startup._check_machine(tmp_path, {"frontend": 1})
     make_directory = os.mkdir
 
     def as_on_a_windows_drive(path: str, _mode: int) -> None:
@@ -71,31 +80,27 @@ def test_a_file_system_without_modes_is_refused(monkeypatch: pytest.MonkeyPatch,
         Path(path).chmod(0o777)
 
     monkeypatch.setattr(os, "mkdir", as_on_a_windows_drive)
-    with pytest.raises(up.CannotStart, match=r"cannot have mode 0700 \(it gets 0777\).*WSL.*--data-dir"):
-        up._check_machine(tmp_path, {"frontend": 1})
+    assert re.search(r"cannot have mode 0700 \(it gets 0777\).*WSL.*--data-dir", refusal(tmp_path, {"frontend": 1}))
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_second_shop_learns_how_to_start_beside_the_first(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(up, "ports_in_use", dict)
-    monkeypatch.setattr(up, "DISK_BYTES_MIN", 0)
-    with pytest.raises(up.CannotStart, match=r"another bookstore runs on this machine.* up --free-ports"):
-        up._check_machine(tmp_path, {"frontend": 1, "orchestrator": 2})
+def test_a_second_shop_is_advised_to_use_free_ports(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setattr(startup, "ports_in_use", dict)
+    monkeypatch.setattr(startup, "DISK_BYTES_MIN", 0)
+    message = refusal(tmp_path, {"frontend": 1, "orchestrator": 2})
+    assert re.search(r"another bookstore runs on this machine.* up --free-ports", message)
 
 
-async def test_it_says_why_a_process_has_ended(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+async def test_the_exit_reason_of_a_process_is_printed(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     said = asyncio.Event()
     monkeypatch.setattr(up, "_say", lambda message: said.set() if message == "It is damaged." else None)
-    changed = asyncio.Event()
-    changed.set()
-    supervisor = Supervisor([ProcessSpec("page", (), {}, 1, "http")], tmp_path, Prober(""), changed.set)
-    supervisor.processes["page"].problem = "It is damaged."
-    await reports_until(said, supervisor, changed, tmp_path)
+    bookstore = unstarted(tmp_path)
+    bookstore._changed.set()
+    bookstore.supervisor.processes[PAGE].problem = "It is damaged."
+    await reports_until(said, bookstore)
 
 
-async def test_a_node_that_stays_away_does_not_keep_the_bookstore_from_starting(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
+async def test_an_unavailable_node_does_not_prevent_the_start(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     ready = asyncio.Event()
 
     def write(_: Path, system: state.SystemState) -> None:
@@ -103,10 +108,8 @@ async def test_a_node_that_stays_away_does_not_keep_the_bookstore_from_starting(
             ready.set()
 
     monkeypatch.setattr(state, "write_state", write)
-    monkeypatch.setattr(up, "READY_TIMEOUT_S", 0.01)
-    changed = asyncio.Event()
-    specs = [ProcessSpec(name, (), {}, 1, "http") for name in ("order_queue_1", ORCHESTRATOR, PAGE)]
-    supervisor = Supervisor(specs, tmp_path, Prober(""), changed.set)
+    monkeypatch.setattr(runner, "READY_TIMEOUT_S", 0.01)
+    bookstore = unstarted(tmp_path)
     for name in (ORCHESTRATOR, PAGE):
-        supervisor.processes[name].healthy = True
-    await reports_until(ready, supervisor, changed, tmp_path)
+        bookstore.supervisor.processes[name].healthy = True
+    await reports_until(ready, bookstore)

@@ -9,10 +9,10 @@ import httpx
 import pytest
 import uvicorn
 
-from bookstore.launcher.state import ProcessState
 from lab.app import Views, lab_app
 from lab.board import Board
 from lab.faults.injector import Fault
+from lab.process import ProcessView
 from utils.rpc.blocking import BlockingRuntime
 
 TOKEN = "secret"
@@ -31,7 +31,7 @@ class FakeLab:
         self.board = Board()
         self.actions = ("majority",)
         self.limits = ""
-        self.processes = {"order_queue_1": ProcessState("order_queue_1", 15071, 4711, healthy=True, restarts=0)}
+        self.processes = {"order_queue_1": ProcessView("order_queue_1", 15071, 4711, healthy=True, restarts=0)}
         self._runtime = BlockingRuntime()
         self._listening = socket.create_server(("127.0.0.1", 0))
         self.port = self._listening.getsockname()[1]

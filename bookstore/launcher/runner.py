@@ -1,0 +1,90 @@
+"""Runs all processes of a bookstore under the supervisor, and keeps the state file up to date."""
+
+import asyncio
+import os
+from collections.abc import AsyncIterator, Callable
+
+import msgspec
+
+from bookstore.launcher import postgres, state
+from bookstore.launcher.certificates import call_as, issue_if_enabled, without
+from bookstore.launcher.exit_reason import FormatCommand
+from bookstore.launcher.health import Prober
+from bookstore.launcher.startup import CannotStart, Plan
+from bookstore.launcher.supervisor import Supervisor, tail
+from bookstore.launcher.system import ORCHESTRATOR, PAGE, POSTGRES, ProcessSpec, processes
+
+READY_TIMEOUT_S = 120.0
+WRITE_RETRY_S = 2.0
+# A process exits with this status if its settings or data are invalid, so a restart would not help.
+EXIT_STATUS_REFUSED = 2
+
+
+class Runner:
+    def __init__(self, plan: Plan, postgres_spec: ProcessSpec, format_command: FormatCommand) -> None:
+        """Creates the secrets and certificates, but starts nothing. Raises ConfigError."""
+        self._directory = plan.data_directory
+        self._page = f"http://localhost:{plan.ports[PAGE]}"
+        self._changed = asyncio.Event()
+        self._renewing: asyncio.Task[None] | None = None
+        database_url = postgres.database_url(self._directory, plan.ports[POSTGRES])
+        specs = [postgres_spec, *processes(self._directory, plan.ports, database_url, plan.own_settings)]
+        self._certificates = issue_if_enabled(self._directory / "identity", specs)
+        specs = [self._certificates.configure(spec) if self._certificates else without(spec) for spec in specs]
+        self._tls_dir = str(self._certificates.operators) if self._certificates else ""
+        call_as(self._tls_dir)
+        self._prober = Prober(database_url)
+        self.supervisor = Supervisor(specs, self._directory / "logs", self._prober, self._note_change, format_command)
+
+    def start(self, on_change: Callable[[], None]) -> None:
+        """Starts the processes. `on_change` is called whenever one starts, exits or changes health."""
+        self._on_change = on_change
+        if self._certificates:
+            self._renewing = asyncio.create_task(self._certificates.keep_renewing())
+        self.supervisor.start()
+
+    async def stop(self) -> None:
+        if self._renewing:
+            self._renewing.cancel()
+        await self.supervisor.stop()
+        await self._prober.close()
+        (self._directory / state.STATE_FILE).unlink(missing_ok=True)
+
+    async def states(self, lab_link: str) -> AsyncIterator[state.SystemState]:
+        """Writes the state file after each change, and yields the new state. Raises CannotStart until it is ready."""
+        loop = asyncio.get_running_loop()
+        deadline, is_ready = loop.time() + READY_TIMEOUT_S, False
+        while True:
+            try:
+                await asyncio.wait_for(self._changed.wait(), None if is_ready else max(0.0, deadline - loop.time()))
+            except TimeoutError:
+                # The shop can take orders without a node that is lost, or was removed from its cluster.
+                if not all(self.supervisor.processes[name].healthy for name in (ORCHESTRATOR, PAGE)):
+                    raise CannotStart(self._why_not_ready()) from None
+                is_ready = True
+            self._changed.clear()
+            is_ready = is_ready or self.supervisor.all_healthy
+            now = tuple(self.supervisor.processes.values())
+            rows = msgspec.convert(now, tuple[state.ProcessState, ...], from_attributes=True)
+            system = state.SystemState(os.getpid(), is_ready, self._page, rows, self._tls_dir, lab_link)
+            try:
+                state.write_state(self._directory, system)
+            except OSError:
+                # The disk may be full, so retry later.
+                loop.call_later(WRITE_RETRY_S, self._changed.set)
+            for process in now:
+                if not is_ready and process.spec.probe != "postgres" and process.exit_status == EXIT_STATUS_REFUSED:
+                    raise CannotStart(f"{process.name} cannot start: {tail(self.supervisor.log_of(process), 1)}")
+            yield system
+
+    def _note_change(self) -> None:
+        self._changed.set()
+        self._on_change()
+
+    def _why_not_ready(self) -> str:
+        lines = [f"not ready after {READY_TIMEOUT_S:.0f} s:"]
+        for process in self.supervisor.processes.values():
+            if not process.healthy:
+                log = self.supervisor.log_of(process)
+                lines.append(f"{process.name} is not healthy; the end of {log}:\n{tail(log, 5)}")
+        return "\n".join(lines)

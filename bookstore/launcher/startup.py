@@ -1,0 +1,135 @@
+"""The checks before a bookstore starts, and the settings that its first start fixes."""
+
+import contextlib
+import os
+import shlex
+import shutil
+import tempfile
+from collections.abc import Collection, Iterator, Mapping
+from pathlib import Path
+from typing import Literal, NamedTuple
+
+import msgspec
+
+from bookstore.launcher import state
+from bookstore.launcher.system import (
+    DB_NODES,
+    POSTGRES,
+    SettingsByProcess,
+    free_ports,
+    ports_in_use,
+    usual_ports,
+    write_durably,
+)
+from utils.topology import CLUSTER_NODES, CLUSTER_NODES_MAX
+
+# Clusters lose their leaders when the disk fills up.
+DISK_BYTES_MIN = 500 * 1024 * 1024
+
+Cause = Literal["running", "sample_books", "cluster_size", "disk_space", "file_modes", "all_ports", "ports", "other"]
+
+
+class CannotStart(Exception):
+    """The message states the problem. `cause` lets the caller suggest a command that solves it."""
+
+    def __init__(self, message: str, cause: Cause = "other") -> None:
+        super().__init__(message)
+        self.cause = cause
+
+
+class Plan(NamedTuple):
+    data_directory: Path
+    ports: Mapping[str, int]
+    own_settings: SettingsByProcess
+
+
+@contextlib.contextmanager
+def claim(data_directory: Path, *, is_empty: bool, on_free_ports: bool, settings_file: Path | None) -> Iterator[Plan]:
+    """Locks the data directory for the block, and checks that a bookstore can start in it. Raises CannotStart."""
+    _check_owner(data_directory)
+    held = state.lock(data_directory)
+    if held is None:
+        raise CannotStart(f"a bookstore already runs in {data_directory}", "running")
+    with held:
+        # A supervisor that was killed may have left its state file behind.
+        (data_directory / state.STATE_FILE).unlink(missing_ok=True)
+        os.environ["SAMPLE_BOOKS"] = _sample_books(data_directory, is_empty=is_empty)
+        ports = usual_ports(_cluster_nodes(data_directory))
+        if on_free_ports:
+            ports = free_ports(ports)
+        own_settings = _read_settings(settings_file, ports) if settings_file else {}
+        _check_machine(data_directory, ports)
+        # Publish the pid early, so that `down` can interrupt a slow start.
+        state.write_state(data_directory, state.SystemState(os.getpid(), ready=False, page="", processes=()))
+        yield Plan(data_directory, ports, own_settings)
+
+
+def _fixed_setting(data_directory: Path, name: str, *, wanted: str, default: str) -> str:
+    """Returns a setting that the first start stores permanently. An empty `wanted` selects the default."""
+    file = data_directory / name
+    if not file.exists():
+        # Data without this file comes from an older version, which always used the default.
+        is_new = not (data_directory / DB_NODES[0]).exists()
+        write_durably(file, wanted if wanted and is_new else default)
+    return file.read_text()
+
+
+def _sample_books(data_directory: Path, *, is_empty: bool) -> str:
+    fixed = _fixed_setting(data_directory, "sample_books", wanted="off" if is_empty else "", default="on")
+    if is_empty and fixed != "off":
+        raise CannotStart(f"the shop in {data_directory} has the sample books already", "sample_books")
+    return fixed
+
+
+def _cluster_nodes(data_directory: Path) -> int:
+    """Returns the cluster size. It is fixed, because a node with fewer peers would take a minority for a quorum."""
+    text = os.environ.get("CLUSTER_NODES", "")
+    if text and not (text.isdecimal() and 1 <= int(text) <= CLUSTER_NODES_MAX):
+        raise CannotStart(f"CLUSTER_NODES must be from 1 to {CLUSTER_NODES_MAX}, not {text!r}")
+    fixed = _fixed_setting(data_directory, "cluster_nodes", wanted=text, default=str(CLUSTER_NODES))
+    if text and text != fixed:
+        problem = f"the clusters in {data_directory} have {fixed} nodes each, not CLUSTER_NODES={text}"
+        raise CannotStart(problem, "cluster_size")
+    return int(fixed)
+
+
+def _read_settings(file: Path, names: Collection[str]) -> SettingsByProcess:
+    try:
+        settings = msgspec.json.decode(file.read_bytes(), type=dict[str, dict[str, str]])
+    except (OSError, msgspec.DecodeError) as error:
+        raise CannotStart(f"the process settings in {file} cannot be read: {error}") from error
+    if unknown := settings.keys() - set(names):
+        raise CannotStart(f"{file} has settings of {', '.join(sorted(unknown))}, and there is no such process")
+    return settings
+
+
+def _check_owner(data_directory: Path) -> None:
+    """PostgreSQL must run as the owner of its files, and root would create files that the owner cannot read."""
+    files = data_directory / POSTGRES
+    if files.exists() and (owner := files.stat().st_uid) != os.geteuid():
+        take_over = shlex.join(("chown", "-R", str(os.geteuid()), str(data_directory)))
+        raise CannotStart(
+            f"the files in {data_directory} belong to the user with id {owner}, and you have id {os.geteuid()}: "
+            f"start it with that account, or let root run `{take_over}`"
+        )
+
+
+def _check_machine(data_directory: Path, ports: Mapping[str, int]) -> None:
+    if (free_bytes := shutil.disk_usage(data_directory).free) < DISK_BYTES_MIN:
+        problem = f"only {free_bytes // 2**20} MB are free in {data_directory}"
+        raise CannotStart(f"{problem}, and the bookstore needs {DISK_BYTES_MIN // 2**20} MB", "disk_space")
+    # The data directory itself may have any mode, so a new directory tests whether the file system supports modes.
+    with tempfile.TemporaryDirectory(dir=data_directory) as probe:
+        mode = Path(probe).stat().st_mode & 0o777
+    if mode != 0o700:
+        raise CannotStart(
+            f"a directory in {data_directory} cannot have mode 0700 (it gets {mode:04o}), which PostgreSQL and the "
+            "secrets need. Under WSL, this happens on Windows drives such as /mnt/c",
+            "file_modes",
+        )
+    taken = ports_in_use(ports)
+    if len(taken) == len(ports):
+        raise CannotStart("another bookstore runs on this machine, and has the usual ports", "all_ports")
+    if taken:
+        listing = ", ".join(f"{port} ({name})" for name, port in taken.items())
+        raise CannotStart(f"these ports are in use by another program: {listing}", "ports")

@@ -1,0 +1,40 @@
+"""What the lab needs of a supervised process, and what it shows of one."""
+
+import asyncio
+import signal
+from collections.abc import Mapping
+from contextlib import AbstractContextManager
+from typing import Protocol
+
+import msgspec
+
+
+class Process(Protocol):
+    # None while the process is not running.
+    pid: int | None
+    healthy: bool
+    restarts: int
+    problem: str
+    # While this event is cleared, the supervisor does not restart the process.
+    may_run: asyncio.Event
+
+    @property
+    def name(self) -> str: ...
+
+    @property
+    def port(self) -> int: ...
+
+    def send_signal(self, number: signal.Signals) -> None:
+        """Does nothing if the process is not running."""
+
+    def wrapped(self, module: str, environment: Mapping[str, str]) -> AbstractContextManager[None]:
+        """Inside the block, a restart runs `python -m <module> <the service's module>` with these extra variables."""
+
+
+class ProcessView(msgspec.Struct, frozen=True):
+    name: str
+    port: int
+    pid: int | None
+    healthy: bool
+    restarts: int
+    problem: str = ""

@@ -1,0 +1,54 @@
+"""The released import paths and `python -m` entry points of moved modules still work."""
+
+import importlib
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from bookstore.moved import MOVED
+from lab.faults.in_process import SLOW_DISK, arm, has_sprung
+
+# Released names that were renamed, or are now defined in another module.
+RELOCATED = {
+    "bookstore.system": "CLUSTER_NODES CLUSTER_NODES_MAX HOST ORCHESTRATOR PARTICIPANTS PAYMENT TRIO nodes_of",
+    "bookstore.inner_faults": "cluster_of",
+    "bookstore.shop_client": "expiration order_body",
+}
+SERVICE = """
+import sys
+from pathlib import Path
+from utils.raft.io.files import OsFiles
+
+OsFiles().create(Path(sys.argv[1])).sync_data()
+"""
+
+
+def run_module(*arguments: str, **settings: str) -> str:
+    return subprocess.check_output([sys.executable, "-m", *arguments], env=os.environ | settings, text=True, timeout=60)
+
+
+@pytest.mark.parametrize(("old", "new"), MOVED.items())
+def test_an_old_path_imports_the_same_module(old: str, new: str) -> None:
+    assert importlib.import_module(old) is importlib.import_module(new)
+    assert sys.modules[new].__name__ == new
+
+
+@pytest.mark.parametrize(("old", "names"), RELOCATED.items())
+def test_relocated_names_are_importable_from_the_old_path(old: str, names: str) -> None:
+    assert set(names.split()) <= vars(importlib.import_module(old)).keys()
+
+
+def test_the_old_entry_point_reaches_the_protobuf_generator() -> None:
+    assert run_module("bookstore.protobuf", "--help") == run_module("utils.pb.generate", "--help")
+
+
+def test_the_old_entry_point_runs_a_service_with_fault_hooks(tmp_path: Path) -> None:
+    (tmp_path / "service.py").write_text(SERVICE)
+    faults = tmp_path / "faults"
+    arm(faults, SLOW_DISK)
+    settings = {"PYTHONPATH": str(tmp_path), "NODE_ID": "order_queue_1", "INNER_FAULTS": str(faults)}
+    run_module("bookstore.inner_faults", "service", str(tmp_path / "written"), **settings)
+    assert has_sprung(faults)

@@ -1,0 +1,29 @@
+"""The names of the bookstore's services and cluster nodes, shared by the launcher and the lab."""
+
+from typing import Final
+
+from utils.identity import permissions
+
+# Without containers, every process listens on loopback.
+HOST: Final = "127.0.0.1"
+ORCHESTRATOR: Final = "orchestrator"
+VERIFICATION_SERVICES: Final = ("transaction_verification", "fraud_detection", "suggestions")
+PAYMENT: Final = "payment-service"
+# The two-phase commit participants that are single processes: each one's Python module, by process name.
+PARTICIPANTS: Final = {
+    PAYMENT if module == permissions.PAYMENT else module: module for module in permissions.PARTICIPANTS
+}
+# The prefix of each cluster's node names. A cluster is named after its Python module.
+NODE_PREFIXES: Final = {"db_node": "db-node", "order_queue": "order_queue_", "order_executor": "order_executor_"}
+CLUSTER_NODES: Final = 3
+CLUSTER_NODES_MAX: Final = 5
+
+
+def nodes_of(cluster: str, count: int = CLUSTER_NODES) -> tuple[str, ...]:
+    """Returns the names of the cluster's first `count` nodes."""
+    return tuple(f"{NODE_PREFIXES[cluster]}{number}" for number in range(1, count + 1))
+
+
+def cluster_of(node: str) -> str:
+    """Returns the cluster that `node` belongs to, or `node` itself if it belongs to none."""
+    return next((cluster for cluster in NODE_PREFIXES if node in nodes_of(cluster, CLUSTER_NODES_MAX)), node)
