@@ -1,10 +1,10 @@
-"""Measures what an open page of the lab costs the shop.
+"""Measures how an open lab page affects the shop's throughput.
 
 python -m benchmarks.lab [--turns N] [--seconds N]
 
-32 clients order at one bookstore, in turns with and without a page. The page is a client that reads the lab's stream of
-events: what a browser draws costs the bookstore nothing. It prints orders/s for each turn, and the medians with their
-ratio. The last line is one JSON object. Nothing else should run on the machine.
+32 clients order from one bookstore, alternately with and without an open page. The page is simulated by a client that
+reads the lab's event stream, since rendering costs the bookstore nothing. Prints orders/s for each turn, then the
+medians and their ratio. The last line is a JSON object. Run it on an otherwise idle machine.
 """
 
 import argparse

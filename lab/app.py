@@ -66,7 +66,7 @@ class Views:
             "order": customers.order,
             "contest": customers.contest,
             "stream": customers.stream,
-            "stop": customers.close_doors,
+            "stop": customers.stop_stream,
         }
 
     async def events(self, request: Request) -> Response:
@@ -97,7 +97,7 @@ class Views:
     async def customers(self, request: Request) -> Response:
         action = self._customers.get(request.path_params["action"])
         if action is None:
-            raise ValueError(f"customers can: {', '.join(self._customers)}")
+            raise ValueError(f"the customer actions are: {', '.join(self._customers)}")
         done = action()
         if isinstance(done, Awaitable):
             await done
@@ -111,14 +111,14 @@ class Views:
         self._experiments.start(name)
         return Response(status_code=202)
 
-    async def story(self, request: Request) -> Response:
+    async def order_history(self, request: Request) -> Response:
         """Returns an order's event history, or its ShiViz export with ?format=shiviz."""
         order_id = request.path_params["order_id"]
         if not order_id.replace("-", "").isalnum():
-            raise ValueError("this is no order's id")
+            raise ValueError("this is not an order id")
         what = "clock?format=shiviz" if request.query_params.get("format") == "shiviz" else "trace"
-        answer = await self._shop.get(f"/v2/orders/{order_id}/{what}")
-        return Response(answer.content, answer.status_code, media_type=answer.headers["Content-Type"])
+        response = await self._shop.get(f"/v2/orders/{order_id}/{what}")
+        return Response(response.content, response.status_code, media_type=response.headers["Content-Type"])
 
 
 def lab_app(token: str, port: int, views: Views) -> Starlette:
@@ -129,7 +129,7 @@ def lab_app(token: str, port: int, views: Views) -> Starlette:
         Route("/heal", views.heal, methods=["POST"]),
         Route("/customers/{action}", views.customers, methods=["POST"]),
         Route("/experiments/{name}", views.experiment, methods=["POST"]),
-        Route("/orders/{order_id}", views.story),
+        Route("/orders/{order_id}", views.order_history),
         Mount("/", StaticFiles(directory=PAGE, html=True, follow_symlink=True)),
     ]
     return Starlette(
@@ -153,4 +153,4 @@ async def _refuse(request: Request, error: Exception) -> Response:
 
 
 async def _unavailable(request: Request, error: Exception) -> Response:
-    return JSONResponse({"error": "The shop does not answer just now."}, 503)
+    return JSONResponse({"error": "The shop is temporarily unavailable."}, 503)

@@ -18,16 +18,16 @@ from utils.rpc.errors import ServiceError, Unimplemented
 
 SAMPLE_INTERVAL_S: Final = 0.5
 # A node that does not respond within this time is shown as unresponsive.
-PATIENCE_S: Final = 0.5
+RESPONSE_TIMEOUT_S: Final = 0.5
 QUEUE_SHOWN: Final = 12
 NEWS_KEPT: Final = 40
 ELECTIONS_SHOWN: Final = 3
 _RETRY_S: Final = 0.1
 _ROLES: Final = {
-    "leader": "leads",
-    "candidate": "asks for votes",
-    "pre-candidate": "asks whether it could win an election",
-    "follower": "follows",
+    "leader": "becomes leader",
+    "candidate": "becomes a candidate",
+    "pre-candidate": "starts a pre-vote",
+    "follower": "becomes a follower",
 }
 
 
@@ -40,7 +40,7 @@ class News(msgspec.Struct, frozen=True):
     term: int
 
 
-class Election(msgspec.Struct):
+class TermVotes(msgspec.Struct):
     """The votes of one term. `votes` maps each voter to its candidate. `leader` is "" if no node reported one."""
 
     term: int
@@ -73,7 +73,7 @@ class ClusterWatch:
         self._nodes = nodes
         self._latest: dict[str, NodeView] = {}
         self._news: deque[News] = deque(maxlen=NEWS_KEPT)
-        self._elections: dict[int, Election] = {}
+        self._elections: dict[int, TermVotes] = {}
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
@@ -94,25 +94,25 @@ class ClusterWatch:
             # This is a long poll: the node responds as soon as its state changes.
             request = raft_pb2.WatchNodeRequest(after=last.number, wait_ms=round(SAMPLE_INTERVAL_S * 1_000))
             try:
-                answer = await stub.WatchNode(request, timeout=SAMPLE_INTERVAL_S + PATIENCE_S)
+                response = await stub.WatchNode(request, timeout=SAMPLE_INTERVAL_S + RESPONSE_TIMEOUT_S)
             except Unimplemented:
                 raise
             except ServiceError:
                 self._note_silence(name)
                 await asyncio.sleep(_RETRY_S)
                 continue
-            for change in answer.changes:
+            for change in response.changes:
                 self._count_vote(name, change)
                 if change.role != last.role:
-                    self._tell(News(change.at_ms, name, _ROLES[change.role], change.term))
+                    self._add_news(News(change.at_ms, name, _ROLES[change.role], change.term))
                 last = change
-            self._show(name, _node(answer, last))
+            self._show(name, _node(response, last))
 
     async def _watch_other(self, name: str, channel: Channel) -> None:
         """Polls a node that uses Bully or etcd. Such nodes report no votes or log entries."""
         while True:
             try:
-                status = await ask_status(channel, timeout_s=PATIENCE_S)
+                status = await ask_status(channel, timeout_s=RESPONSE_TIMEOUT_S)
             except ServiceError:
                 self._note_silence(name)
             else:
@@ -127,14 +127,14 @@ class ClusterWatch:
         node = self._latest.get(name, NodeView())
         self._show(name, msgspec.structs.replace(node, silent_since_ms=node.silent_since_ms or _now_ms()))
 
-    def _tell(self, news: News) -> None:
+    def _add_news(self, news: News) -> None:
         if news not in self._news:
             self._news.append(news)
             self._board.put(f"news {self._cluster}", sorted(self._news, key=lambda each: each.at_ms))
 
     def _count_vote(self, name: str, change: raft_pb2.NodeChange) -> None:
         if change.voted_for:
-            election = self._elections.setdefault(change.term, Election(change.term))
+            election = self._elections.setdefault(change.term, TermVotes(change.term))
             election.votes[name] = change.voted_for
             election.leader = change.leader_id or election.leader
             latest = sorted(self._elections)[-ELECTIONS_SHOWN:]
@@ -142,8 +142,8 @@ class ClusterWatch:
             self._board.put(f"elections {self._cluster}", list(self._elections.values()))
 
 
-def _node(answer: raft_pb2.WatchNodeResponse, last: raft_pb2.NodeChange) -> NodeView:
-    status = answer.cluster.status
+def _node(response: raft_pb2.WatchNodeResponse, last: raft_pb2.NodeChange) -> NodeView:
+    status = response.cluster.status
     return NodeView(
         role=status.role,
         term=status.term,
@@ -151,9 +151,9 @@ def _node(answer: raft_pb2.WatchNodeResponse, last: raft_pb2.NodeChange) -> Node
         voted_for=last.voted_for,
         commit_index=status.commit_index,
         last_index=status.last_log_index,
-        latest_terms=tuple(answer.latest_terms),
+        latest_terms=tuple(response.latest_terms),
         match_index={
-            member.node_id: member.match_index for member in answer.cluster.members if member.HasField("match_index")
+            member.node_id: member.match_index for member in response.cluster.members if member.HasField("match_index")
         },
     )
 
@@ -169,20 +169,20 @@ async def watch_queue(board: Board, addresses: Collection[str]) -> None:
         request = order_queue_pb2.ListPendingOrdersRequest(max_orders=QUEUE_SHOWN)
         while True:
             try:
-                answer = await stub.ListPendingOrders(request, timeout=1)
+                response = await stub.ListPendingOrders(request, timeout=1)
             except ServiceError:
                 board.put("queue", None)
             else:
-                board.put("queue", _queue(answer))
+                board.put("queue", _queue(response))
             await asyncio.sleep(SAMPLE_INTERVAL_S)
 
 
-def _queue(answer: order_queue_pb2.ListPendingOrdersResponse) -> dict[str, Any]:
+def _queue(response: order_queue_pb2.ListPendingOrdersResponse) -> dict[str, Any]:
     return {
-        "pending": answer.pending,
-        "ended": answer.ended,
+        "pending": response.pending,
+        "ended": response.ended,
         "orders": [
             {"id": order.order_id, "books": order.books, "position": order.position, "claimed": order.claimed}
-            for order in answer.orders
+            for order in response.orders
         ],
     }

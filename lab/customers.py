@@ -21,7 +21,7 @@ COPIES: Final = 1_000_000
 PRICE_CENTS: Final = 1500
 LATEST_SHOWN: Final = 12
 _RETRY_S: Final = 0.3
-_ANSWER_S_MAX: Final = 30.0
+_RESPONSE_TIMEOUT_S: Final = 30.0
 _APPROVED, _REJECTED = "Order Approved", "Order Rejected"
 # The payment service always declines _DECLINED_CARD.
 _CARD, _DECLINED_CARD = "4242424242424242", "4000000000000002"
@@ -44,7 +44,7 @@ class Purchase(msgspec.Struct):
     ended_ms: int = 0
 
     @property
-    def has_ended(self) -> bool:
+    def is_completed(self) -> bool:
         return self.state in ("approved", "rejected")
 
 
@@ -70,12 +70,12 @@ class Customers:
         self.edition = f"{LAB_EDITION} {secrets.token_hex(2)}"
         self._database = database
         self._on_change = on_change
-        self._shop = httpx.AsyncClient(base_url=orchestrator_url, trust_env=False, timeout=_ANSWER_S_MAX)
+        self._shop = httpx.AsyncClient(base_url=orchestrator_url, trust_env=False, timeout=_RESPONSE_TIMEOUT_S)
         self._tasks: set[asyncio.Task[None]] = set()
         self._stream: asyncio.Task[None] | None = None
         self._stocking = asyncio.Lock()
-        self._last_end_ms = 0
-        self._ends: Counter[str] = Counter()
+        self._last_completion_ms = 0
+        self._outcomes: Counter[str] = Counter()
         self._latest: deque[Purchase] = deque(maxlen=LATEST_SHOWN)
 
     async def order(self, copies: int = 1, card: str = _CARD) -> Purchase:
@@ -94,7 +94,7 @@ class Customers:
             self._stream = asyncio.create_task(self._keep_ordering())
             self._on_change()
 
-    def close_doors(self) -> None:
+    def stop_stream(self) -> None:
         """Stops placing new orders. Orders in flight continue."""
         self.is_streaming = False
         if self._stream is not None:
@@ -102,7 +102,7 @@ class Customers:
         self._on_change()
 
     async def close(self) -> None:
-        self.close_doors()
+        self.stop_stream()
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
@@ -110,8 +110,8 @@ class Customers:
 
     def summary(self) -> dict[str, Any]:
         return {
-            "approved": self._ends["approved"],
-            "rejected": self._ends["rejected"],
+            "approved": self._outcomes["approved"],
+            "rejected": self._outcomes["rejected"],
             "waiting": len(self.open),
             "longestGapMs": self.longest_gap_ms,
             "isStreaming": self.is_streaming,
@@ -135,7 +135,7 @@ class Customers:
 
     def _begin(self, title: str, copies: int, card: str) -> Purchase:
         if not self.open:
-            self._last_end_ms = _now_ms()
+            self._last_completion_ms = _now_ms()
         self.count += 1
         purchase = Purchase(self.count, title, copies, _now_ms())
         self.open.append(purchase)
@@ -151,12 +151,12 @@ class Customers:
         body["creditCard"]["number"] = card
         headers = {"Idempotency-Key": secrets.token_hex(16)}
         while purchase.state == "asking":
-            self._hear(purchase, await self._ask("POST", "/v2/checkout", headers=headers, json=body))
-        while not purchase.has_ended:
-            answer = await self._ask("GET", f"/v2/orders/{purchase.order_id}", headers={"Prefer": "wait=10"})
-            self._hear(purchase, answer)
+            self._update(purchase, await self._request("POST", "/v2/checkout", headers=headers, json=body))
+        while not purchase.is_completed:
+            reply = await self._request("GET", f"/v2/orders/{purchase.order_id}", headers={"Prefer": "wait=10"})
+            self._update(purchase, reply)
 
-    async def _ask(self, method: str, path: str, **request: Any) -> dict[str, Any]:
+    async def _request(self, method: str, path: str, **request: Any) -> dict[str, Any]:
         """Returns the JSON response, or {} after a pause if the request failed and should be retried."""
         try:
             response = await self._shop.request(method, path, **request)
@@ -167,27 +167,27 @@ class Customers:
         await asyncio.sleep(_RETRY_S)
         return {}
 
-    def _hear(self, purchase: Purchase, answer: dict[str, Any]) -> None:
-        if not answer:
+    def _update(self, purchase: Purchase, reply: dict[str, Any]) -> None:
+        if not reply:
             return
-        error = answer.get("error", {})
-        purchase.order_id = answer.get("orderId", purchase.order_id)
-        purchase.amount_cents = answer.get("amountCents") or 0
-        purchase.confirmation_code = answer.get("confirmationCode", "")
-        reasons = answer.get("reasons") or error.get("reasons") or [error]
-        if answer.get("status") == _APPROVED:
+        error = reply.get("error", {})
+        purchase.order_id = reply.get("orderId", purchase.order_id)
+        purchase.amount_cents = reply.get("amountCents") or 0
+        purchase.confirmation_code = reply.get("confirmationCode", "")
+        reasons = reply.get("reasons") or error.get("reasons") or [error]
+        if reply.get("status") == _APPROVED:
             purchase.state = "approved"
-        elif answer.get("status") == _REJECTED or (purchase.state == "asking" and error):
+        elif reply.get("status") == _REJECTED or (purchase.state == "asking" and error):
             purchase.state, purchase.reason = "rejected", reasons[0].get("message", "")
-        elif answer["httpStatus"] == httpx.codes.NOT_FOUND:
+        elif reply["httpStatus"] == httpx.codes.NOT_FOUND:
             purchase.state = "lost"
         else:
             purchase.state = "waiting"
-        if purchase.has_ended:
+        if purchase.is_completed:
             purchase.ended_ms = _now_ms()
-            self.longest_gap_ms = max(self.longest_gap_ms, purchase.ended_ms - self._last_end_ms)
-            self._last_end_ms = purchase.ended_ms
-            self._ends[purchase.state] += 1
+            self.longest_gap_ms = max(self.longest_gap_ms, purchase.ended_ms - self._last_completion_ms)
+            self._last_completion_ms = purchase.ended_ms
+            self._outcomes[purchase.state] += 1
             if purchase.state == "approved":
                 self.sold[purchase.title] += purchase.copies
             self.open.remove(purchase)

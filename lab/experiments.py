@@ -15,7 +15,7 @@ from utils.topology import PAYMENT
 
 _POLL_S: Final = 0.01
 # The time limit of an experiment. None of its faults lasts longer.
-_PATIENCE_S: Final = 60.0
+_TIMEOUT_S: Final = 60.0
 _PROMISES: Final = ("lost", "stock", "charges")
 
 
@@ -65,25 +65,25 @@ class Experiments:
         if self._task is not None and not self._task.done():
             self._task.cancel()
             self._faults.heal()
-            self._tell("The experiment was stopped.")
+            self._add_step("The experiment was stopped.")
             self._show(state="failed")
 
     async def _run(self, name: str) -> None:
         self._progress = ExperimentProgress(name, "running", time.time_ns() // 1_000_000)
         self._show()
         try:
-            async with asyncio.timeout(_PATIENCE_S):
+            async with asyncio.timeout(_TIMEOUT_S):
                 await self.actions[name]()
-                self._tell("Now every order has to end, and every promise has to hold.")
+                self._add_step("Now every order must complete, and every promise must hold.")
                 await self._until(lambda: not self._customers.open and not self._customers.unchecked)
                 # Each promise is checked once a second.
                 await asyncio.sleep(2.5)
                 await self._until(lambda: not any(promise["unknown"] for promise in self._promises()))
             is_kept = not any(promise["broken"] for promise in self._promises())
-            self._tell("All promises are kept." if is_kept else "A promise is broken.")
+            self._add_step("All promises are kept." if is_kept else "A promise is broken.")
             self._show(state="done" if is_kept else "failed")
         except (TimeoutError, ServiceError) as error:
-            self._tell(f"It has not come to its end. {error}")
+            self._add_step(f"The experiment did not finish. {error}")
             self._show(state="failed")
         finally:
             self._faults.heal()
@@ -92,103 +92,105 @@ class Experiments:
         return [self._board[f"promise {name}"] for name in _PROMISES]
 
     async def _queue_leader(self) -> None:
-        self._tell("Customers order all the time.")
+        self._add_step("Customers order continuously.")
         self._customers.stream()
         await asyncio.sleep(2)
         leader = await self._leader("order_queue")
-        self._tell(f"{leader} leads the queue. It is killed.")
-        self._strike(FaultKind.DOWN, leader, 5)
+        self._add_step(f"{leader} leads the queue. It is killed.")
+        self._inject(FaultKind.DOWN, leader, 5)
         successor = await self._leader("order_queue", other_than=leader)
-        self._tell(f"{successor} leads now, in a new term, and orders go on.")
+        self._add_step(f"{successor} leads now, in a new term, and orders continue.")
         await asyncio.sleep(3)
-        self._customers.close_doors()
+        self._customers.stop_stream()
 
     async def _before_decision(self) -> None:
-        story = "has both votes, and dies before it can decide. Nobody may charge the customer now."
-        _, successor = await self._lose_executor(FaultKind.DIE_AT, "before", story)
-        self._tell(f"{successor} has taken over and made a new attempt.")
+        step = "has both votes, and dies before it can decide. Nobody may charge the customer now."
+        _, successor = await self._lose_executor(FaultKind.DIE_AT, "before", step)
+        self._add_step(f"{successor} has taken over and made a new attempt.")
 
     async def _after_decision(self) -> None:
-        story = "has recorded the decision, and dies before it can tell anybody."
-        _, successor = await self._lose_executor(FaultKind.DIE_AT, "after", story)
-        self._tell(f"{successor} has found the decision in its log, and told everybody.")
+        step = "has recorded the decision, and dies before it can send it."
+        _, successor = await self._lose_executor(FaultKind.DIE_AT, "after", step)
+        self._add_step(f"{successor} has found the decision in its log, and sent it to the participants.")
 
     async def _late_leader(self) -> None:
-        story = "is paused in the middle of the order. The others go on."
-        leader, successor = await self._lose_executor(FaultKind.PAUSE_AT, "before", story)
-        self._tell(f"{successor} has ended the order. Now {leader} wakes up and still believes that it leads.")
+        step = "is paused in the middle of the order. The other executors continue."
+        leader, successor = await self._lose_executor(FaultKind.PAUSE_AT, "before", step)
+        self._add_step(f"{successor} has completed the order. Now {leader} resumes as a stale leader.")
         self._faults.heal(leader)
         await asyncio.sleep(1)
 
-    async def _lose_executor(self, kind: FaultKind, moment: str, story: str) -> tuple[str, str]:
+    async def _lose_executor(self, kind: FaultKind, moment: str, step: str) -> tuple[str, str]:
         """Stops the executors' leader during an order. Returns its name and that of the successor that completes it."""
         leader = await self._leader("order_executor")
         purchase = await self._order_until(kind, f"log-record-{moment}-executor", leader)
-        self._tell(f"{leader} {story}")
+        self._add_step(f"{leader} {step}")
         successor = await self._leader("order_executor", other_than=leader)
-        await self._until_ended(purchase)
+        await self._until_completed(purchase)
         return leader, successor
 
     async def _payment(self) -> None:
         purchase = await self._order_until(FaultKind.DIE_AT, "payment-decide-after-service", PAYMENT)
-        self._tell("Payment has charged the customer, and dies before it can say so.")
+        self._add_step("Payment has charged the customer, and dies before it can acknowledge the commit.")
         await asyncio.sleep(1)
         self._faults.heal(PAYMENT)
-        await self._until_ended(purchase)
-        self._tell("Payment is back and has forgotten nothing. It was asked again, and gave the same answer again.")
+        await self._until_completed(purchase)
+        self._add_step("Payment has recovered from its journal. The retried commit got the same response.")
 
     async def _last_copy(self) -> None:
         primary = await self._leader("db_node")
-        self._tell("Two customers order the last copy at the same time.")
+        self._add_step("Two customers order the last copy at the same time.")
         buyers = await self._customers.contest()
-        self._strike(FaultKind.DOWN, primary, 5)
-        self._tell(f"{primary}, the database's primary, dies.")
-        await self._until_ended(*buyers)
-        self._tell(f"One is {buyers[0].state}, the other one is {buyers[1].state}.")
+        self._inject(FaultKind.DOWN, primary, 5)
+        self._add_step(f"{primary}, the database's primary, dies.")
+        await self._until_completed(*buyers)
+        self._add_step(f"One is {buyers[0].state}, the other one is {buyers[1].state}.")
 
     async def _majority(self) -> None:
         leader = await self._leader("order_queue")
         other = next(name for name in self._clusters["order_queue"] if name != leader)
-        self._tell("Five customers order, and then two of the three nodes of the queue stop.")
+        self._add_step("Five customers order, and then two of the three nodes of the queue stop.")
         accepted = [await self._customers.order() for _ in range(5)]
         await self._until(lambda: all(purchase.order_id for purchase in accepted))
-        self._strike(FaultKind.DOWN, leader, 12)
-        self._strike(FaultKind.DOWN, other, 6)
+        self._inject(FaultKind.DOWN, leader, 12)
+        self._inject(FaultKind.DOWN, other, 6)
         await asyncio.sleep(1)
         late = await self._customers.order()
         await asyncio.sleep(3)
-        self._tell(f"A new customer is told to come back later, and is still {late.state}.")
+        self._add_step(f"The shop is unavailable to a new customer, who is still {late.state}.")
         await self._until(lambda: bool(late.order_id))
-        self._tell(f"{other} is back. Two of three are a majority, and the customer's order is accepted.")
+        self._add_step(f"{other} has recovered. Two of three are a majority, and the customer's order is accepted.")
 
     async def _slow_verification(self) -> None:
-        self._strike(FaultKind.PAUSE, "fraud_detection", 3)
+        self._inject(FaultKind.PAUSE, "fraud_detection", 3)
         await asyncio.sleep(0.1)
-        self._tell("Fraud detection is paused for three seconds, and a customer orders.")
+        self._add_step("Fraud detection is paused for three seconds, and a customer orders.")
         purchase = await self._customers.order()
         await asyncio.sleep(2)
-        self._tell("A and B have happened. D has not, and C, E and F wait for it.")
-        await self._until_ended(purchase)
-        self._look_at(purchase)
-        self._tell("Fraud detection goes on, and the others follow. The vector clocks show the same order as always.")
+        self._add_step("A and B have happened. D has not, and C, E and F wait for it.")
+        await self._until_completed(purchase)
+        self._link_order(purchase)
+        self._add_step(
+            "Fraud detection resumes, and the others follow. The vector clocks show the same order as always."
+        )
 
     async def _order_until(self, kind: FaultKind, point: str, process: str) -> Purchase:
         """Places an order, and returns when `process` has crashed or paused at `point` while handling it."""
         # A first order stocks the lab's title, so that the fault is not armed during that write.
-        await self._until_ended(await self._customers.order())
-        self._tell(f"{process} is started again, so that it stops at one point of the next order.")
-        self._strike(kind, process, _PATIENCE_S, point)
+        await self._until_completed(await self._customers.order())
+        self._add_step(f"{process} is restarted with a crash point for the next order.")
+        self._inject(kind, process, _TIMEOUT_S, point)
         await self._until(lambda: self._effect(process) == WAITS)
         purchase = await self._customers.order()
         await self._until(lambda: self._effect(process) not in ("", WAITS))
-        self._look_at(purchase)
+        self._link_order(purchase)
         return purchase
 
     def _effect(self, process: str) -> str:
         return next((str(fault["effect"]) for fault in self._board["faults"] if fault["process"] == process), "")
 
-    async def _until_ended(self, *purchases: Purchase) -> None:
-        await self._until(lambda: all(purchase.has_ended for purchase in purchases))
+    async def _until_completed(self, *purchases: Purchase) -> None:
+        await self._until(lambda: all(purchase.is_completed for purchase in purchases))
 
     async def _leader(self, cluster: str, *, other_than: str = "") -> str:
         """Waits for a leader and returns its name. If two nodes claim to lead, the one with the higher term wins."""
@@ -209,14 +211,14 @@ class Experiments:
         while not condition():  # noqa: ASYNC110 the conditions have no event in common
             await asyncio.sleep(_POLL_S)
 
-    def _strike(self, kind: FaultKind, process: str, duration_s: float, point: str = "") -> None:
+    def _inject(self, kind: FaultKind, process: str, duration_s: float, point: str = "") -> None:
         self._faults.begin(Fault(kind, process, duration_s, point=point))
 
-    def _tell(self, step: str) -> None:
+    def _add_step(self, step: str) -> None:
         self._progress = msgspec.structs.replace(self._progress, steps=(*self._progress.steps, step))
         self._show()
 
-    def _look_at(self, purchase: Purchase) -> None:
+    def _link_order(self, purchase: Purchase) -> None:
         self._progress = msgspec.structs.replace(self._progress, order_id=purchase.order_id)
 
     def _show(self, *, state: str = "") -> None:

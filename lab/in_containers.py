@@ -21,9 +21,7 @@ from utils.topology import ORCHESTRATOR, PARTICIPANTS, VERIFICATION_SERVICES
 
 _PROBE_INTERVAL_S: Final = 2.0
 # The lab has no access to the container engine, so it cannot stop other containers.
-_LIMITS: Final = (
-    "In containers, the lab only looks: it has no rights over others. With make up, it can break them, too."
-)
+_LIMITS: Final = "In containers, the lab cannot inject faults: it has no access to other containers. Use make up."
 
 
 @dataclass(frozen=True)
@@ -50,11 +48,11 @@ async def main(stopping: asyncio.Event) -> None:
                 board.put("processes", _processes(await _components(shop)))
                 await asyncio.sleep(_PROBE_INTERVAL_S)
 
-    places = session.Places(nodes, config.orchestrator, config.payment)
+    addresses = session.Addresses(nodes, config.orchestrator, config.payment)
     faults = Faults({}, lambda: None, limits=_LIMITS)
     with socket.create_server((config.host, config.port)) as listening:
         print(f"Watch the bookstore at work: http://localhost:{config.port}/{token}/", flush=True)
-        await session.run(board, places, faults, listening, token, watches=[watch_services])
+        await session.run(board, addresses, faults, listening, token, watches=[watch_services])
 
 
 async def _components(shop: httpx.AsyncClient) -> Mapping[str, Any]:

@@ -20,7 +20,7 @@ INTERVAL_S: Final = 1.0
 # An order must complete within 30 s after all faults end, and a fault lasts up to 60 s.
 WAIT_S_MAX: Final = 90.0
 _TIMEOUT_S: Final = 2.0
-_CHECKED_AT_ONCE: Final = 100
+_CHECK_BATCH: Final = 100
 
 
 class Promise(msgspec.Struct, frozen=True):
@@ -39,7 +39,7 @@ class Promises:
         self._customers = customers
         self._database = database
         self._payment_address = payment_address
-        self._charged = self._free = 0
+        self._charged = self._uncharged = 0
         self._wrongly_charged: list[str] = []
 
     async def run(self) -> None:
@@ -63,41 +63,43 @@ class Promises:
             for purchase in accepted
             if purchase.state == "lost" or now_ms - purchase.began_ms > WAIT_S_MAX * 1_000
         ]
-        ended = customers.count - len(customers.open)
-        return Promise(f"{ended + len(accepted)} accepted = {ended} ended + {len(accepted)} waiting", ", ".join(lost))
+        completed = customers.count - len(customers.open)
+        return Promise(
+            f"{completed + len(accepted)} accepted = {completed} completed + {len(accepted)} waiting", ", ".join(lost)
+        )
 
     async def _check_stock(self) -> Promise:
         customers = self._customers
         if not customers.stocked:
             return Promise("nothing sold yet")
         # Orders approved before the read must be reflected in the stock. Other orders may or may not be.
-        told, stocked = customers.sold.copy(), customers.stocked.copy()
+        approved, stocked = customers.sold.copy(), customers.stocked.copy()
         try:
             entries = await self._database.read_all(STOCK_PREFIX + customers.edition, timeout_s=_TIMEOUT_S)
         except ServiceError:
-            return Promise("", unknown="the database does not answer")
+            return Promise("", unknown="the database is unavailable")
         possible = customers.sold + Counter[str]()
         for purchase in customers.open:
             possible[purchase.title] += purchase.copies
-        shelf = {entry.key: int(entry.value) for entry in entries}
-        gone = {title: copies - shelf.get(stock_key(title), 0) for title, copies in stocked.items()}
-        broken = [title for title, copies in gone.items() if not told[title] <= copies <= possible[title]]
+        stock = {entry.key: int(entry.value) for entry in entries}
+        gone = {title: copies - stock.get(stock_key(title), 0) for title, copies in stocked.items()}
+        broken = [title for title, copies in gone.items() if not approved[title] <= copies <= possible[title]]
         start, left = sum(stocked.values()), sum(stocked.values()) - sum(gone.values())
-        return Promise(f"{start:,} at first = {left:,} on the shelf + {sum(gone.values()):,} sold", ", ".join(broken))
+        return Promise(f"{start:,} initially = {left:,} in stock + {sum(gone.values()):,} sold", ", ".join(broken))
 
     async def _check_charges(self, payment: Any) -> Promise:
         """Checks each completed order's payment only once, so the cost does not grow with the number of past orders."""
         unchecked = self._customers.unchecked
         try:
             while unchecked:
-                batch = unchecked[:_CHECKED_AT_ONCE]
+                batch = unchecked[:_CHECK_BATCH]
                 charges = await asyncio.gather(*(_charge(payment, purchase.order_id) for purchase in batch))
                 del unchecked[: len(batch)]
                 for purchase, charge in zip(batch, charges, strict=True):
                     self._count(purchase, charge)
         except ServiceError:
-            return Promise("", ", ".join(self._wrongly_charged), unknown="payment does not answer")
-        figures = f"{self._charged} approved and charged once, {self._free} rejected and not charged"
+            return Promise("", ", ".join(self._wrongly_charged), unknown="payment is unavailable")
+        figures = f"{self._charged} approved and charged once, {self._uncharged} rejected and not charged"
         return Promise(figures, ", ".join(self._wrongly_charged))
 
     def _count(self, purchase: Purchase, charge: payment_pb2.GetPaymentResponse) -> None:
@@ -107,7 +109,7 @@ class Promises:
             expected = (True, purchase.amount_cents, purchase.confirmation_code)
             is_right = (is_captured, charge.amount_cents, charge.confirmation_code) == expected
         else:
-            self._free += 1
+            self._uncharged += 1
             is_right = not is_captured
         if not is_right:
             self._wrongly_charged.append(purchase.order_id)

@@ -45,7 +45,7 @@ class Lab:
             try:
                 await self._serve()
             except Exception:
-                log.exception("the lab has ended, and starts again when somebody opens it")
+                log.exception("the lab crashed, and will restart on the next connection")
             await asyncio.sleep(_PAUSE_AFTER_ERROR_S)
 
     async def _serve(self) -> None:
@@ -57,11 +57,11 @@ class Lab:
             cluster: {name: address for name, address in addresses.items() if cluster_of(name) == cluster}
             for cluster in session.CLUSTERS
         }
-        places = session.Places(nodes, addresses[ORCHESTRATOR], addresses[PAYMENT])
+        services = session.Addresses(nodes, addresses[ORCHESTRATOR], addresses[PAYMENT])
         try:
             # uvicorn closes its socket on exit, so it gets a duplicate and the original keeps the port.
             with self._listening.dup() as listening:
-                await session.run(self._board, places, self._faults, listening, self._token)
+                await session.run(self._board, services, self._faults, listening, self._token)
         finally:
             await self._faults.end()
 

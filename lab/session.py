@@ -23,13 +23,13 @@ log = get_logger()
 
 CLUSTERS: Final = ("order_queue", "order_executor", "db_node")
 # The grace period for a page reload. If no page is open for this long, faults and order streams end.
-ABSENCE_S_MAX: Final = 3.0
+RELOAD_GRACE_S: Final = 3.0
 
 Watch = Callable[[], Coroutine[Any, Any, None]]
 
 
 @dataclass(frozen=True)
-class Places:
+class Addresses:
     """The services' addresses, as host:port. `nodes` is keyed by cluster and then by node name."""
 
     nodes: Mapping[str, Mapping[str, str]]
@@ -39,7 +39,7 @@ class Places:
 
 async def run(
     board: Board,
-    places: Places,
+    addresses: Addresses,
     faults: Faults,
     listening: socket.socket,
     token: str,
@@ -49,35 +49,35 @@ async def run(
     """Serves the page until SIGTERM. `watches` are extra tasks that run only while a page is open."""
     board.put("limits", faults.limits)
     board.put("unavailable", unavailable_faults())
-    board.put("clusters", {cluster: list(nodes) for cluster, nodes in places.nodes.items()})
-    database = DatabaseClient(list(places.nodes["db_node"].values()))
-    shop_url = f"http://{places.orchestrator}"
+    board.put("clusters", {cluster: list(nodes) for cluster, nodes in addresses.nodes.items()})
+    database = DatabaseClient(list(addresses.nodes["db_node"].values()))
+    shop_url = f"http://{addresses.orchestrator}"
     customers = Customers(shop_url, database, lambda: board.put("customers", customers.summary()))
     board.put("customers", customers.summary())
     watches = [
-        *(ClusterWatch(board, cluster, nodes).run for cluster, nodes in places.nodes.items()),
-        lambda: watch_queue(board, places.nodes["order_queue"].values()),
-        Promises(board, customers, database, places.payment).run,
+        *(ClusterWatch(board, cluster, nodes).run for cluster, nodes in addresses.nodes.items()),
+        lambda: watch_queue(board, addresses.nodes["order_queue"].values()),
+        Promises(board, customers, database, addresses.payment).run,
         *watches,
     ]
     async with httpx.AsyncClient(base_url=shop_url, trust_env=False) as shop:
-        experiments = Experiments(board, faults, customers, places.nodes)
+        experiments = Experiments(board, faults, customers, addresses.nodes)
 
         def leave() -> None:
             experiments.stop()
             faults.heal()
-            customers.close_doors()
+            customers.stop_stream()
 
         app = lab_app(token, listening.getsockname()[1], Views(board, faults, customers, experiments, shop))
         server = uvicorn.Server(
             uvicorn.Config(app, log_config=None, access_log=False, lifespan="off", timeout_graceful_shutdown=1)
         )
         serving = asyncio.create_task(server.serve(sockets=[listening]))
-        attending = asyncio.create_task(_attend(board.pages, watches, leave))
+        watcher = asyncio.create_task(_watch_while_open(board.pages, watches, leave))
         try:
-            await asyncio.wait((serving, attending), return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait((serving, watcher), return_when=asyncio.FIRST_COMPLETED)
         finally:
-            await _end([attending])
+            await _cancel([watcher])
             experiments.stop()
             await customers.close()
             server.should_exit = True
@@ -85,24 +85,24 @@ async def run(
             await database.close()
 
 
-async def _attend(pages: Audience, watches: Sequence[Watch], leave: Callable[[], None]) -> None:
-    """Runs the watches while a page is open. Calls `leave` when no page has been open for ABSENCE_S_MAX."""
+async def _watch_while_open(pages: Audience, watches: Sequence[Watch], leave: Callable[[], None]) -> None:
+    """Runs the watches while a page is open. Calls `leave` when no page has been open for RELOAD_GRACE_S."""
     while True:
         await pages.some.wait()
         watching = [asyncio.create_task(watch()) for watch in watches]
         try:
             await pages.none.wait()
         finally:
-            await _end(watching)
+            await _cancel(watching)
         try:
-            await asyncio.wait_for(pages.some.wait(), ABSENCE_S_MAX)
+            await asyncio.wait_for(pages.some.wait(), RELOAD_GRACE_S)
         except TimeoutError:
             leave()
 
 
-async def _end(tasks: Sequence[asyncio.Task[None]]) -> None:
+async def _cancel(tasks: Sequence[asyncio.Task[None]]) -> None:
     for task in tasks:
         task.cancel()
     for result in await asyncio.gather(*tasks, return_exceptions=True):
         if isinstance(result, Exception):
-            log.error("a watch of the lab has failed", cause=repr(result))
+            log.error("a polling task of the lab failed", cause=repr(result))

@@ -54,7 +54,7 @@ POINTS: Final = [
 SLOW_DISK: Final = "slow-disk"
 SLOW_SYNC_S: Final = 0.2
 
-_ARMED, _SPRUNG = "armed", "sprung"
+_ARMED, _TRIGGERED = "armed", "triggered"
 _SERVICES = {"queue": "order_queue", "database": "db_node", "payment": PAYMENT}
 # For each polling call, the response field that holds the work items.
 _POLLS = {"dequeue": "orders", "poll_refunds": "refunds"}
@@ -71,7 +71,7 @@ def points_of(cluster: str) -> list[Point]:
 def arm(directory: Path, label: str, end: signal.Signals = signal.SIGKILL) -> None:
     """Arms a fault. `label` is SLOW_DISK, or a crash point at which the process sends itself the signal `end`."""
     directory.mkdir(exist_ok=True)
-    (directory / _SPRUNG).unlink(missing_ok=True)
+    (directory / _TRIGGERED).unlink(missing_ok=True)
     armed = directory / f"{_ARMED}-{label}"
     armed.with_suffix(".partial").write_text(str(end.value))
     armed.with_suffix(".partial").rename(armed)
@@ -79,7 +79,7 @@ def arm(directory: Path, label: str, end: signal.Signals = signal.SIGKILL) -> No
 
 def has_sprung(directory: Path) -> bool:
     """Returns whether the armed fault has been triggered."""
-    return (directory / _SPRUNG).exists()
+    return (directory / _TRIGGERED).exists()
 
 
 def install() -> None:
@@ -103,17 +103,17 @@ class _Trap:
 
     def passed(self, *point: str) -> None:
         try:
-            (self._directory / f"{_ARMED}-{Point(*point)}").rename(self._directory / _SPRUNG)
+            (self._directory / f"{_ARMED}-{Point(*point)}").rename(self._directory / _TRIGGERED)
         except FileNotFoundError:
             return
-        os.kill(os.getpid(), int((self._directory / _SPRUNG).read_text()))
+        os.kill(os.getpid(), int((self._directory / _TRIGGERED).read_text()))
 
     def synced(self) -> None:
         if (self._directory / f"{_ARMED}-{SLOW_DISK}").exists():
             time.sleep(SLOW_SYNC_S)
             # The fault's directory may have been deleted during the sleep.
             with contextlib.suppress(FileNotFoundError):
-                (self._directory / _SPRUNG).touch()
+                (self._directory / _TRIGGERED).touch()
 
 
 def _wrap_disk(trap: _Trap) -> None:

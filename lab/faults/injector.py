@@ -27,7 +27,7 @@ from utils.topology import HOST, cluster_of
 
 DURATION_S_MAX: Final = 60
 # The `effect` of DIE_AT and PAUSE_AT until an order reaches the crash point.
-WAITS: Final = "it waits for an order that comes to this point"
+WAITS: Final = "waiting for an order to reach the crash point"
 LOST_PACKETS_WHEN_SLOW: Final = 0.25
 # How often packet loss is extended to the connections that the process has opened since.
 _SPREAD_INTERVAL_S: Final = 0.005
@@ -37,8 +37,8 @@ class FaultKind(StrEnum):
     KILL = "kill"
     DOWN = "down"
     PAUSE = "pause"
-    CUT = "cut"
-    DEAFEN = "deafen"
+    PARTITION = "cut"
+    ONE_WAY_PARTITION = "deafen"
     SLOW = "slow"
     DISK = "disk"
     DIE_AT = "die-at"
@@ -61,7 +61,7 @@ class Fault(msgspec.Struct, frozen=True):
 def unavailable_faults() -> dict[FaultKind, str]:
     """Returns the faults that this operating system cannot cause, each with the reason."""
     reason = portability.why_no_packet_loss()
-    return dict.fromkeys((FaultKind.CUT, FaultKind.DEAFEN, FaultKind.SLOW), reason) if reason else {}
+    return dict.fromkeys((FaultKind.PARTITION, FaultKind.ONE_WAY_PARTITION, FaultKind.SLOW), reason) if reason else {}
 
 
 def check(fault: Fault) -> None:
@@ -72,7 +72,7 @@ def check(fault: Fault) -> None:
     if fault.kind is FaultKind.DISK and not points:
         raise ValueError(f"{fault.process} writes nothing that an order waits for")
     if (fault.point in points) is not (fault.kind in _AT_POINTS):
-        raise ValueError(f"{fault.process} does not come to the point {fault.point!r}")
+        raise ValueError(f"{fault.process} has no crash point {fault.point!r}")
 
 
 class Faults:
@@ -85,12 +85,12 @@ class Faults:
         self._on_change = on_change
         # Maps each fault's task to the name of its process.
         self._tasks: dict[asyncio.Task[None], str] = {}
-        self._turns: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self.active: dict[str, Fault] = {}
 
     def begin(self, fault: Fault) -> None:
         self.heal(fault.process)
-        task = asyncio.create_task(self._take_turn(fault))
+        task = asyncio.create_task(self._run_exclusively(fault))
         self._tasks[task] = fault.process
         task.add_done_callback(self._tasks.pop)
 
@@ -105,11 +105,11 @@ class Faults:
         self.heal()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
-    async def _take_turn(self, fault: Fault) -> None:
-        async with self._turns[fault.process]:
-            await self._last(fault)
+    async def _run_exclusively(self, fault: Fault) -> None:
+        async with self._locks[fault.process]:
+            await self._run(fault)
 
-    async def _last(self, fault: Fault) -> None:
+    async def _run(self, fault: Fault) -> None:
         process = self.processes[fault.process]
         fault = msgspec.structs.replace(fault, ends_at_ms=round((time.time() + fault.duration_s) * 1_000))
         try:
@@ -117,8 +117,8 @@ class Faults:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(fault.duration_s):
                     end = _AT_POINTS.get(fault.kind)
-                    harm = _HARMS[fault.kind] if end is None else _end_at(fault.point, end)
-                    await harm(process, self._others(process), lambda effect: self._show(fault, effect))
+                    inject = _INJECTIONS[fault.kind] if end is None else _end_at(fault.point, end)
+                    await inject(process, self._others(process), lambda effect: self._show(fault, effect))
         except (OSError, psutil.Error) as error:
             self._show(fault, f"no effect: {error}")
             await asyncio.sleep(fault.duration_s)
@@ -136,7 +136,7 @@ class Faults:
 
 
 _Show = Callable[[str], None]
-_Harm = Callable[[Process, list[Process], _Show], Coroutine[Any, Any, None]]
+_Injection = Callable[[Process, list[Process], _Show], Coroutine[Any, Any, None]]
 
 
 async def _kill(process: Process, others: list[Process], show: _Show) -> None:
@@ -159,7 +159,7 @@ async def _end(process: Process, show: _Show) -> None:
     process.send_signal(signal.SIGKILL)
     while process.pid is not None:  # noqa: ASYNC110
         await asyncio.sleep(0.01)
-    show(f"process {killed} has ended")
+    show(f"process {killed} was killed")
 
 
 async def _pause(process: Process, others: list[Process], show: _Show) -> None:
@@ -173,14 +173,14 @@ async def _pause(process: Process, others: list[Process], show: _Show) -> None:
         process.send_signal(signal.SIGCONT)
 
 
-def _lose(share: float, *, both_ways: bool) -> _Harm:
+def _lose(share: float, *, both_ways: bool) -> _Injection:
     async def lose(process: Process, others: list[Process], show: _Show) -> None:
         if process.pid is None:
-            raise ProcessLookupError(f"{process.name} does not run")
+            raise ProcessLookupError(f"{process.name} is not running")
         pids = [other.pid for other in others if other.pid is not None]
         with PacketLoss(process.pid, pids if both_ways else (), share=share) as loss:
             what = "packets" if share == 1 else f"{share:.0%} of the packets"
-            show(f"the kernel drops {what} at {loss.connections} ends of connections")
+            show(f"the kernel drops {what} on {loss.connections} sockets")
             while True:
                 await asyncio.sleep(_SPREAD_INTERVAL_S)
                 loss.spread()
@@ -189,35 +189,35 @@ def _lose(share: float, *, both_ways: bool) -> _Harm:
 
 
 async def _slow_disk(process: Process, others: list[Process], show: _Show) -> None:
-    has_led = await _is_leader(process)
-    async with _started_for_faults(process) as folder:
-        if has_led:
-            await _hand_leadership(process, others)
+    was_leader = await _is_leader(process)
+    async with _restarted_with_hooks(process) as folder:
+        if was_leader:
+            await _transfer_leadership(process, others)
         in_process.arm(folder, in_process.SLOW_DISK)
-        show("it has not written since")
-        await _until_sprung(folder)
-        show(f"process {process.pid} has waited {in_process.SLOW_SYNC_S} s longer for its disk, and will each time")
+        show("waiting for its next write")
+        await _until_triggered(folder)
+        show(f"process {process.pid} takes {in_process.SLOW_SYNC_S} s longer for each fsync")
         await asyncio.Event().wait()
 
 
-def _end_at(point: str, end: signal.Signals) -> _Harm:
+def _end_at(point: str, end: signal.Signals) -> _Injection:
     async def end_at(process: Process, others: list[Process], show: _Show) -> None:
-        async with _started_for_faults(process) as folder:
+        async with _restarted_with_hooks(process) as folder:
             # Only a leader reaches the crash points.
-            await _hand_leadership(process, others)
+            await _transfer_leadership(process, others)
             pid = process.pid
             process.may_run.clear()
             in_process.arm(folder, point, end)
             show(WAITS)
-            await _until_sprung(folder)
-            show(f"process {pid} {'has ended' if end is signal.SIGKILL else 'stands still'} at this point")
+            await _until_triggered(folder)
+            show(f"process {pid} {'died' if end is signal.SIGKILL else 'is paused'} at the crash point")
             await asyncio.Event().wait()
 
     return end_at
 
 
 @contextlib.asynccontextmanager
-async def _started_for_faults(process: Process) -> AsyncIterator[Path]:
+async def _restarted_with_hooks(process: Process) -> AsyncIterator[Path]:
     """Restarts the process with the hooks of lab/faults/in_process.py, and yields the folder for arming faults.
 
     Deleting the folder disarms them. Later restarts of the process run without the hooks.
@@ -231,7 +231,7 @@ async def _started_for_faults(process: Process) -> AsyncIterator[Path]:
             process.send_signal(signal.SIGCONT)
 
 
-async def _until_sprung(folder: Path) -> None:
+async def _until_triggered(folder: Path) -> None:
     while not in_process.has_sprung(folder):  # noqa: ASYNC110 another process creates the file
         await asyncio.sleep(0.01)
 
@@ -243,7 +243,7 @@ async def _is_leader(process: Process) -> bool:
     return False
 
 
-async def _hand_leadership(process: Process, others: list[Process]) -> None:
+async def _transfer_leadership(process: Process, others: list[Process]) -> None:
     """Transfers leadership to the process and waits for it. Does nothing with etcd or Bully, which cannot transfer."""
     cluster = cluster_of(process.name)
     peers = [f"{HOST}:{other.port}" for other in others if cluster_of(other.name) == cluster]
@@ -267,12 +267,12 @@ _AT_POINTS: Final[Mapping[FaultKind, signal.Signals]] = {
     FaultKind.DIE_AT: signal.SIGKILL,
     FaultKind.PAUSE_AT: signal.SIGSTOP,
 }
-_HARMS: Final[Mapping[FaultKind, _Harm]] = {
+_INJECTIONS: Final[Mapping[FaultKind, _Injection]] = {
     FaultKind.KILL: _kill,
     FaultKind.DOWN: _keep_down,
     FaultKind.PAUSE: _pause,
-    FaultKind.CUT: _lose(1, both_ways=True),
-    FaultKind.DEAFEN: _lose(1, both_ways=False),
+    FaultKind.PARTITION: _lose(1, both_ways=True),
+    FaultKind.ONE_WAY_PARTITION: _lose(1, both_ways=False),
     FaultKind.SLOW: _lose(LOST_PACKETS_WHEN_SLOW, both_ways=True),
     FaultKind.DISK: _slow_disk,
 }

@@ -1,6 +1,6 @@
-"""Breaks a bookstore of its own while clients order, heals it, and checks every promise against the clients' log.
+"""Injects faults into a private bookstore while clients order, then checks every guarantee against the clients' log.
 
-The last line is one JSON object; the exit status is 1 where a promise was broken or the run proves nothing.
+The last line of output is a JSON object. The exit status is 1 if a guarantee was violated or the run is inconclusive.
 """
 
 import argparse
@@ -15,24 +15,24 @@ from pathlib import Path
 
 from tests.chaos.machines import Machines
 from tests.chaos.processes import Processes
-from tests.chaos.run import GAP_S_MAX, LUCK, Plan, new_seed, run
+from tests.chaos.run import FIXED_PAYMENT_OUTCOMES, GAP_S_MAX, Plan, new_seed, run
 from tests.containers.compose import Compose
 from tests.containers.machines import Containers
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.chaos", description=__doc__)
-    parser.add_argument("--seconds", type=float, default=600.0, help="how long faults go on")
-    parser.add_argument("--cycles", type=int, help="how many faults there are, however long they take")
+    parser.add_argument("--seconds", type=float, default=600.0, help="how long to inject faults")
+    parser.add_argument("--cycles", type=int, help="inject this many faults, however long they take")
     parser.add_argument("--seed", type=int, help="replays the schedule of an earlier run")
-    parser.add_argument("--containers", action="store_true", help="the bookstore of the compose file, in containers")
+    parser.add_argument("--containers", action="store_true", help="test the containers of the compose file")
     parser.add_argument("--keep", action="store_true", help="keep logs and history of a run without violations too")
     arguments = parser.parse_args()
     seed = new_seed() if arguments.seed is None else arguments.seed
     directory = Path(tempfile.mkdtemp(prefix="bookstore-chaos-"))
     plan = Plan(seed, arguments.seconds, arguments.cycles, gap_s_max=GAP_S_MAX)
     if arguments.containers:
-        # The engine takes seconds to disconnect or to start one, and stalls the others meanwhile.
+        # The container engine takes seconds to disconnect or start a container, and stalls the others meanwhile.
         plan = replace(plan, where="--containers", gap_s_max=math.inf)
     with _machines(directory, in_containers=arguments.containers) as machines:
         verdict = run(plan, machines, directory, lambda line: print(line, flush=True))
@@ -50,7 +50,7 @@ def _machines(directory: Path, *, in_containers: bool) -> Iterator[Machines]:
         with Compose("--profile", "chaos") as compose:
             yield Containers(compose)
     else:
-        with Processes(directory, LUCK) as processes:
+        with Processes(directory, FIXED_PAYMENT_OUTCOMES) as processes:
             yield processes
 
 

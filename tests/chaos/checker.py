@@ -1,6 +1,6 @@
-"""Judges a run: what the system holds must be what its clients were told, and they must never have been told lies.
+"""Checks a chaos run: the responses to clients must be consistent with each other and with the system's final data.
 
-Expectations come from the clients' log alone. Each function below looks for some violations.
+All expectations come from the clients' log. Each check function yields the violations that it finds.
 """
 
 import enum
@@ -12,51 +12,51 @@ from functools import cached_property
 import msgspec
 
 from tests.chaos.evidence import Evidence
-from tests.chaos.history import APPROVED, PENDING, REJECTED, Exchange, History, Means, Route
+from tests.chaos.history import APPROVED, PENDING, REJECTED, Exchange, History, PaymentMethod, Route
 
 END_S_MAX = 30.0
 
 
 class Rule(enum.StrEnum):
-    """What can be violated, as the violation reads."""
+    """The kinds of violation. Each value is the message that reports it."""
 
-    LOST = "an accepted order has no end"
-    LATE = "an accepted order ended later than 30 s after healing"
-    FORGOTTEN = "an accepted order was said not to exist"
-    UNANSWERED = "a client never learned what became of its request"
-    REOPENED = "an order was pending after its end had been told"
-    CONTRADICTED = "an order's end was told in two ways"
+    LOST = "an accepted order never completed"
+    LATE = "an accepted order completed later than 30 s after healing"
+    NOT_FOUND = "an accepted order was reported as not found"
+    UNANSWERED = "a client never learned the outcome of its request"
+    REOPENED = "an order was pending after its outcome had been reported"
+    CONTRADICTED = "an order was reported with two outcomes"
     TWO_ORDERS = "one key gave two orders"
-    MISANSWERED = "an answer that such a request must not get"
-    WRONG_AMOUNT = "an order has another amount than its items"
-    BLAMED = "an order was rejected for a reason that is not its own"
-    UNDESERVED = "an order was approved that should have been rejected"
+    INVALID_RESPONSE = "a response is not valid for its request"
+    WRONG_AMOUNT = "an order's amount does not match its items"
+    WRONGLY_REJECTED = "an order was rejected for a reason that does not apply"
+    WRONGLY_APPROVED = "an order was approved that should have been rejected"
     OVERSOLD = "more copies were sold than there were"
-    STOCK = "the stock is not what it was less what was sold, and more what was put back"
+    STOCK = "the stock is not the initial stock minus sales plus restocked copies"
     RESERVED = "a reservation is left"
     HELD = "a hold is left"
     NOT_CHARGED = "an approved order has no capture"
     CHARGED_TWICE = "an order was captured more than once"
     CHARGED_WRONGLY = "a capture differs from its order"
     CHARGED_FOR_NOTHING = "a capture has no approved order"
-    NOT_REFUNDED = "a refund that was asked for is not done"
-    REFUNDED_FOR_NOTHING = "an order was refunded that nobody asked for"
-    REFUND_CONTRADICTED = "a refund was told in two ways"
-    NOT_RECORDED = "an ended order has no record"
+    NOT_REFUNDED = "a refund was requested but not completed"
+    REFUNDED_FOR_NOTHING = "an order was refunded without a request"
+    REFUND_CONTRADICTED = "a refund was reported with two codes"
+    NOT_RECORDED = "a completed order has no record"
     RECORDED_WRONGLY = "a record differs from its order"
-    RECORDED_STRANGER = "a record of an order that no client was told of"
-    OVERTAKEN = "an order was handed out before one that comes first"
+    UNKNOWN_RECORD = "a record belongs to an order that no client knows"
+    OVERTAKEN = "an order was handed out before one with a higher priority"
     ALARM = "a process has raised an alarm"
 
 
-LOSSES = (Rule.LOST, Rule.FORGOTTEN)
+LOSSES = (Rule.LOST, Rule.NOT_FOUND)
 OVERSALES = (Rule.OVERSOLD,)
 DOUBLE_CHARGES = (Rule.CHARGED_TWICE,)
 
 
 class Violation(msgspec.Struct, frozen=True):
     rule: Rule
-    # The order's id, the purchase's key or a title.
+    # An order id, an idempotency key or a title.
     subject: str
     detail: str = ""
 
@@ -65,14 +65,13 @@ class Violation(msgspec.Struct, frozen=True):
 
 
 def check(history: History, evidence: Evidence) -> list[Violation]:
-    """Every violation of the run."""
     case = _Case(history, evidence)
-    looks: tuple[Callable[[_Case], Iterator[Violation]], ...] = (
-        _answers_make_sense,
+    checks: tuple[Callable[[_Case], Iterator[Violation]], ...] = (
+        _responses_are_valid,
         _every_purchase_is_settled,
-        _a_key_has_one_order_and_one_end,
-        _what_was_kept_stays_kept,
-        _ends_are_deserved,
+        _a_key_has_one_order_and_one_outcome,
+        _reads_are_linearizable,
+        _outcomes_are_justified,
         _amounts_are_frozen,
         _stock_adds_up,
         _nothing_is_left_undecided,
@@ -80,13 +79,13 @@ def check(history: History, evidence: Evidence) -> list[Violation]:
         _refunds_are_done_once,
         _records_agree,
         _larger_orders_come_first,
-        _nobody_is_alarmed,
+        _no_alarm_is_logged,
     )
-    return [violation for look in looks for violation in look(case)]
+    return [violation for find in checks for violation in find(case)]
 
 
 class _Case:
-    """The log, sorted by purchase; and what the clients know at the end."""
+    """The run's log and evidence, indexed by purchase."""
 
     def __init__(self, history: History, evidence: Evidence) -> None:
         self.history = history
@@ -101,7 +100,7 @@ class _Case:
 
     @cached_property
     def ends(self) -> dict[str, Exchange]:
-        """The most telling answer of each purchase that names its end: one with a confirmation code, if there is."""
+        """For each purchase, a response that reports its outcome. One that includes the amount is preferred."""
         ends: dict[str, Exchange] = {}
         for key, exchanges in self.exchanges.items():
             for exchange in exchanges:
@@ -110,23 +109,23 @@ class _Case:
         return ends
 
     def copies(self, order_id: str) -> int:
-        """How many books its client wants."""
+        """Returns the number of books in the order."""
         return sum(self.history.purchases[self.keys[order_id]].items.values())
 
     def approved(self) -> Iterator[tuple[str, Exchange]]:
         return ((key, end) for key, end in self.ends.items() if end.end == APPROVED)
 
 
-def _answers_make_sense(case: _Case) -> Iterator[Violation]:
+def _responses_are_valid(case: _Case) -> Iterator[Violation]:
     for key, exchanges in case.exchanges.items():
         means = case.history.purchases[key].means
         for exchange in exchanges:
-            if not _makes_sense(exchange, means):
+            if not _is_valid(exchange, means):
                 detail = f"{exchange.route}: {exchange.http_status} {exchange.error_code} {exchange.order_status}"
-                yield Violation(Rule.MISANSWERED, key, detail)
+                yield Violation(Rule.INVALID_RESPONSE, key, detail)
 
 
-def _makes_sense(exchange: Exchange, means: Means) -> bool:
+def _is_valid(exchange: Exchange, means: PaymentMethod) -> bool:
     match exchange.http_status:
         case 0:
             return True
@@ -139,13 +138,13 @@ def _makes_sense(exchange: Exchange, means: Means) -> bool:
             return exchange.order_status in allowed and bool(exchange.order_id)
         case 400:
             refused = exchange.route is Route.CHECKOUT_V2 and exchange.error_code == "order_rejected"
-            return refused and means is Means.EXPIRED_CARD
+            return refused and means is PaymentMethod.EXPIRED_CARD
         case 503:
             return exchange.error_code in ("unavailable", "queue_full", "order_unconfirmed", "not_ready")
         case 504:
             return exchange.route is Route.CHECKOUT and exchange.error_code == "order_pending"
         case 404:
-            # Judged with what the client had been told before.
+            # Whether a 404 is legal depends on earlier responses, and is checked separately.
             return exchange.route is Route.ORDER
         case _:
             return False
@@ -167,7 +166,7 @@ def _every_purchase_is_settled(case: _Case) -> Iterator[Violation]:
             yield Violation(Rule.UNANSWERED, key, f"{len(exchanges)} requests")
 
 
-def _a_key_has_one_order_and_one_end(case: _Case) -> Iterator[Violation]:
+def _a_key_has_one_order_and_one_outcome(case: _Case) -> Iterator[Violation]:
     for key, exchanges in case.exchanges.items():
         order_ids = {exchange.order_id for exchange in exchanges if exchange.order_id}
         if len(order_ids) > 1:
@@ -179,40 +178,45 @@ def _a_key_has_one_order_and_one_end(case: _Case) -> Iterator[Violation]:
             yield Violation(Rule.CONTRADICTED, case.order_ids.get(key, key), "; ".join(map(str, sorted(ends))))
 
 
-def _what_was_kept_stays_kept(case: _Case) -> Iterator[Violation]:
-    """Reads are linearizable: what was answered before a request was sent holds for its answer."""
+def _reads_are_linearizable(case: _Case) -> Iterator[Violation]:
+    """Reads must be linearizable: a response must reflect every response received before its request was sent."""
     for key, exchanges in case.exchanges.items():
-        kept_at_s = min((exchange.answered_at_s for exchange in exchanges if exchange.accepted), default=float("inf"))
-        ended_at_s = min((exchange.answered_at_s for exchange in exchanges if exchange.end), default=float("inf"))
+        accepted_at_s = min(
+            (exchange.answered_at_s for exchange in exchanges if exchange.accepted), default=float("inf")
+        )
+        completed_at_s = min((exchange.answered_at_s for exchange in exchanges if exchange.end), default=float("inf"))
         for exchange in exchanges:
             if exchange.route is not Route.ORDER:
                 continue
-            if exchange.http_status == 404 and exchange.sent_at_s >= kept_at_s:
-                yield Violation(Rule.FORGOTTEN, exchange.order_id or case.order_ids.get(key, key))
-            if exchange.order_status == PENDING and exchange.sent_at_s >= ended_at_s:
+            if exchange.http_status == 404 and exchange.sent_at_s >= accepted_at_s:
+                yield Violation(Rule.NOT_FOUND, exchange.order_id or case.order_ids.get(key, key))
+            if exchange.order_status == PENDING and exchange.sent_at_s >= completed_at_s:
                 yield Violation(Rule.REOPENED, exchange.order_id)
 
 
-def _ends_are_deserved(case: _Case) -> Iterator[Violation]:
-    """Means of payment decide, and copies: none comes back, so an edition that could not be had is gone at the end."""
+def _outcomes_are_justified(case: _Case) -> Iterator[Violation]:
+    """The outcome must follow from the payment method and the stock.
+
+    Editions are never restocked, so they stay sold out.
+    """
     for key, end in case.ends.items():
         purchase = case.history.purchases[key]
         if end.end == APPROVED:
-            if purchase.means is not Means.CARD:
-                yield Violation(Rule.UNDESERVED, end.order_id, purchase.means)
+            if purchase.means is not PaymentMethod.CARD:
+                yield Violation(Rule.WRONGLY_APPROVED, end.order_id, purchase.means)
             continue
         sold_out = any(
-            title in case.evidence.shelf and case.evidence.shelf[title].copies < quantity
+            title in case.evidence.stock and case.evidence.stock[title].copies < quantity
             for title, quantity in purchase.items.items()
         )
         for code in end.reason_codes or ("no reason",):
             own = {
-                "out_of_stock": sold_out and purchase.means is not Means.EXPIRED_CARD,
-                "payment_declined": purchase.means is Means.BANK_TRANSFER,
-                "card_expired": purchase.means is Means.EXPIRED_CARD,
+                "out_of_stock": sold_out and purchase.means is not PaymentMethod.EXPIRED_CARD,
+                "payment_declined": purchase.means is PaymentMethod.BANK_TRANSFER,
+                "card_expired": purchase.means is PaymentMethod.EXPIRED_CARD,
             }
             if not own.get(code, False):
-                yield Violation(Rule.BLAMED, end.order_id, f"{purchase.means}: {code}")
+                yield Violation(Rule.WRONGLY_REJECTED, end.order_id, f"{purchase.means}: {code}")
 
 
 def _amounts_are_frozen(case: _Case) -> Iterator[Violation]:
@@ -231,8 +235,8 @@ def _stock_adds_up(case: _Case) -> Iterator[Violation]:
         if refund.restock:
             sold.subtract(case.history.purchases[case.keys[order_id]].items)
     for title, initial in case.history.initial_stock.items():
-        shelved = case.evidence.shelf.get(title)
-        copies = shelved.copies if shelved else 0
+        level = case.evidence.stock.get(title)
+        copies = level.copies if level else 0
         if sold[title] > initial or copies < 0:
             yield Violation(Rule.OVERSOLD, title, f"{sold[title]} of {initial}")
         if initial != copies + sold[title]:
@@ -242,9 +246,9 @@ def _stock_adds_up(case: _Case) -> Iterator[Violation]:
 def _nothing_is_left_undecided(case: _Case) -> Iterator[Violation]:
     for order_id in case.evidence.reservations:
         yield Violation(Rule.RESERVED, order_id)
-    for title, shelved in case.evidence.shelf.items():
-        if shelved.reserved:
-            yield Violation(Rule.RESERVED, title, f"{shelved.reserved} copies")
+    for title, level in case.evidence.stock.items():
+        if level.reserved:
+            yield Violation(Rule.RESERVED, title, f"{level.reserved} copies")
     for order_id in case.evidence.holds:
         yield Violation(Rule.HELD, order_id)
 
@@ -273,7 +277,7 @@ def _each_approved_order_is_charged_once(case: _Case) -> Iterator[Violation]:
 
 
 def _refunds_are_done_once(case: _Case) -> Iterator[Violation]:
-    """That copies were put back once, the stock tells."""
+    """Checks the refund codes. The stock check covers that copies are restocked only once."""
     refunds = case.history.refunds
     for capture in case.evidence.captures:
         if capture.refund_code and capture.order_id not in refunds:
@@ -297,7 +301,7 @@ def _records_agree(case: _Case) -> Iterator[Violation]:
             yield Violation(Rule.NOT_RECORDED, order_id or key)
             continue
         purchase = case.history.purchases[key]
-        verified = purchase.means is not Means.EXPIRED_CARD
+        verified = purchase.means is not PaymentMethod.EXPIRED_CARD
         expected = (
             "approved" if end.end == APPROVED else "rejected",
             purchase.amount_cents if verified else None,
@@ -307,23 +311,23 @@ def _records_agree(case: _Case) -> Iterator[Violation]:
         found = (record.state, record.amount_cents, record.items, record.confirmation_code)
         if found != expected:
             yield Violation(Rule.RECORDED_WRONGLY, order_id, f"{found} instead of {expected}")
-    strangers = [record for order_id, record in records.items() if order_id not in case.keys]
-    # Who gives up after "unavailable" never hears the order's id. Its rejection may have been kept all the same.
-    unheard = sum(
-        purchase.means is Means.EXPIRED_CARD and key not in case.order_ids
+    unknown = [record for order_id, record in records.items() if order_id not in case.keys]
+    # A client that gives up after "unavailable" never learns the order's id, but the rejection may still be recorded.
+    without_id = sum(
+        purchase.means is PaymentMethod.EXPIRED_CARD and key not in case.order_ids
         for key, purchase in case.history.purchases.items()
     )
-    unheard_rejections = [record for record in strangers if record.state == "rejected" and record.items is None]
-    for record in strangers:
-        if record not in unheard_rejections[:unheard]:
-            yield Violation(Rule.RECORDED_STRANGER, record.order_id)
+    rejections = [record for record in unknown if record.state == "rejected" and record.items is None]
+    for record in unknown:
+        if record not in rejections[:without_id]:
+            yield Violation(Rule.UNKNOWN_RECORD, record.order_id)
 
 
 def _larger_orders_come_first(case: _Case) -> Iterator[Violation]:
-    """Most books first, then the earliest arrival, among all that the queue had and had given to nobody before.
+    """The queue must hand out the largest waiting order first, and the earliest among equals.
 
-    In the order of the queue's log, which needs no clock: who hands out has carried out whatever was committed when it
-    was asked, and whatever it is told to leave out, because an executor holds it, was given earlier in this order.
+    The check uses log indexes instead of a clock. A leader has applied every committed entry before it hands out
+    orders, and any order that it skips because an executor holds it was handed out at an earlier index.
     """
     given_ever = {order_id for hand_out in case.evidence.hand_outs for order_id in hand_out.order_ids}
     ranks = {
@@ -348,6 +352,6 @@ def _larger_orders_come_first(case: _Case) -> Iterator[Violation]:
                 )
 
 
-def _nobody_is_alarmed(case: _Case) -> Iterator[Violation]:
+def _no_alarm_is_logged(case: _Case) -> Iterator[Violation]:
     for alarm in case.evidence.alarms:
         yield Violation(Rule.ALARM, alarm)

@@ -1,4 +1,4 @@
-"""Which ways through the network each kind of cut closes."""
+"""The network links that each kind of partition blocks."""
 
 from collections.abc import Iterator, Set as AbstractSet
 
@@ -8,13 +8,21 @@ from tests.chaos.schedule import Kind
 
 CLIENTS = "clients"
 EVERYBODY = frozenset({*PORTS, CLIENTS})
-CUTS = (Kind.CUT_OFF, Kind.SPLIT, Kind.CUT_PEERS, Kind.CUT_PEER, Kind.CUT_CLIENTS, Kind.MUTE, Kind.DEAFEN)
+CUTS = (
+    Kind.CUT_OFF,
+    Kind.SPLIT,
+    Kind.CUT_PEERS,
+    Kind.CUT_PEER,
+    Kind.CUT_CLIENTS,
+    Kind.DROP_OUTGOING,
+    Kind.DROP_INCOMING,
+)
 
-# Whose words are lost on whom.
-Way = tuple[AbstractSet[str], AbstractSet[str]]
+# A one-way link: (senders, receivers).
+Link = tuple[AbstractSet[str], AbstractSet[str]]
 
 
-def ways(kind: Kind, nodes: list[str]) -> Iterator[Way]:
+def blocked_links(kind: Kind, nodes: list[str]) -> Iterator[Link]:
     for node in nodes:
         others = EVERYBODY - {node}
         match kind:
@@ -28,19 +36,19 @@ def ways(kind: Kind, nodes: list[str]) -> Iterator[Way]:
                 yield from _both(node, {_peers(node)[0]})
             case Kind.CUT_CLIENTS:
                 yield from _both(node, {CLIENTS})
-            case Kind.MUTE:
+            case Kind.DROP_OUTGOING:
                 yield {node}, others
-            case Kind.DEAFEN:
+            case Kind.DROP_INCOMING:
                 yield others, {node}
 
 
-def _both(node: str, others: AbstractSet[str]) -> Iterator[Way]:
+def _both(node: str, others: AbstractSet[str]) -> Iterator[Link]:
     yield {node}, others
     yield others, {node}
 
 
 def _peers(node: str) -> list[str]:
-    """The others of its cluster, the one that comes after it first."""
+    """Returns the node's peers, starting with the next one in its cluster."""
     nodes = next(nodes for nodes in CLUSTERS.values() if node in nodes)
     place = nodes.index(node)
     return [*nodes[place + 1 :], *nodes[:place]]

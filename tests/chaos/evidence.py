@@ -1,10 +1,10 @@
-"""What the system holds after a run, in each place that holds something."""
+"""The data that the services hold after a chaos run."""
 
 import msgspec
 from msgspec.structs import replace
 
 
-class Shelved(msgspec.Struct, frozen=True):
+class StockLevel(msgspec.Struct, frozen=True):
     copies: int
     reserved: int
 
@@ -13,12 +13,12 @@ class Capture(msgspec.Struct, frozen=True):
     order_id: str
     amount_cents: int
     confirmation_code: str
-    # Empty for what was not refunded; likewise of a record.
+    # Empty if the order was not refunded.
     refund_code: str = ""
 
 
 class Record(msgspec.Struct, frozen=True):
-    """A row of order_records. `items`: None for an order that verification rejected."""
+    """A row of order_records. `items` is None if verification rejected the order."""
 
     order_id: str
     state: str
@@ -26,25 +26,25 @@ class Record(msgspec.Struct, frozen=True):
     confirmation_code: str
     items: dict[str, int] | None
     refund_code: str = ""
-    # Where it came to the queue: an index of the queue's log.
+    # The index of the queue's log entry that enqueued the order.
     position: int = 0
 
 
 class HandOut(msgspec.Struct, frozen=True):
-    """What the queue has given to an executor at once, the first one first."""
+    """A batch of orders that the queue handed to an executor, highest priority first."""
 
     order_ids: tuple[str, ...]
-    # Up to which index of its log the queue had carried out what it says when it chose.
+    # The queue's last applied log index when it chose the batch.
     applied: int
 
 
 class Evidence(msgspec.Struct):
-    """`shelf` by title; `reservations` and `holds` are the ids of orders that are not decided somewhere.
+    """`stock` is keyed by title. `reservations` and `holds` are the ids of orders still in doubt at a participant.
 
-    `hand_outs`: each node's own are in the order in which they were made; `alarms`: lines of logs.
+    `hand_outs` is chronological for each node. `alarms` are log lines.
     """
 
-    shelf: dict[str, Shelved]
+    stock: dict[str, StockLevel]
     reservations: list[str]
     captures: list[Capture]
     holds: list[str]
@@ -53,7 +53,7 @@ class Evidence(msgspec.Struct):
     alarms: list[str] = []
 
     def since(self, before: "Evidence") -> "Evidence":
-        """Without the captures, records, hand-outs and alarms that were there before."""
+        """Returns this evidence without the captures, records, hand-outs and alarms that `before` already had."""
         captured = {capture.order_id for capture in before.captures}
         recorded = {record.order_id for record in before.records}
         handed_out, raised = set(before.hand_outs), set(before.alarms)

@@ -1,4 +1,4 @@
-"""The longest time in which orders were pending and none ended, as clients saw it."""
+"""Measures gaps: periods in which, as seen by clients, orders were pending and none completed."""
 
 from collections import defaultdict
 
@@ -10,11 +10,11 @@ _CALM = "no fault yet"
 
 
 class Gap(msgspec.Struct, frozen=True):
-    """From the last end, or from the first order that was pending after a time without any, to the next end."""
+    """A gap starts at a completion, or when an order arrives in an idle system, and lasts until the next completion."""
 
     from_s: float
     until_s: float
-    # The phase in which it was longest.
+    # The fault phase that covers most of the gap.
     phase: str
     one_node: bool
 
@@ -24,25 +24,30 @@ class Gap(msgspec.Struct, frozen=True):
 
 
 def gaps(history: History) -> list[Gap]:
-    """Every gap. An order is pending from the first answer that says it is kept to the first that tells its end."""
-    kept_at_s: dict[str, float] = {}
-    ended_at_s: dict[str, float] = {}
+    """Returns all gaps. An order is pending from the first response that accepts it to the first with its outcome."""
+    accepted_at_s: dict[str, float] = {}
+    completed_at_s: dict[str, float] = {}
     for exchange in history.exchanges:
         if exchange.accepted:
-            kept_at_s[exchange.key] = min(exchange.answered_at_s, kept_at_s.get(exchange.key, exchange.answered_at_s))
+            accepted_at_s[exchange.key] = min(
+                exchange.answered_at_s, accepted_at_s.get(exchange.key, exchange.answered_at_s)
+            )
         if exchange.end:
-            ended_at_s[exchange.key] = min(exchange.answered_at_s, ended_at_s.get(exchange.key, exchange.answered_at_s))
+            completed_at_s[exchange.key] = min(
+                exchange.answered_at_s, completed_at_s.get(exchange.key, exchange.answered_at_s)
+            )
     last_s = max((exchange.answered_at_s for exchange in history.exchanges), default=0.0)
-    # At one moment, orders are kept before others end.
+    # At equal times, acceptances sort before completions.
     moments = sorted(
-        [(at_s, 0, key) for key, at_s in kept_at_s.items()] + [(at_s, 1, key) for key, at_s in ended_at_s.items()]
+        [(at_s, 0, key) for key, at_s in accepted_at_s.items()]
+        + [(at_s, 1, key) for key, at_s in completed_at_s.items()]
     )
     found: list[Gap] = []
     pending: set[str] = set()
     since_s = 0.0
     for at_s, is_end, key in moments:
         if is_end:
-            # An order whose end is the first that its client hears was pending too, but nobody knew since when.
+            # If an order's first response is already its outcome, its pending time is unknown and opens no gap.
             if pending:
                 found.append(_gap(history, since_s, at_s))
             pending.discard(key)
@@ -57,7 +62,7 @@ def gaps(history: History) -> list[Gap]:
 
 
 def longest_by_phase(history: History) -> dict[str, Gap]:
-    """The longest gap of each kind of fault, longest first."""
+    """Returns the longest gap for each kind of fault, longest first."""
     of_phase: dict[str, list[Gap]] = defaultdict(list)
     for gap in gaps(history):
         of_phase[gap.phase].append(gap)
@@ -66,7 +71,7 @@ def longest_by_phase(history: History) -> dict[str, Gap]:
 
 
 def _gap(history: History, from_s: float, until_s: float) -> Gap:
-    """Belongs to the fault in whose phase most of it lies."""
+    """Attributes the gap to the fault phase that covers most of it."""
     phase, one_node, most_s = _CALM, False, 0.0
     phases = history.disturbances
     for number, disturbance in enumerate(phases):

@@ -1,4 +1,4 @@
-"""What the shop's clients saw: the only source of what a chaos run expects."""
+"""The clients' log of requests and responses, from which a chaos run derives all its expectations."""
 
 import enum
 import threading
@@ -11,17 +11,17 @@ import msgspec
 PENDING = "PENDING"
 APPROVED = "Order Approved"
 REJECTED = "Order Rejected"
-ENDS = (APPROVED, REJECTED)
+OUTCOMES = (APPROVED, REJECTED)
 REFUNDED = "Refunded"
 
 
-class Means(enum.StrEnum):
-    """How a purchase is paid. The run sets luck aside, so each has one outcome while there are copies."""
+class PaymentMethod(enum.StrEnum):
+    """The payment method. Chaos runs turn off random declines, so the method decides the outcome while stock lasts."""
 
     CARD = "card"
     # Every bank transfer is declined.
     BANK_TRANSFER = "bank_transfer"
-    # Verification refuses it.
+    # Transaction verification rejects an expired card.
     EXPIRED_CARD = "expired_card"
 
 
@@ -32,27 +32,27 @@ class Route(enum.StrEnum):
 
 
 class Purchase(msgspec.Struct, frozen=True):
-    """What a client wants; every request with its Idempotency-Key has the same body."""
+    """An order that a client wants to place. All requests with its idempotency key have the same body."""
 
     key: str
     items: dict[str, int]
-    means: Means
+    means: PaymentMethod
     shipping_cents: int
     amount_cents: int
 
 
 class Exchange(msgspec.Struct, frozen=True):
-    """One request and what came back. Times in seconds since the run began."""
+    """One request and its response. Times are in seconds since the start of the run."""
 
     key: str
     route: Route
     sent_at_s: float
     answered_at_s: float
-    # 0: no answer came (refused, broken off, or the client's patience ended).
+    # 0 means no response: the connection was refused or broken, or the client timed out.
     http_status: int = 0
     error_code: str = ""
     order_id: str = ""
-    # PENDING, Order Approved or Order Rejected; empty with an error.
+    # PENDING, "Order Approved" or "Order Rejected". Empty in an error response.
     order_status: str = ""
     reason_codes: tuple[str, ...] = ()
     confirmation_code: str = ""
@@ -60,41 +60,41 @@ class Exchange(msgspec.Struct, frozen=True):
 
     @property
     def accepted(self) -> bool:
-        """Whether it tells the client that the order is kept."""
+        """Whether the response confirms that the order is stored."""
         return bool(self.order_status) or self.error_code in ("order_pending", "order_rejected")
 
     @property
     def end(self) -> str:
-        """The order's end as told here; empty when none is told."""
+        """The order's outcome according to this response, or "" if it reports none."""
         if self.error_code == "order_rejected":
             return REJECTED
-        return self.order_status if self.order_status in ENDS else ""
+        return self.order_status if self.order_status in OUTCOMES else ""
 
     @property
     def nothing_ordered(self) -> bool:
-        """Whether it tells the client that this request ordered nothing."""
+        """Whether the response guarantees that this request placed no order."""
         return self.error_code in ("unavailable", "queue_full")
 
 
 class Refund(msgspec.Struct):
-    """What the operator asked for, of an order that a client was told is approved, and the codes that came back."""
+    """A refund that the operator requested for an approved order, and the refund codes in the responses."""
 
     restock: bool
     codes: list[str] = []
 
 
 class Disturbance(msgspec.Struct, frozen=True):
-    """A fault as it was carried out. Its phase lasts until the next one begins."""
+    """A fault that was injected. Its phase lasts until the next fault starts."""
 
     what: str
-    # Whether it takes one node of one of the three clusters and nothing else.
+    # Whether the fault affects only a single node of one cluster.
     one_node: bool
     from_s: float
     until_s: float
 
 
 class History(msgspec.Struct):
-    """The log of one run. `initial_stock`: copies by title as the clients found them."""
+    """The log of one run. `initial_stock` is the copies of each title at the start."""
 
     initial_stock: dict[str, int]
     purchases: dict[str, Purchase] = {}
@@ -102,7 +102,7 @@ class History(msgspec.Struct):
     disturbances: list[Disturbance] = []
     # By order id.
     refunds: dict[str, Refund] = {}
-    # When every machine was there again; the clients knew of no fault after it.
+    # The time at which the last fault was over and all processes were running again.
     healed_at_s: float = 0.0
 
     def order_ids(self) -> set[str]:
@@ -113,7 +113,7 @@ class History(msgspec.Struct):
 
 
 class Recorder:
-    """Writes a History from many threads."""
+    """Appends to a History. Thread-safe."""
 
     def __init__(self, initial_stock: dict[str, int], clock: Callable[[], float] = time.monotonic) -> None:
         self.history = History(initial_stock)
@@ -123,7 +123,7 @@ class Recorder:
         self._saw_more = threading.Condition(self._guard)
 
     def now_s(self) -> float:
-        """Since the run began."""
+        """Returns the seconds since the start of the run."""
         return self._clock() - self._began_at
 
     def began(self, purchase: Purchase) -> None:
@@ -136,11 +136,11 @@ class Recorder:
             self.history.exchanges.append(exchange)
             self._saw_more.notify_all()
 
-    def refund_asked(self, order_id: str, *, restock: bool) -> None:
+    def refund_requested(self, order_id: str, *, restock: bool) -> None:
         with self._guard:
             self.history.refunds[order_id] = Refund(restock)
 
-    def refund_told(self, order_id: str, code: str) -> None:
+    def refund_confirmed(self, order_id: str, code: str) -> None:
         with self._guard:
             self.history.refunds[order_id].codes.append(code)
 
@@ -149,12 +149,12 @@ class Recorder:
             self.history.disturbances.append(disturbance)
 
     def counts(self) -> tuple[int, int]:
-        """Purchases begun and exchanges seen so far."""
+        """Returns the numbers of purchases and exchanges so far."""
         with self._guard:
             return len(self.history.purchases), len(self.history.exchanges)
 
-    def wait_for_ends(self, count: int, timeout_s: float) -> bool:
-        """Until so many purchases have ended that begin from now on; False when they do not within `timeout_s`."""
+    def wait_for_outcomes(self, count: int, timeout_s: float) -> bool:
+        """Waits until `count` purchases that start after this call have completed. Returns False on timeout."""
         with self._guard:
             old = set(self.history.purchases)
             looked_at = len(self.history.exchanges)
@@ -173,6 +173,5 @@ class Recorder:
             return self._saw_more.wait_for(enough, timeout_s)
 
     def seen_since(self, index: int) -> list[Exchange]:
-        """Exchanges from the index-th on."""
         with self._guard:
             return self.history.exchanges[index:]

@@ -1,4 +1,4 @@
-"""Has faults happen to the machines, one at a time, and writes down when they did."""
+"""Injects faults one at a time, and records when each one was active."""
 
 from collections.abc import Callable
 
@@ -7,36 +7,33 @@ from tests.chaos.history import Disturbance, Recorder
 from tests.chaos.machines import Machines
 from tests.chaos.observer import Observer
 from tests.chaos.schedule import LEADER, Fault, Kind, Target
-from tests.chaos.shop_door import ShopDoor
+from tests.chaos.shop_client import ShopClient
 from tests.support.waiting import eventually
 
-# Generous: the machine may have much else to do.
+# The timeout is generous, because the test machine may be busy.
 RECOVERY_TIMEOUT_S = 120.0
 
 
 class Injector:
-    """After `strike` everything that a fault took is given back, though it may still be starting."""
+    """When `inject` returns, the fault is over, but the affected processes may still be starting."""
 
     def __init__(
         self,
         machines: Machines,
         *,
         observer: Observer,
-        door: ShopDoor,
+        shop: ShopClient,
         recorder: Recorder,
         say: Callable[[str], None],
     ) -> None:
         self._observer = observer
         self._machines = machines
-        self._door = door
+        self._shop = shop
         self._recorder = recorder
         self._say = say
 
-    def strike(self, fault: Fault) -> None:
-        """Returns when the fault is over; the calm after it is the caller's.
-
-        Raises TimeoutError when the system does not get over the faults before it.
-        """
+    def inject(self, fault: Fault) -> None:
+        """Blocks until the fault is over. Raises TimeoutError if the system has not recovered from earlier faults."""
         if not fault.into_recovery:
             self.wait_until_healthy()
         nodes = [self._node(target) for target in fault.targets]
@@ -46,17 +43,17 @@ class Injector:
         )
         from_s = self._recorder.now_s()
         if not nodes:
-            self._door.closed()
+            self._shop.closed()
         self._machines.harms[fault.kind](nodes, fault.duration_s)
-        self._door.opened(self._machines.shop_port)
+        self._shop.opened(self._machines.shop_port)
         self._recorder.disturbed(Disturbance(what, fault.one_node, from_s, self._recorder.now_s()))
 
     def wait_until_running(self) -> None:
-        """Until everything has been started again. Raises TimeoutError."""
+        """Waits until every process is running. Raises TimeoutError."""
         self._wait(self._machines.absent, "running")
 
     def wait_until_healthy(self) -> None:
-        """Until everything says that it serves. Raises TimeoutError."""
+        """Waits until every process passes its health check. Raises TimeoutError."""
         self._wait(self._machines.unhealthy, "healthy")
 
     def _wait(self, missing: Callable[[], list[str]], what: str) -> None:
@@ -69,7 +66,7 @@ class Injector:
         return self._observer.leader(target.cluster) if target.node == LEADER else target.node
 
     def _phase(self, fault: Fault, nodes: list[str]) -> str:
-        """The kind of fault, for the table of gaps: which node of a cluster it was does not matter, its role does."""
+        """Returns the fault's label in the table of gaps. A cluster node is identified by its role, not by its name."""
         if fault.kind is Kind.CRASH:
             return f"{fault.kind} {nodes[0]}"
         if fault.one_node:

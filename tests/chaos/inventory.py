@@ -1,29 +1,29 @@
-"""What is for sale in a chaos run: enough of some books, and limited editions that sell out under many buyers."""
+"""The inventory of a chaos run: books with ample stock, and limited editions that sell out under contention."""
 
 import random
 import threading
 from dataclasses import dataclass, field
 
-from tests.chaos.history import Means, Purchase
-from tests.chaos.shop_door import SHIPPING_METHODS
+from tests.chaos.history import PaymentMethod, Purchase
+from tests.chaos.shop_client import SHIPPING_METHODS
 from utils.catalogue import load_catalogue
 
 PLENTIFUL_COPIES = 1_000_000
 PLENTIFUL = ("Book A", "Harry Potter", "The Great Gatsby", "1984", "Pride and Prejudice")
 EDITION_CENTS = 2500
 EDITION_COPIES_MAX = 30
-# Buyers go on to the next edition once so many have gone away without one.
-DISAPPOINTED_MAX = 12
+# Buyers move on to the next edition after this many out-of-stock rejections.
+REJECTIONS_MAX = 12
 
 
 @dataclass
-class Shelf:
-    """Thread-safe. `editions`: how many limited ones there are, sold one after another; `seed`: of their copies."""
+class Inventory:
+    """Sells `editions` limited editions one after another. `seed` determines their stock. Thread-safe."""
 
     editions: int
     seed: int
     _current: int = 0
-    _disappointed: int = 0
+    _rejections: int = 0
     _guard: threading.Lock = field(default_factory=threading.Lock)
     _prices_cents: dict[str, int] = field(init=False)
 
@@ -32,7 +32,7 @@ class Shelf:
         self._prices_cents = plentiful | {_edition(number): EDITION_CENTS for number in range(self.editions)}
 
     def copies(self) -> dict[str, int]:
-        """Copies by title, from one copy to a few dozen of each edition."""
+        """Returns the initial stock by title."""
         random_source = random.Random(self.seed)
         copies = {_edition(number): random_source.randint(1, EDITION_COPIES_MAX) for number in range(self.editions)}
         return dict.fromkeys(PLENTIFUL, PLENTIFUL_COPIES) | copies
@@ -41,7 +41,7 @@ class Shelf:
         return self._prices_cents
 
     def purchase(self, random_source: random.Random) -> Purchase:
-        """Any mixture: one book or several, limited or not, mostly paid by card."""
+        """Returns a random purchase of limited or ordinary books, usually paid by card."""
         items: dict[str, int] = {}
         if random_source.random() < 0.5:
             items[self._limited(random_source)] = random_source.choice((1, 1, 1, 2, 3))
@@ -51,7 +51,9 @@ class Shelf:
             items |= {title: random_source.randint(1, 4) for title in random_source.sample(PLENTIFUL, 2)}
         prices = self._prices_cents
         shipping_cents = random_source.choice(list(SHIPPING_METHODS))
-        means = random_source.choices((Means.CARD, Means.BANK_TRANSFER, Means.EXPIRED_CARD), (85, 11, 4))[0]
+        means = random_source.choices(
+            (PaymentMethod.CARD, PaymentMethod.BANK_TRANSFER, PaymentMethod.EXPIRED_CARD), (85, 11, 4)
+        )[0]
         return Purchase(
             key=f"{random_source.getrandbits(96):024x}",
             items=items,
@@ -60,16 +62,16 @@ class Shelf:
             amount_cents=sum(prices[title] * quantity for title, quantity in items.items()) + shipping_cents,
         )
 
-    def disappointed(self) -> None:
-        """Somebody heard that a book is out of stock."""
+    def note_out_of_stock(self) -> None:
+        """Counts an out-of-stock rejection."""
         with self._guard:
-            self._disappointed += 1
-            if self._disappointed >= DISAPPOINTED_MAX:
-                self._disappointed = 0
+            self._rejections += 1
+            if self._rejections >= REJECTIONS_MAX:
+                self._rejections = 0
                 self._current = min(self._current + 1, self.editions - 1)
 
     def _limited(self, random_source: random.Random) -> str:
-        """The edition of the moment, or the one after it, for baskets that need both."""
+        """Returns the current edition, or sometimes the next one, so that some baskets contain both."""
         return _edition(min(self._current + (random_source.random() < 0.25), self.editions - 1))
 
 

@@ -1,38 +1,38 @@
-"""What a chaos run needs of the bookstore that it breaks, whatever that runs on."""
+"""The interface between a chaos run and the bookstore under test, which runs as processes or in containers."""
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Protocol
 
 from tests.chaos.schedule import Kind
 
-# Named nodes, none of them meaning all, and how long it lasts in seconds. Over when it returns: everything that was
-# taken is given back, though it may still be starting.
+# Injects a fault into the named nodes (all if the list is empty) for a duration in seconds. When it returns, the fault
+# is over, but the nodes may still be starting.
 Harm = Callable[[list[str], float], None]
 
 
 class Machines(Protocol):
-    """A bookstore of a run's own: where its parts are, how they are, and what can be done to them."""
+    """A bookstore under test: its addresses, its health, and the faults that it supports."""
 
     @property
     def harms(self) -> Mapping[Kind, Harm]:
-        """The faults that can be carried out here."""
+        """The faults that this environment supports."""
 
     @property
     def shop_port(self) -> int:
-        """Where the orchestrator listens; it may change when everything was started again."""
+        """The orchestrator's port, which may change after a full restart."""
 
     @property
     def database_url(self) -> str:
-        """Of PostgreSQL."""
+        """The PostgreSQL connection URL."""
 
     def address(self, name: str) -> str:
-        """host:port of a process, at this moment."""
+        """Returns the current host:port of a process."""
 
     def logged(self, name: str) -> Iterable[str]:
-        """What a process has logged and is still kept, line by line, the oldest first."""
+        """Returns the retained log lines of a process, oldest first."""
 
     def absent(self) -> list[str]:
-        """Those that do not run."""
+        """Returns the processes that are not running."""
 
     def unhealthy(self) -> list[str]:
-        """Those that do not say that they serve."""
+        """Returns the processes that fail their health check."""

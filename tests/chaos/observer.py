@@ -1,4 +1,4 @@
-"""Looks into the system from outside: who leads, and what each part of it holds."""
+"""Queries the system under test for its leaders and its stored data."""
 
 import asyncio
 import itertools
@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from bookstore.launcher.system import DB_NODES, ORCHESTRATOR, PAYMENT, QUEUE_NODES, VERIFICATION_SERVICES
 from bookstore.testing.shop_client import CLUSTERS
-from tests.chaos.evidence import Capture, Evidence, HandOut, Record, Shelved
+from tests.chaos.evidence import Capture, Evidence, HandOut, Record, StockLevel
 from tests.chaos.machines import Machines
 from tests.support.waiting import eventually
 from utils.pb import (
@@ -39,10 +39,10 @@ _STATUS_TIMEOUT_S = 1.0
 _REFUND_WAIT_MS = 5_000
 _SETTLE_POLL_S = 0.5
 _PAGE = 500
-# Payment is asked for so many orders at once.
-_ASKED_AT_ONCE = 200
+# The number of concurrent GetPayment requests.
+_CONCURRENT_REQUESTS = 200
 
-# Who logs as the services do, and what they log.
+# The processes that write JSON logs, and the log events to look for.
 _LOGGING = (*itertools.chain.from_iterable(CLUSTERS.values()), PAYMENT, ORCHESTRATOR, *VERIFICATION_SERVICES)
 _HANDED_OUT = '"event": "orders handed out"'
 _ALARM = '"event": "alarm: '
@@ -51,7 +51,7 @@ _T = TypeVar("_T")
 
 
 class Observer:
-    """Its channels live in one event loop for the whole run. Addresses are read anew for each look: they change."""
+    """Uses one event loop for the whole run. Addresses are looked up for each query, because restarts change them."""
 
     def __init__(self, machines: Machines) -> None:
         self._machines = machines
@@ -66,10 +66,7 @@ class Observer:
         self._runtime.close()
 
     def leader(self, cluster: str) -> str:
-        """The node that leads a cluster and is ready to serve, the newest one if an old one does not know of it yet.
-
-        Raises TimeoutError when there is none for 30 s.
-        """
+        """Returns the cluster's ready leader with the highest term. Raises TimeoutError if there is none for 30 s."""
         nodes = CLUSTERS[cluster]
 
         def find() -> str | None:
@@ -81,8 +78,8 @@ class Observer:
         except AssertionError as error:
             raise TimeoutError(f"{cluster} has no leader for {LEADER_TIMEOUT_S:.0f} s") from error
 
-    def stock_the_shelf(self, copies: dict[str, int], prices_cents: dict[str, int]) -> None:
-        """Writes each title's price and stock, before anybody orders."""
+    def write_inventory(self, copies: dict[str, int], prices_cents: dict[str, int]) -> None:
+        """Writes each title's price and stock. Call it before the clients start."""
         keys = {f"price:{title}": cents for title, cents in prices_cents.items()}
         keys |= {f"stock:{title}": count for title, count in copies.items()}
 
@@ -101,7 +98,7 @@ class Observer:
         self._runtime.run(_with_channel(self._database, write))
 
     def refund(self, order_id: str, restock: bool) -> str:
-        """Asks for it, and waits a while: its code, "" if it is not done yet. Raises ServiceError."""
+        """Requests a refund and waits briefly. Returns its code, or "" if it is still pending. Raises ServiceError."""
         request = refund_pb2.RequestRefundRequest(
             order_id=order_id, operator="chaos", reason="A test.", restock=restock, wait_ms=_REFUND_WAIT_MS
         )
@@ -115,12 +112,12 @@ class Observer:
         return self._runtime.run(_with_channel(lambda: ClusterChannel(addresses), ask))
 
     def gather(self, order_ids: set[str], *, settle_s: float) -> Evidence:
-        """All there is. Waits up to `settle_s` for what may be on its way: records, and what is not decided yet."""
+        """Collects all evidence. Waits up to `settle_s` for missing records and undecided transactions."""
         deadline = time.monotonic() + settle_s
         while True:
             evidence = self._evidence(order_ids)
             recorded = {record.order_id for record in evidence.records}
-            reserved = any(shelved.reserved for shelved in evidence.shelf.values())
+            reserved = any(level.reserved for level in evidence.stock.values())
             refunded = {capture.refund_code for capture in evidence.captures if capture.refund_code}
             refunded -= {record.refund_code for record in evidence.records}
             settled = (
@@ -135,10 +132,10 @@ class Observer:
             stub = payment_pb2_grpc.PaymentServiceStub(channel)
             return await _captures(stub), await _holds(stub, sorted(order_ids))
 
-        shelf, reservations = self._runtime.run(_with_channel(self._database, _read_database))
+        stock, reservations = self._runtime.run(_with_channel(self._database, _read_database))
         payment = self._machines.address(PAYMENT)
         captures, holds = self._runtime.run(_with_channel(lambda: Channel(payment), read_payment))
-        return Evidence(shelf, reservations, captures, holds, _records(self._machines.database_url))
+        return Evidence(stock, reservations, captures, holds, _records(self._machines.database_url))
 
     def _with_logs(self, evidence: Evidence) -> Evidence:
         hand_outs = itertools.chain.from_iterable(map(_hand_outs, map(self._machines.logged, QUEUE_NODES)))
@@ -149,33 +146,33 @@ class Observer:
         return ClusterChannel([self._machines.address(node) for node in DB_NODES])
 
     async def _term_led(self, address: str) -> int:
-        """0 when the node leads none."""
+        """Returns the term in which the node is the ready leader, or 0 if it is not."""
 
         async def ask(channel: Any) -> int:
             stub = raft_pb2_grpc.RaftServiceStub(channel)
             try:
-                answer = await stub.GetRaftStatus(raft_pb2.GetRaftStatusRequest(), timeout=_STATUS_TIMEOUT_S)
+                response = await stub.GetRaftStatus(raft_pb2.GetRaftStatusRequest(), timeout=_STATUS_TIMEOUT_S)
             except ServiceError:
                 return 0
-            return answer.term if answer.role == "leader" and answer.ready else 0
+            return response.term if response.role == "leader" and response.ready else 0
 
         return await _with_channel(lambda: Channel(address), ask)
 
 
-async def _read_database(channel: Any) -> tuple[dict[str, Shelved], list[str]]:
+async def _read_database(channel: Any) -> tuple[dict[str, StockLevel], list[str]]:
     stub = database_pb2_grpc.DatabaseServiceStub(channel)
-    shelf: dict[str, Shelved] = {}
+    stock: dict[str, StockLevel] = {}
     after, more = "", True
     while more:
         request = database_pb2.ReadAllRequest(prefix="stock:", after_key=after, max_entries=_PAGE)
         page = await stub.ReadAll(request, timeout=RPC_TIMEOUT_S)
         for entry in page.entries:
-            shelf[entry.key.removeprefix("stock:")] = Shelved(entry.value.integer, entry.reserved)
+            stock[entry.key.removeprefix("stock:")] = StockLevel(entry.value.integer, entry.reserved)
         more = page.more
         after = page.entries[-1].key if page.entries else ""
-    # Any node answers; the linearizable reading above has made the primary current.
+    # Any node serves this request, but the linearizable read above has made the channel point to the primary.
     status = await stub.GetDatabaseStatus(database_pb2.GetDatabaseStatusRequest(), timeout=RPC_TIMEOUT_S)
-    return shelf, [reservation.order_id for reservation in status.reservations]
+    return stock, [reservation.order_id for reservation in status.reservations]
 
 
 async def _captures(stub: Any) -> list[Capture]:
@@ -201,10 +198,10 @@ async def _holds(stub: Any, order_ids: list[str]) -> list[str]:
         return bool(payment.state == payment_pb2.GetPaymentResponse.STATE_AUTHORISED)
 
     holds: list[str] = []
-    for start in range(0, len(order_ids), _ASKED_AT_ONCE):
-        asked = order_ids[start : start + _ASKED_AT_ONCE]
-        answers = await asyncio.gather(*map(held, asked))
-        holds += [order_id for order_id, is_held in zip(asked, answers, strict=True) if is_held]
+    for start in range(0, len(order_ids), _CONCURRENT_REQUESTS):
+        asked = order_ids[start : start + _CONCURRENT_REQUESTS]
+        responses = await asyncio.gather(*map(held, asked))
+        holds += [order_id for order_id, is_held in zip(asked, responses, strict=True) if is_held]
     return holds
 
 
@@ -216,7 +213,7 @@ def _records(dsn: str) -> list[Record]:
                 "position FROM order_records"
             ).fetchall()
     except psycopg.errors.UndefinedTable:
-        return []  # the first record makes the table
+        return []  # the table is created with the first record
     return [
         Record(order_id, state, amount_cents, code, _quantities(items), refund_code, position)
         for order_id, state, amount_cents, code, items, refund_code, position in rows
@@ -229,18 +226,18 @@ def _quantities(items: list[dict[str, Any]] | None) -> dict[str, int] | None:
 
 def _hand_outs(lines: Iterable[str]) -> Iterator[HandOut]:
     for line in lines:
-        # A line that ends in the middle, by who was killed as he wrote it, has told nobody of any order.
+        # Skip a truncated line: the process was killed while writing it, before it sent those orders to an executor.
         if _HANDED_OUT in line:
             with suppress(msgspec.DecodeError):
                 yield msgspec.json.decode(line, type=HandOut)
 
 
-async def _all(questions: Iterable[Awaitable[_T]]) -> list[_T]:
-    return await asyncio.gather(*questions)
+async def _all(requests: Iterable[Awaitable[_T]]) -> list[_T]:
+    return await asyncio.gather(*requests)
 
 
 async def _with_channel(make: Callable[[], Any], use: Callable[[Any], Awaitable[_T]]) -> _T:
-    """A channel belongs to the event loop in which it is made."""
+    """Creates the channel inside the event loop that uses it, as gRPC requires."""
     channel = make()
     try:
         return await use(channel)

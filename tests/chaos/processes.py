@@ -1,4 +1,4 @@
-"""Local processes, harmed by signals and by a network that falls silent: what happens to them happens in life."""
+"""Injects faults into local processes, with signals and with proxies that silently drop traffic."""
 
 import itertools
 import signal
@@ -15,26 +15,26 @@ from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import HOST, ORCHESTRATOR, PORTS, POSTGRES
 from bookstore.testing.running import RunningSystem
 from lab.faults import in_process
-from tests.chaos.cuts import CLIENTS, CUTS, EVERYBODY, ways
+from tests.chaos.cuts import CLIENTS, CUTS, EVERYBODY, blocked_links
 from tests.chaos.machines import Harm
 from tests.chaos.schedule import Kind
 from tests.support.network import NetworkThread
 from tests.support.waiting import eventually
 
 _END_TIMEOUT_S = 60.0
-# Orders go by all the time; a cluster may have to elect somebody first.
+# Orders reach each crash point often, but a cluster may have to elect a leader first.
 _CRASH_TIMEOUT_S = 120.0
 _POLL_S = 0.05
 
 
 class Processes(RunningSystem):
-    """Machines: `with Processes(directory, settings) as machines:`."""
+    """Implements `Machines` with local processes. Use it as a context manager."""
 
     def __init__(self, data_directory: Path, settings: Mapping[str, str]) -> None:
         self.data_directory = data_directory
         self._points = data_directory / "inner_faults"
         self._network = NetworkThread(EVERYBODY, self._addresses)
-        super().__init__(data_directory, settings, {name: self._way_out(name) for name in PORTS})
+        super().__init__(data_directory, settings, {name: self._proxy_settings(name) for name in PORTS})
         self._shop_port = self._network.entrance(CLIENTS, ORCHESTRATOR)
 
     def __exit__(self, *error: object) -> None:
@@ -46,7 +46,7 @@ class Processes(RunningSystem):
         return {
             Kind.KILL: self._kill,
             Kind.CRASH: self._crash,
-            Kind.ABSENCE: self._keep_away,
+            Kind.KEEP_DOWN: self._keep_down,
             Kind.PAUSE: self._pause,
             Kind.POWER_CUT: self._cut_power,
             Kind.RESTART: self._restart,
@@ -77,7 +77,7 @@ class Processes(RunningSystem):
         system = state.read_state(self.data_directory)
         return {} if system is None else {process.name: f"{HOST}:{process.port}" for process in system.processes}
 
-    def _way_out(self, name: str) -> dict[str, str]:
+    def _proxy_settings(self, name: str) -> dict[str, str]:
         entrance = self._network.entrance(name, POSTGRES)
         own_url = {"DATABASE_URL": database_url(self.data_directory, entrance)}
         return {**self._network.settings_of(name), **own_url, "INNER_FAULTS": str(self._points)}
@@ -89,11 +89,11 @@ class Processes(RunningSystem):
         (point,) = points
         in_process.arm(self._points, point)
         try:
-            eventually(lambda: in_process.has_sprung(self._points), f"a process comes to {point}", _CRASH_TIMEOUT_S)
+            eventually(lambda: in_process.has_sprung(self._points), f"a process reaches {point}", _CRASH_TIMEOUT_S)
         except AssertionError as error:
-            raise TimeoutError(f"nobody came to {point} in {_CRASH_TIMEOUT_S:.0f} s") from error
+            raise TimeoutError(f"no process reached {point} in {_CRASH_TIMEOUT_S:.0f} s") from error
 
-    def _keep_away(self, nodes: list[str], duration_s: float) -> None:
+    def _keep_down(self, nodes: list[str], duration_s: float) -> None:
         ends_at = time.monotonic() + duration_s
         while time.monotonic() < ends_at:
             back = [node for node in nodes if self.state.process(node).pid is not None]
@@ -110,14 +110,14 @@ class Processes(RunningSystem):
 
     def _cut(self, kind: Kind, nodes: list[str], duration_s: float) -> None:
         try:
-            for senders, receivers in ways(kind, nodes):
+            for senders, receivers in blocked_links(kind, nodes):
                 self._network.cut(senders, receivers)
             time.sleep(duration_s)
         finally:
             self._network.heal()
 
     def _trees(self, nodes: list[str]) -> list[psutil.Process]:
-        """The processes of these nodes, with those that they have started; waits for one that is being started."""
+        """Returns the nodes' processes and their descendants. Waits for a node that is being restarted."""
         return list(itertools.chain.from_iterable(_tree(self.pid(node)) for node in nodes))
 
     def _cut_power(self, _nodes: list[str], _duration_s: float) -> None:
@@ -127,7 +127,7 @@ class Processes(RunningSystem):
         _signal(members, signal.SIGKILL)
         self.stop()
         psutil.wait_procs(members, timeout=_END_TIMEOUT_S)
-        # What the dead supervisor said of itself is no longer true.
+        # The killed supervisor's state file is stale.
         (self.data_directory / state.STATE_FILE).unlink(missing_ok=True)
         self.start()
 
@@ -137,7 +137,7 @@ class Processes(RunningSystem):
 
 
 def _tree(pid: int) -> list[psutil.Process]:
-    """Empty when it has ended."""
+    """Returns the process and its descendants, or [] if it has exited."""
     try:
         process = psutil.Process(pid)
         return [process, *process.children(recursive=True)]
@@ -146,7 +146,7 @@ def _tree(pid: int) -> list[psutil.Process]:
 
 
 def _signal(members: list[psutil.Process], number: signal.Signals) -> None:
-    """At once: everything that takes time comes before."""
+    """Signals the processes almost simultaneously, since the slow lookup was done beforehand."""
     for member in members:
         with suppress(psutil.NoSuchProcess):
             member.send_signal(number)

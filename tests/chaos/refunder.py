@@ -1,4 +1,4 @@
-"""An operator of the shop, who refunds an approved order now and then, and asks until the refund is done."""
+"""A simulated operator who refunds random approved orders, and retries until each refund is done."""
 
 import random
 import threading
@@ -13,13 +13,13 @@ RETRY_S = (0.1, 0.5)
 ASK_AGAIN_SHARE = 0.3
 RESTOCK_SHARE = 0.6
 
-# An order's id, and whether its copies return to the shelf: the refund's code, "" if it is not done yet. Raises
-# ServiceError, or RuntimeError while everything is being started again.
+# Takes an order id and whether to restock. Returns the refund code, or "" if the refund is still pending. Raises
+# ServiceError, or RuntimeError during a full restart.
 Ask = Callable[[str, bool], str]
 
 
 class Refunder:
-    """Asks in a thread of its own, until `closing` is set."""
+    """Requests refunds in its own thread until `closing` is set."""
 
     def __init__(self, seed: int, ask: Ask, recorder: Recorder, closing: threading.Event) -> None:
         self._random = random.Random(seed)
@@ -28,14 +28,14 @@ class Refunder:
         self._closing = closing
         self._abandon = threading.Event()
         self._thread = threading.Thread(target=self._run, name="refunder")
-        # A defect of this program; whoever joins hears of it.
+        # An unexpected exception in the thread, which `join` re-raises.
         self._failure: BaseException | None = None
 
     def start(self) -> None:
         self._thread.start()
 
     def join(self, timeout_s: float) -> None:
-        """Lets it finish what it has begun; what is not done after `timeout_s` is abandoned. Raises its failure."""
+        """Waits up to `timeout_s` for the current refund, then abandons it. Re-raises the thread's exception."""
         self._thread.join(timeout_s)
         self._abandon.set()
         self._thread.join()
@@ -57,15 +57,15 @@ class Refunder:
             self._failure = error
 
     def _refund(self, order_id: str, key: str) -> None:
-        # Who was refused an edition must find it gone at the end: none of those comes back.
+        # Limited editions are never restocked, because the checker expects a sold-out edition to stay sold out.
         may_return = self._recorder.history.purchases[key].items.keys() <= set(PLENTIFUL)
         restock = may_return and self._random.random() < RESTOCK_SHARE
-        self._recorder.refund_asked(order_id, restock=restock)
+        self._recorder.refund_requested(order_id, restock=restock)
         code = ""
         while not code and not self._abandon.is_set():
             code = self._asked(order_id, restock)
         if code and self._random.random() < ASK_AGAIN_SHARE:
-            # With another wish for the copies, which must not count.
+            # Repeat the request with the opposite `restock` flag, which the shop must ignore.
             self._asked(order_id, not restock)
 
     def _asked(self, order_id: str, restock: bool) -> str:
@@ -74,7 +74,7 @@ class Refunder:
         except (ServiceError, RuntimeError):
             code = ""
         if code:
-            self._recorder.refund_told(order_id, code)
+            self._recorder.refund_confirmed(order_id, code)
         else:
             self._abandon.wait(self._random.uniform(*RETRY_S))
         return code

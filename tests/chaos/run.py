@@ -1,4 +1,4 @@
-"""One chaos run: a system of its own, clients that order, faults by schedule, healing, and the verdict."""
+"""One chaos run: clients place orders while scheduled faults are injected, then the result is checked."""
 
 import math
 import secrets
@@ -16,34 +16,36 @@ from tests.chaos.evidence import Evidence
 from tests.chaos.gaps import longest_by_phase
 from tests.chaos.history import REFUNDED, Exchange, History, Recorder
 from tests.chaos.injector import Injector
-from tests.chaos.inventory import Shelf
+from tests.chaos.inventory import Inventory
 from tests.chaos.machines import Machines
 from tests.chaos.observer import Observer
 from tests.chaos.refunder import Refunder
 from tests.chaos.schedule import Fault, schedule
-from tests.chaos.shop_door import ShopDoor
+from tests.chaos.shop_client import ShopClient
 from tests.chaos.shopper import Shopper
 from tests.chaos.verdict import Verdict
 
 SHOPPERS = 16
-# A run with fewer faults has proved nothing.
+# A run with fewer than one fault in this many seconds is inconclusive.
 SECONDS_PER_CYCLE_MAX = 30.0
 WARM_UP_S = 3.0
-# A shopper may wait for an answer that long past the time in which every order must have ended.
+# How long clients may take to finish: the deadline for completing orders, plus time for a last response.
 FINISH_S = END_S_MAX + 60.0
-# After a fault; longer than any order may take.
+# How long to wait for new orders to complete after a fault. This exceeds the deadline of any order.
 CALM_TIMEOUT_S = END_S_MAX + 10.0
 EDITIONS_PER_MINUTE = 12
-# What is promised while one node of one of the three clusters is lost, and everything else is there.
+# The longest allowed gap between completed orders while only a single cluster node is down.
 GAP_S_MAX = 3.0
-# SimulatedGateway has no place here: what a client may expect follows from how it pays.
-LUCK = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_BANK_SUCCESS_RATE": "0"}
+# Turns off random declines, so that an order's outcome follows from its payment method.
+FIXED_PAYMENT_OUTCOMES = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_BANK_SUCCESS_RATE": "0"}
 
 
 @dataclass(frozen=True)
 class Plan:
-    """Until `cycles` faults are over, or, where that is None, until `seconds` are. `where`: the option that says it;
-    `gap_s_max`: for how long no order may end. Whoever shares the machine with other work sets no limit.
+    """A run lasts for `cycles` faults, or for `seconds` if `cycles` is None.
+
+    `where` is the command-line option that selects the environment. `gap_s_max` is the longest allowed time without a
+    completed order. Leave it unlimited on a shared machine.
     """
 
     seed: int
@@ -61,7 +63,7 @@ class Plan:
 
     @property
     def command(self) -> str:
-        """What replays it."""
+        """The command that replays this run."""
         length = f"--seconds {self.seconds:.0f}" if self.cycles is None else f"--cycles {self.cycles}"
         where = f" {self.where}" if self.where else ""
         return f"python -m tests.chaos{where} --seed {self.seed} {length}"
@@ -72,7 +74,7 @@ def new_seed() -> int:
 
 
 def run(plan: Plan, machines: Machines, directory: Path, say: Callable[[str], None]) -> Verdict:
-    """Plays `plan`; history and evidence are in `directory` afterwards."""
+    """Runs `plan` with its seed's schedule, and saves the history and the evidence in `directory`."""
     say(f"seed {plan.seed}; replay with: {plan.command}")
     return play(plan, schedule(plan.seed, machines.harms.keys()), machines, directory, say)
 
@@ -80,16 +82,16 @@ def run(plan: Plan, machines: Machines, directory: Path, say: Callable[[str], No
 def play(
     plan: Plan, faults: Iterator[Fault], machines: Machines, directory: Path, say: Callable[[str], None]
 ) -> Verdict:
-    """Plays `faults` for as long as `plan` says."""
+    """Runs `plan` with the given `faults`."""
     with Observer(machines) as observer:
         expected_s = plan.seconds if plan.cycles is None else plan.cycles * SECONDS_PER_CYCLE_MAX
-        shelf = Shelf(editions=5 + int(expected_s / 60 * EDITIONS_PER_MINUTE), seed=plan.seed)
-        observer.stock_the_shelf(shelf.copies(), shelf.prices_cents())
+        inventory = Inventory(editions=5 + int(expected_s / 60 * EDITIONS_PER_MINUTE), seed=plan.seed)
+        observer.write_inventory(inventory.copies(), inventory.prices_cents())
         before = observer.gather(set(), settle_s=END_S_MAX)
-        recorder = Recorder({title: shelved.copies for title, shelved in before.shelf.items()})
-        door = ShopDoor(machines.shop_port, recorder)
+        recorder = Recorder({title: level.copies for title, level in before.inventory.items()})
+        shop = ShopClient(machines.shop_port, recorder)
         closing = threading.Event()
-        shoppers = [Shopper(plan.seed + number, shelf, door, recorder, closing) for number in range(SHOPPERS)]
+        shoppers = [Shopper(plan.seed + number, inventory, shop, recorder, closing) for number in range(SHOPPERS)]
         refunder = Refunder(plan.seed, observer.refund, recorder, closing)
         clients: tuple[Shopper | Refunder, ...] = (*shoppers, refunder)
         for client in clients:
@@ -98,20 +100,20 @@ def play(
             injector = Injector(
                 machines,
                 observer=observer,
-                door=door,
+                shop=shop,
                 recorder=recorder,
                 say=lambda line: say(f"{recorder.now_s():7.1f} s  {line}"),
             )
             unrecovered = _why_not(lambda: _disturb(plan, faults, injector, recorder, say))
             unrecovered = unrecovered or _why_not(injector.wait_until_running)
             recorder.history.healed_at_s = recorder.now_s()
-            say(f"{recorder.now_s():7.1f} s  {unrecovered or 'healed'}; the last orders end")
+            say(f"{recorder.now_s():7.1f} s  {unrecovered or 'healed'}; waiting for the last orders")
         finally:
             closing.set()
             finish_by = time.monotonic() + FINISH_S
             for client in clients:
                 client.join(max(0.0, finish_by - time.monotonic()))
-            door.close()
+            shop.close()
         unrecovered = unrecovered or _why_not(injector.wait_until_healthy)
         history = recorder.history
         evidence = observer.gather(history.order_ids(), settle_s=END_S_MAX).since(before)
@@ -131,13 +133,13 @@ def _disturb(
     began_s = recorder.now_s()
     for done, fault in enumerate(faults, 1):
         _, seen = recorder.counts()
-        injector.strike(fault)
-        calm = recorder.wait_for_ends(fault.calm_orders, CALM_TIMEOUT_S)
+        injector.inject(fault)
+        calm = recorder.wait_for_outcomes(fault.calm_orders, CALM_TIMEOUT_S)
         ends = sum(bool(exchange.end) for exchange in recorder.seen_since(seen))
         orders, _ = recorder.counts()
         say(
-            f"{recorder.now_s():7.1f} s    {orders} orders so far, {ends} ends told since"
-            + ("" if calm else f"; fewer than {fault.calm_orders} new orders ended in {CALM_TIMEOUT_S:.0f} s")
+            f"{recorder.now_s():7.1f} s    {orders} orders so far, {ends} outcomes since the fault"
+            + ("" if calm else f"; fewer than {fault.calm_orders} new orders completed in {CALM_TIMEOUT_S:.0f} s")
         )
         if plan.enough(done, recorder.now_s() - began_s):
             return
@@ -145,7 +147,7 @@ def _disturb(
 
 
 def _why_not(wait: Callable[[], None]) -> str:
-    """What was waited for in vain; empty when it came."""
+    """Calls `wait`, and returns the message of its TimeoutError, or "" if it succeeds."""
     try:
         wait()
     except TimeoutError as error:
@@ -159,7 +161,7 @@ def _judge(plan: Plan, history: History, evidence: Evidence, unrecovered: str) -
         fault_cycles=len(history.disturbances),
         violations=check(history, evidence),
         gaps=longest_by_phase(history),
-        heard=Counter(map(_what_was_heard, history.exchanges)) + Counter({REFUNDED: _refunded(history)}),
+        responses=Counter(map(_response_kind, history.exchanges)) + Counter({REFUNDED: _refunded(history)}),
         cycles_min=plan.cycles_min,
         handed_out=len({order_id for hand_out in evidence.hand_outs for order_id in hand_out.order_ids}),
         gap_s_max=plan.gap_s_max,
@@ -171,7 +173,7 @@ def _refunded(history: History) -> int:
     return sum(bool(refund.codes) for refund in history.refunds.values())
 
 
-def _what_was_heard(exchange: Exchange) -> str:
+def _response_kind(exchange: Exchange) -> str:
     if exchange.end:
         return " ".join((exchange.end, *exchange.reason_codes))
-    return exchange.error_code or exchange.order_status or "no answer"
+    return exchange.error_code or exchange.order_status or "no response"

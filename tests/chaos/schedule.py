@@ -1,4 +1,4 @@
-"""Which faults come when: a function of the seed alone, so that a seed replays its schedule."""
+"""The fault schedule. It depends only on the seed, so that a run can be replayed."""
 
 import enum
 import random
@@ -13,9 +13,9 @@ from lab.faults.in_process import points_of
 PAUSE_S = (1.0, 8.0)
 CUT_S = (1.0, 8.0)
 WHOLE_CLUSTER_S_MAX = 4.0
-# How many orders begun after a fault have to end before the next one.
+# The range of how many new orders must complete after a fault before the next one starts.
 CALM_ORDERS = (10, 100)
-# How many faults strike while the system may still be recovering from the one before.
+# The fraction of faults that start without waiting for recovery from the previous one.
 INTO_RECOVERY_SHARE = 0.25
 LEADER = "leader"
 
@@ -23,67 +23,65 @@ _T = TypeVar("_T")
 
 
 class Kind(enum.StrEnum):
-    # kill -9; it is started again at once.
+    # SIGKILL, followed by an immediate restart.
     KILL = "kill"
-    # kill -9 at a labelled place in the life of an order; it is started again at once.
+    # SIGKILL at a named crash point of an order, followed by an immediate restart.
     CRASH = "crash"
-    # kill -9, and again whenever it comes back, for `duration_s`.
-    ABSENCE = "keep away"
+    # SIGKILL, repeated after every restart for `duration_s`.
+    KEEP_DOWN = "keep down"
     # SIGSTOP for `duration_s`, then SIGCONT.
     PAUSE = "pause"
-    # kill -9 of everything at once, then a start on other addresses.
+    # SIGKILL for all processes simultaneously, then a start on new addresses.
     POWER_CUT = "power cut"
-    # An orderly stop of everything, then a start on other addresses.
+    # A graceful stop of all processes, then a start on new addresses.
     RESTART = "restart of everything"
-    # An orderly stop; it is started again after `duration_s`.
+    # A graceful stop, and a restart after `duration_s`.
     STOP = "stop"
-    # Reaches nobody, and nobody reaches it, for `duration_s`: here and below, whatever is sent is lost in silence.
-    CUT_OFF = "cut off"
-    # Several are a side of their own: they reach each other, and nobody else does.
+    # The node is partitioned from everything for `duration_s`. All partitions drop traffic silently.
+    CUT_OFF = "partition"
+    # The targets reach each other, but are partitioned from everything else.
     SPLIT = "split"
-    # A node and the others of its cluster do not reach each other; everybody else reaches both.
-    CUT_PEERS = "cut off from peers"
-    # The same with one other; the third one reaches both.
-    CUT_PEER = "cut off from one peer"
-    # The orchestrator and its clients do not reach each other.
-    CUT_CLIENTS = "cut off from clients"
-    # Reaches nobody, and everybody reaches it.
-    MUTE = "mute"
-    # Reaches everybody, and nobody reaches it.
-    DEAFEN = "deafen"
-    # Loses some of what comes in, and what goes out waits in a narrow line, for `duration_s`.
+    # The node is partitioned from its cluster peers only.
+    CUT_PEERS = "partition from peers"
+    # The node is partitioned from one peer. The third node reaches both.
+    CUT_PEER = "partition from one peer"
+    # The orchestrator is partitioned from its clients.
+    CUT_CLIENTS = "partition from clients"
+    DROP_OUTGOING = "one-way partition (outgoing)"
+    DROP_INCOMING = "one-way partition (incoming)"
+    # Incoming packets are partly lost and outgoing bandwidth is limited, for `duration_s`.
     BAD_NETWORK = "bad network"
-    # kill -9; it comes back at another address.
+    # SIGKILL, then a restart at a new address.
     MOVE = "another address"
-    # Nothing more can be written to its disk for `duration_s`.
+    # The node's disk is full for `duration_s`.
     FULL_DISK = "full disk"
 
 
-# What strikes some but not all: how often, and how long it lasts.
-_STRIKES = {
+# For each fault that targets specific nodes: its weight, and the range of its duration in seconds.
+_TARGETED = {
     Kind.KILL: (3, (0.0, 0.0)),
     Kind.CRASH: (2, (0.0, 0.0)),
     Kind.PAUSE: (2, PAUSE_S),
-    Kind.ABSENCE: (1, (3.0, 8.0)),
+    Kind.KEEP_DOWN: (1, (3.0, 8.0)),
     Kind.STOP: (1, (0.0, 5.0)),
     Kind.CUT_OFF: (2, CUT_S),
     Kind.SPLIT: (2, CUT_S),
     Kind.CUT_PEERS: (1, CUT_S),
     Kind.CUT_PEER: (1, CUT_S),
     Kind.CUT_CLIENTS: (4, CUT_S),
-    Kind.MUTE: (1, CUT_S),
-    Kind.DEAFEN: (1, CUT_S),
+    Kind.DROP_OUTGOING: (1, CUT_S),
+    Kind.DROP_INCOMING: (1, CUT_S),
     Kind.BAD_NETWORK: (2, (3.0, 8.0)),
     Kind.MOVE: (1, (0.0, 0.0)),
     Kind.FULL_DISK: (1, (3.0, 8.0)),
 }
-# Who writes what an order needs.
+# The services whose disk writes an order depends on.
 _WITH_DISKS = {*CLUSTERS, PAYMENT}
 
 
 @dataclass(frozen=True)
 class Target:
-    """A process by name, or the leader that a cluster has when the fault strikes, or a place where one will crash."""
+    """`node` is a process name, a crash point, or LEADER for whichever node leads when the fault starts."""
 
     cluster: str
     node: str
@@ -91,9 +89,9 @@ class Target:
 
 @dataclass(frozen=True)
 class Fault:
-    """What is done to whom at once, and after how many orders the system is calm enough for the next.
+    """A scheduled fault. The next one starts after `calm_orders` new orders have completed.
 
-    `into_recovery`: it does not wait until everything that was struck before is healthy again.
+    With `into_recovery`, this fault starts without waiting for all processes to be healthy.
     """
 
     kind: Kind
@@ -104,14 +102,14 @@ class Fault:
 
     @property
     def one_node(self) -> bool:
-        """Whether it takes one node of one of the three clusters, and nothing else is missing."""
+        """Whether a single cluster node is the only unavailable process during this fault."""
         return not self.into_recovery and len(self.targets) == 1 and self.targets[0].cluster in CLUSTERS
 
 
 def schedule(seed: int, possible: Collection[Kind]) -> Iterator[Fault]:
-    """Without end, of the kinds that are `possible`, among which are KILL, PAUSE, POWER_CUT and RESTART.
+    """Yields faults of the `possible` kinds endlessly. These must include KILL, PAUSE, POWER_CUT and RESTART.
 
-    Mostly one node; now and then a node of each cluster, a whole cluster, or everything.
+    Most faults target one node. Some target a node of each cluster, a whole cluster, or everything.
     """
     random_source = random.Random(seed)
     one_node = _one_node(random_source, possible)
@@ -128,7 +126,7 @@ def schedule(seed: int, possible: Collection[Kind]) -> Iterator[Fault]:
 
 
 def _one_node(random_source: random.Random, possible: Collection[Kind]) -> Iterator[Fault]:
-    """Dealt from a pack, so that soon every cluster has been struck in every way."""
+    """Draws without replacement, so that every cluster soon gets every kind of fault."""
     while True:
         pack = [
             (kind, cluster)
@@ -143,7 +141,10 @@ def _one_node(random_source: random.Random, possible: Collection[Kind]) -> Itera
 
 
 def _node_of_each_cluster(random_source: random.Random, possible: Collection[Kind]) -> Fault:
-    """A majority of each is left. As a side of their own they are the minority, with or without clients."""
+    """Leaves each cluster a majority.
+
+    In a SPLIT the targets form the minority side, with or without the orchestrator.
+    """
     targets = [_node(random_source, cluster) for cluster in CLUSTERS]
     with_them = _draw(random_source, {None: 5, PAYMENT: 3, ORCHESTRATOR: 2})
     if with_them is not None:
@@ -153,7 +154,7 @@ def _node_of_each_cluster(random_source: random.Random, possible: Collection[Kin
 
 
 def _single_service(random_source: random.Random, possible: Collection[Kind]) -> Fault:
-    """Payment most of all: it takes part in every transaction."""
+    """Targets payment most often, because it takes part in every transaction."""
     name = _draw(random_source, {PAYMENT: 6, ORCHESTRATOR: 4, POSTGRES: 2, **dict.fromkeys(VERIFICATION_SERVICES, 1)})
     kind = _draw(random_source, _suitable(possible, [name]))
     return _fault(random_source, kind, _crash(random_source, name) if kind is Kind.CRASH else Target(name, name))
@@ -172,7 +173,7 @@ def _everything(random_source: random.Random) -> Fault:
 
 
 def _node(random_source: random.Random, cluster: str) -> Target:
-    """The leader as often as not: it is the one that matters."""
+    """Picks the leader half of the time, because its failure matters most."""
     node = LEADER if random_source.random() < 0.5 else random_source.choice(CLUSTERS[cluster])
     return Target(cluster, node)
 
@@ -182,7 +183,7 @@ def _crash(random_source: random.Random, cluster: str) -> Target:
 
 
 def _suitable(possible: Collection[Kind], clusters: list[str]) -> dict[Kind, int]:
-    """What can strike these at once, with its weight."""
+    """Returns the kinds of fault that apply to all of `clusters` together, with their weights."""
     suits = {
         Kind.CRASH: len(clusters) == 1 and bool(points_of(clusters[0])),
         Kind.FULL_DISK: _WITH_DISKS.issuperset(clusters),
@@ -191,11 +192,11 @@ def _suitable(possible: Collection[Kind], clusters: list[str]) -> dict[Kind, int
         Kind.CUT_PEER: clusters[0] in CLUSTERS and len(clusters) == 1,
         Kind.CUT_CLIENTS: clusters == [ORCHESTRATOR],
     }
-    return {kind: weight for kind, (weight, _) in _STRIKES.items() if kind in possible and suits.get(kind, True)}
+    return {kind: weight for kind, (weight, _) in _TARGETED.items() if kind in possible and suits.get(kind, True)}
 
 
 def _fault(random_source: random.Random, kind: Kind, *targets: Target) -> Fault:
-    _, duration_s = _STRIKES.get(kind, (0, (0.0, 0.0)))
+    _, duration_s = _TARGETED.get(kind, (0, (0.0, 0.0)))
     return Fault(kind, targets, random_source.uniform(*duration_s), random_source.randint(*CALM_ORDERS))
 
 

@@ -1,4 +1,4 @@
-"""A minute of chaos with a seed of its own each time; a failure names the command that plays the same schedule."""
+"""One minute of chaos with a random seed. A failure prints the command that replays the schedule."""
 
 import itertools
 from collections.abc import Collection
@@ -8,7 +8,7 @@ import pytest
 
 from tests.chaos.cuts import CUTS
 from tests.chaos.processes import Processes
-from tests.chaos.run import LUCK, Plan, new_seed, run
+from tests.chaos.run import FIXED_PAYMENT_OUTCOMES, Plan, new_seed, run
 from tests.chaos.schedule import Kind, schedule
 
 pytestmark = pytest.mark.system
@@ -16,8 +16,8 @@ pytestmark = pytest.mark.system
 SECONDS = 60
 
 
-def seed_that_cuts_off(possible: Collection[Kind]) -> int:
-    """Within the faults that are always carried out."""
+def seed_with_a_partition(possible: Collection[Kind]) -> int:
+    """Returns a seed whose schedule has a partition among the first faults, which every run reaches."""
     while True:
         plan = Plan(new_seed(), SECONDS)
         if any(fault.kind in CUTS for fault in itertools.islice(schedule(plan.seed, possible), plan.cycles_min)):
@@ -25,8 +25,8 @@ def seed_that_cuts_off(possible: Collection[Kind]) -> int:
 
 
 def test_minute_of_chaos_breaks_no_promise(tmp_path: Path) -> None:
-    machines = Processes(tmp_path, LUCK)
-    plan = Plan(seed_that_cuts_off(machines.harms), SECONDS)
+    machines = Processes(tmp_path, FIXED_PAYMENT_OUTCOMES)
+    plan = Plan(seed_with_a_partition(machines.harms), SECONDS)
     lines: list[str] = []
 
     def say(line: str) -> None:

@@ -1,4 +1,4 @@
-"""The checker finds each lie and each loss that is planted in a recorded log, and nothing in an honest one."""
+"""The checker finds each violation that is injected into a recorded log, and none in a correct log."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -8,32 +8,32 @@ import pytest
 from msgspec.structs import replace
 
 from tests.chaos.checker import Rule, check
-from tests.chaos.evidence import Capture, Evidence, HandOut, Record, Shelved
-from tests.chaos.history import APPROVED, PENDING, REJECTED, Exchange, History, Means, Purchase, Refund, Route
+from tests.chaos.evidence import Capture, Evidence, HandOut, Record, StockLevel
+from tests.chaos.history import APPROVED, PENDING, REJECTED, Exchange, History, PaymentMethod, Purchase, Refund, Route
 
 HEALED_AT_S = 100.0
 
 
 @dataclass
 class Log:
-    """A run as it was recorded: three buyers of an edition of two copies, and some that had to be refused."""
+    """A recorded run: three buyers compete for an edition of two copies, and some other orders are rejected."""
 
     history: History
     evidence: Evidence
 
     def exchange(self, key: str, **changes: Any) -> None:
-        """One more exchange of a purchase, like its last one but for `changes`."""
+        """Appends a copy of the purchase's last exchange, with `changes` applied."""
         last = [exchange for exchange in self.history.exchanges if exchange.key == key][-1]
         self.history.exchanges.append(replace(last, **changes))
 
     def alter(self, key: str, **changes: Any) -> None:
-        """All that a purchase's client was told changes."""
+        """Applies `changes` to the responses of a purchase."""
         self.history.exchanges = [
             replace(exchange, **changes) if exchange.key == key else exchange for exchange in self.history.exchanges
         ]
 
-    def forget(self, key: str, *, keep: int = 0) -> None:
-        """Its client saw no more than the first `keep` exchanges."""
+    def truncate(self, key: str, *, keep: int = 0) -> None:
+        """Drops all but the first `keep` exchanges of a purchase."""
         seen = [exchange for exchange in self.history.exchanges if exchange.key == key]
         self.history.exchanges = [
             exchange for exchange in self.history.exchanges if exchange.key != key or exchange in seen[:keep]
@@ -51,11 +51,11 @@ class Log:
         ]
 
 
-def purchase(key: str, items: dict[str, int], means: Means = Means.CARD) -> Purchase:
+def purchase(key: str, items: dict[str, int], means: PaymentMethod = PaymentMethod.CARD) -> Purchase:
     return Purchase(key, items, means, shipping_cents=0, amount_cents=1000 * sum(items.values()))
 
 
-def told(key: str, route: Route, at_s: float, **what: Any) -> Exchange:
+def response(key: str, route: Route, at_s: float, **what: Any) -> Exchange:
     known: dict[str, Any] = {"http_status": 200, "order_id": f"order-{key}"}
     return Exchange(key=key, route=route, sent_at_s=at_s - 0.5, answered_at_s=at_s, **(known | what))
 
@@ -78,23 +78,23 @@ def log() -> Log:
         purchase("first", {"edition": 1, "plenty": 2}),
         purchase("second", {"edition": 1}),
         purchase("late", {"edition": 1}),
-        purchase("transfer", {"plenty": 1}, Means.BANK_TRANSFER),
-        purchase("expired", {"plenty": 1}, Means.EXPIRED_CARD),
+        purchase("transfer", {"plenty": 1}, PaymentMethod.BANK_TRANSFER),
+        purchase("expired", {"plenty": 1}, PaymentMethod.EXPIRED_CARD),
         purchase("given up", {"plenty": 5}),
         purchase("returned", {"plenty": 4}),
     ]
     exchanges = [
-        told("first", Route.CHECKOUT, 10, **approval("first", 3)),
-        told("second", Route.CHECKOUT_V2, 11, http_status=0, order_id=""),
-        told("second", Route.CHECKOUT_V2, 12, order_status=PENDING),
-        told("second", Route.ORDER, 14, http_status=503, error_code="unavailable", order_id=""),
-        told("second", Route.ORDER, 15, **approval("second", 1)),
-        told("late", Route.CHECKOUT, 40, http_status=504, error_code="order_pending"),
-        told("late", Route.ORDER, 101, **rejection(1, "out_of_stock")),
-        told("transfer", Route.CHECKOUT, 20, **rejection(1, "payment_declined")),
-        told("expired", Route.CHECKOUT_V2, 21, http_status=400, **refusal("card_expired")),
-        told("returned", Route.CHECKOUT, 23, **approval("returned", 4)),
-        told("given up", Route.CHECKOUT, 22, http_status=503, error_code="unavailable", order_id=""),
+        response("first", Route.CHECKOUT, 10, **approval("first", 3)),
+        response("second", Route.CHECKOUT_V2, 11, http_status=0, order_id=""),
+        response("second", Route.CHECKOUT_V2, 12, order_status=PENDING),
+        response("second", Route.ORDER, 14, http_status=503, error_code="unavailable", order_id=""),
+        response("second", Route.ORDER, 15, **approval("second", 1)),
+        response("late", Route.CHECKOUT, 40, http_status=504, error_code="order_pending"),
+        response("late", Route.ORDER, 101, **rejection(1, "out_of_stock")),
+        response("transfer", Route.CHECKOUT, 20, **rejection(1, "payment_declined")),
+        response("expired", Route.CHECKOUT_V2, 21, http_status=400, **refusal("card_expired")),
+        response("returned", Route.CHECKOUT, 23, **approval("returned", 4)),
+        response("given up", Route.CHECKOUT, 22, http_status=503, error_code="unavailable", order_id=""),
     ]  # fmt: skip
     history = History(
         {"edition": 2, "plenty": 100},
@@ -104,7 +104,7 @@ def log() -> Log:
         refunds={"order-returned": Refund(restock=True, codes=["REF-1", "REF-1"])},
     )
     evidence = Evidence(
-        shelf={"edition": Shelved(0, 0), "plenty": Shelved(98, 0)},
+        stock={"edition": StockLevel(0, 0), "plenty": StockLevel(98, 0)},
         reservations=[],
         captures=[
             Capture("order-first", 3000, "PAY-first"),
@@ -120,30 +120,30 @@ def log() -> Log:
             Record("order-expired", "rejected", None, "", None),
             Record("order-returned", "approved", 4000, "PAY-returned", {"plenty": 4}, "REF-1", position=15),
         ],
-        # One node's, and then those of a node that led before it.
+        # The current leader's hand-outs come first, then those of the previous leader.
         hand_outs=[
             HandOut(("order-returned", "order-second"), 16),
-            # The answer before was lost.
+            # The previous response was lost, so the orders are handed out again.
             HandOut(("order-second", "order-transfer"), 17),
             HandOut(("order-late",), 20),
-            # It had not heard of the order of four books.
+            # This node had not yet applied the order of four books.
             HandOut(("order-first",), 11),
         ],
     )
     return Log(history, evidence)
 
 
-def test_honest_run_has_no_violation(log: Log) -> None:
+def test_correct_run_has_no_violation(log: Log) -> None:
     assert check(log.history, log.evidence) == []
 
 
-def no_end(log: Log) -> None:
-    log.forget("second", keep=2)
+def no_outcome(log: Log) -> None:
+    log.truncate("second", keep=2)
     log.exchange("second", route=Route.ORDER, order_status=PENDING, sent_at_s=150, answered_at_s=150)
 
 
-def end_after_the_limit(log: Log) -> None:
-    log.forget("late", keep=1)
+def outcome_after_the_limit(log: Log) -> None:
+    log.truncate("late", keep=1)
     log.exchange(
         "late", route=Route.ORDER, http_status=200, error_code="", sent_at_s=100, answered_at_s=131,
         **rejection(1, "out_of_stock"),
@@ -155,22 +155,22 @@ def accepted_order_is_unknown(log: Log) -> None:
     log.exchange("first", route=Route.ORDER, sent_at_s=10.1, answered_at_s=10.2, **unknown)
 
 
-def no_answer_ever(log: Log) -> None:
+def no_response_ever(log: Log) -> None:
     log.exchange("given up", http_status=0, error_code="")
 
 
-def pending_after_the_end(log: Log) -> None:
+def pending_after_the_outcome(log: Log) -> None:
     log.exchange(
         "first", route=Route.ORDER, sent_at_s=10.1, answered_at_s=10.2,
         order_status=PENDING, confirmation_code="", amount_cents=None,
     )  # fmt: skip
 
 
-def retry_hears_another_end(log: Log) -> None:
+def retry_gets_another_outcome(log: Log) -> None:
     log.exchange("first", **rejection(3, "out_of_stock"), confirmation_code="")
 
 
-def retry_hears_another_confirmation_code(log: Log) -> None:
+def retry_gets_another_confirmation_code(log: Log) -> None:
     log.exchange("first", confirmation_code="PAY-other")
 
 
@@ -194,22 +194,22 @@ def price_changes(log: Log) -> None:
     log.alter("transfer", amount_cents=1500)
 
 
-def our_fault_is_told_as_theirs(log: Log) -> None:
+def internal_error_is_reported_as_a_rejection(log: Log) -> None:
     log.alter("transfer", reason_codes=("verification_unavailable",))
 
 
 def card_is_declined(log: Log) -> None:
-    log.history.purchases["late"] = purchase("late", {"edition": 1}, Means.CARD)
+    log.history.purchases["late"] = purchase("late", {"edition": 1}, PaymentMethod.CARD)
     log.alter("late", reason_codes=("payment_declined",))
 
 
 def rejected_while_copies_are_left(log: Log) -> None:
-    log.evidence.shelf["edition"] = Shelved(1, 0)
+    log.evidence.stock["edition"] = StockLevel(1, 0)
     log.history.initial_stock["edition"] = 3
 
 
 def expired_card_is_approved(log: Log) -> None:
-    log.history.purchases["second"] = purchase("second", {"edition": 1}, Means.EXPIRED_CARD)
+    log.history.purchases["second"] = purchase("second", {"edition": 1}, PaymentMethod.EXPIRED_CARD)
 
 
 def more_copies_are_sold_than_there_were(log: Log) -> None:
@@ -217,11 +217,11 @@ def more_copies_are_sold_than_there_were(log: Log) -> None:
 
 
 def copies_vanish(log: Log) -> None:
-    log.evidence.shelf["plenty"] = Shelved(97, 0)
+    log.evidence.stock["plenty"] = StockLevel(97, 0)
 
 
 def book_vanishes(log: Log) -> None:
-    del log.evidence.shelf["plenty"]
+    del log.evidence.stock["plenty"]
 
 
 def reservation_leaks(log: Log) -> None:
@@ -229,7 +229,7 @@ def reservation_leaks(log: Log) -> None:
 
 
 def copies_stay_reserved(log: Log) -> None:
-    log.evidence.shelf["plenty"] = Shelved(98, 1)
+    log.evidence.stock["plenty"] = StockLevel(98, 1)
 
 
 def hold_leaks(log: Log) -> None:
@@ -256,7 +256,7 @@ def rejected_order_is_charged(log: Log) -> None:
     log.evidence.captures.append(Capture("order-late", 1000, "PAY-late"))
 
 
-def order_that_nobody_was_told_of_is_charged(log: Log) -> None:
+def unknown_order_is_charged(log: Log) -> None:
     log.evidence.captures.append(Capture("order-given up", 5000, "PAY-given up"))
 
 
@@ -264,7 +264,7 @@ def refund_is_not_carried_out(log: Log) -> None:
     log.capture("order-returned", refund_code="")
 
 
-def refund_is_never_told_as_done(log: Log) -> None:
+def refund_is_never_confirmed(log: Log) -> None:
     log.history.refunds["order-returned"].codes = []
 
 
@@ -281,7 +281,7 @@ def order_is_refunded_that_nobody_asked_for(log: Log) -> None:
 
 
 def copies_are_put_back_twice(log: Log) -> None:
-    log.evidence.shelf["plenty"] = Shelved(102, 0)
+    log.evidence.stock["plenty"] = StockLevel(102, 0)
 
 
 def lost_copies_are_put_back(log: Log) -> None:
@@ -292,7 +292,7 @@ def record_is_missing(log: Log) -> None:
     log.evidence.records.pop(0)
 
 
-def record_says_another_end(log: Log) -> None:
+def record_has_another_outcome(log: Log) -> None:
     log.record("order-late", state="approved")
 
 
@@ -317,29 +317,29 @@ def process_raises_an_alarm(log: Log) -> None:
     log.evidence.alarms.append('{"event": "alarm: two executors share an epoch"}')
 
 
-def stranger_is_recorded(log: Log) -> None:
+def unknown_order_is_recorded(log: Log) -> None:
     log.evidence.records.append(Record("order-given up", "approved", 5000, "PAY-given up", {"plenty": 5}))
 
 
 @pytest.mark.parametrize(
-    ("plant", "found"),
+    ("mutate", "found"),
     [
-        (no_end, {Rule.LOST, Rule.STOCK, Rule.CHARGED_FOR_NOTHING}),
-        (end_after_the_limit, {Rule.LATE}),
-        (accepted_order_is_unknown, {Rule.FORGOTTEN}),
-        (no_answer_ever, {Rule.UNANSWERED}),
-        (pending_after_the_end, {Rule.REOPENED}),
-        (retry_hears_another_end, {Rule.CONTRADICTED}),
-        (retry_hears_another_confirmation_code, {Rule.CONTRADICTED}),
+        (no_outcome, {Rule.LOST, Rule.STOCK, Rule.CHARGED_FOR_NOTHING}),
+        (outcome_after_the_limit, {Rule.LATE}),
+        (accepted_order_is_unknown, {Rule.NOT_FOUND}),
+        (no_response_ever, {Rule.UNANSWERED}),
+        (pending_after_the_outcome, {Rule.REOPENED}),
+        (retry_gets_another_outcome, {Rule.CONTRADICTED}),
+        (retry_gets_another_confirmation_code, {Rule.CONTRADICTED}),
         (retry_gets_another_order, {Rule.TWO_ORDERS}),
-        (server_error, {Rule.MISANSWERED}),
-        (key_is_said_to_be_reused, {Rule.MISANSWERED}),
-        (valid_order_is_refused, {Rule.MISANSWERED}),
+        (server_error, {Rule.INVALID_RESPONSE}),
+        (key_is_said_to_be_reused, {Rule.INVALID_RESPONSE}),
+        (valid_order_is_refused, {Rule.INVALID_RESPONSE}),
         (price_changes, {Rule.WRONG_AMOUNT}),
-        (our_fault_is_told_as_theirs, {Rule.BLAMED}),
-        (card_is_declined, {Rule.BLAMED}),
-        (rejected_while_copies_are_left, {Rule.BLAMED}),
-        (expired_card_is_approved, {Rule.UNDESERVED, Rule.RECORDED_WRONGLY}),
+        (internal_error_is_reported_as_a_rejection, {Rule.WRONGLY_REJECTED}),
+        (card_is_declined, {Rule.WRONGLY_REJECTED}),
+        (rejected_while_copies_are_left, {Rule.WRONGLY_REJECTED}),
+        (expired_card_is_approved, {Rule.WRONGLY_APPROVED, Rule.RECORDED_WRONGLY}),
         (more_copies_are_sold_than_there_were, {Rule.OVERSOLD, Rule.STOCK}),
         (copies_vanish, {Rule.STOCK}),
         (book_vanishes, {Rule.STOCK}),
@@ -351,18 +351,18 @@ def stranger_is_recorded(log: Log) -> None:
         (charged_too_much, {Rule.CHARGED_WRONGLY}),
         (captured_by_another_attempt, {Rule.CHARGED_WRONGLY}),
         (rejected_order_is_charged, {Rule.CHARGED_FOR_NOTHING}),
-        (order_that_nobody_was_told_of_is_charged, {Rule.CHARGED_FOR_NOTHING}),
+        (unknown_order_is_charged, {Rule.CHARGED_FOR_NOTHING}),
         (refund_is_not_carried_out, {Rule.NOT_REFUNDED}),
-        (refund_is_never_told_as_done, {Rule.NOT_REFUNDED}),
+        (refund_is_never_confirmed, {Rule.NOT_REFUNDED}),
         (refund_is_not_recorded, {Rule.NOT_REFUNDED}),
         (refund_has_two_codes, {Rule.REFUND_CONTRADICTED}),
         (order_is_refunded_that_nobody_asked_for, {Rule.REFUNDED_FOR_NOTHING}),
         (copies_are_put_back_twice, {Rule.STOCK}),
         (lost_copies_are_put_back, {Rule.STOCK}),
         (record_is_missing, {Rule.NOT_RECORDED}),
-        (record_says_another_end, {Rule.RECORDED_WRONGLY}),
+        (record_has_another_outcome, {Rule.RECORDED_WRONGLY}),
         (record_has_other_items, {Rule.RECORDED_WRONGLY}),
-        (stranger_is_recorded, {Rule.RECORDED_STRANGER}),
+        (unknown_order_is_recorded, {Rule.UNKNOWN_RECORD}),
         (smaller_order_is_handed_out_first, {Rule.OVERTAKEN}),
         (larger_order_is_left_in_the_queue, {Rule.OVERTAKEN}),
         (later_order_of_as_many_books_is_handed_out_first, {Rule.OVERTAKEN}),
@@ -370,45 +370,45 @@ def stranger_is_recorded(log: Log) -> None:
     ],
     ids=lambda value: value.__name__ if callable(value) else "",
 )
-def test_planted_violation_is_found(log: Log, plant: Callable[[Log], None], found: set[Rule]) -> None:
-    plant(log)
+def test_injected_violation_is_found(log: Log, mutate: Callable[[Log], None], found: set[Rule]) -> None:
+    mutate(log)
     rules = {violation.rule for violation in check(log.history, log.evidence)}
     assert found <= rules
-    # One cause may show in several places, but an unrelated rule stays silent.
-    assert not rules & (set(Rule) - found - _CONSEQUENCES.get(plant, set()))
+    # A mutation may violate several related rules, but no unrelated one.
+    assert not rules & (set(Rule) - found - _CONSEQUENCES.get(mutate, set()))
 
 
-# What a planted violation shows beside what it is about.
+# The additional rules that each mutation violates as a side effect.
 _CONSEQUENCES: dict[Callable[[Log], None], set[Rule]] = {
-    retry_hears_another_end: {Rule.STOCK, Rule.CHARGED_FOR_NOTHING, Rule.RECORDED_WRONGLY, Rule.BLAMED},
-    retry_hears_another_confirmation_code: {Rule.CHARGED_WRONGLY, Rule.RECORDED_WRONGLY},
-    retry_gets_another_order: {Rule.NOT_CHARGED, Rule.CHARGED_FOR_NOTHING, Rule.NOT_RECORDED, Rule.RECORDED_STRANGER},
-    no_end: {Rule.RECORDED_STRANGER},
+    retry_gets_another_outcome: {Rule.STOCK, Rule.CHARGED_FOR_NOTHING, Rule.RECORDED_WRONGLY, Rule.WRONGLY_REJECTED},
+    retry_gets_another_confirmation_code: {Rule.CHARGED_WRONGLY, Rule.RECORDED_WRONGLY},
+    retry_gets_another_order: {Rule.NOT_CHARGED, Rule.CHARGED_FOR_NOTHING, Rule.NOT_RECORDED, Rule.UNKNOWN_RECORD},
+    no_outcome: {Rule.UNKNOWN_RECORD},
 }
 
 
-def test_every_rule_can_be_broken_by_some_plant() -> None:
-    marks = [mark for mark in test_planted_violation_is_found.pytestmark if mark.name == "parametrize"]
+def test_every_rule_can_be_broken_by_some_mutation() -> None:
+    marks = [mark for mark in test_injected_violation_is_found.pytestmark if mark.name == "parametrize"]
     planted = set().union(*(found for _, found in marks[0].args[1]))
     assert planted == set(Rule)
 
 
 def test_promise_of_30_seconds_counts_from_healing_only_for_orders_accepted_before(log: Log) -> None:
-    log.history.purchases["after"] = purchase("after", {"plenty": 1}, Means.BANK_TRANSFER)
+    log.history.purchases["after"] = purchase("after", {"plenty": 1}, PaymentMethod.BANK_TRANSFER)
     log.history.exchanges += [
-        told("after", Route.CHECKOUT_V2, 120, order_status=PENDING),
-        told("after", Route.ORDER, 135, **rejection(1, "payment_declined")),
+        response("after", Route.CHECKOUT_V2, 120, order_status=PENDING),
+        response("after", Route.ORDER, 135, **rejection(1, "payment_declined")),
     ]
     log.evidence.records.append(Record("order-after", "rejected", 1000, "", {"plenty": 1}))
     assert check(log.history, log.evidence) == []
 
 
-def test_a_rejection_may_be_kept_though_its_customer_heard_of_a_fault_and_gave_up(log: Log) -> None:
-    log.history.purchases["unheard"] = purchase("unheard", {"plenty": 1}, Means.EXPIRED_CARD)
+def test_a_rejection_may_be_recorded_although_its_client_got_an_error_and_gave_up(log: Log) -> None:
+    log.history.purchases["gave up"] = purchase("without_id", {"plenty": 1}, PaymentMethod.EXPIRED_CARD)
     log.history.exchanges.append(
-        told("unheard", Route.CHECKOUT_V2, 30, http_status=503, error_code="unavailable", order_id="")
+        response("gave up", Route.CHECKOUT_V2, 30, http_status=503, error_code="unavailable", order_id="")
     )
-    log.evidence.records.append(Record("order-unheard", "rejected", None, "", None))
+    log.evidence.records.append(Record("order-without_id", "rejected", None, "", None))
     assert check(log.history, log.evidence) == []
     log.evidence.records.append(Record("order-of-nobody", "rejected", None, "", None))
-    assert [violation.rule for violation in check(log.history, log.evidence)] == [Rule.RECORDED_STRANGER]
+    assert [violation.rule for violation in check(log.history, log.evidence)] == [Rule.UNKNOWN_RECORD]

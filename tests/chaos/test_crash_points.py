@@ -1,6 +1,6 @@
-"""Labelled points where a process can die on the way of an order and of its refund, on real processes.
+"""Kills real processes at each crash point of an order and of its refund.
 
-tests/orders/test_crashes.py has the same points, and all pairs of them, on the machines alone in virtual time.
+tests/orders/test_crashes.py covers the same points, and all pairs of them, on the state machines in virtual time.
 """
 
 from pathlib import Path
@@ -11,7 +11,7 @@ from bookstore.launcher.system import PAYMENT
 from bookstore.testing.shop_client import CLUSTERS
 from lab.faults.in_process import POINTS, points_of
 from tests.chaos.processes import Processes
-from tests.chaos.run import LUCK, Plan, new_seed, play
+from tests.chaos.run import FIXED_PAYMENT_OUTCOMES, Plan, new_seed, play
 from tests.chaos.schedule import Fault, Kind, Target
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
@@ -22,9 +22,9 @@ PARTS = 3
 
 
 @pytest.mark.parametrize("part", range(PARTS))
-def test_whoever_dies_where_breaks_no_promise(tmp_path: Path, part: int) -> None:
+def test_a_crash_at_any_point_breaks_no_promise(tmp_path: Path, part: int) -> None:
     victims = {str(point): cluster for cluster in (*CLUSTERS, PAYMENT) for point in points_of(cluster)}
-    # As an order and then its refund meet them, so that everybody has come back before it is their turn again.
+    # The points are in protocol order, so that each process has recovered before it is killed again.
     faults = [
         Fault(Kind.CRASH, (Target(victims[str(point)], str(point)),), 0.0, CALM_ORDERS)
         for point in POINTS
@@ -34,7 +34,7 @@ def test_whoever_dies_where_breaks_no_promise(tmp_path: Path, part: int) -> None
     played = faults[part::PARTS]
     plan = Plan(new_seed(), 0.0, cycles=len(played))
     lines: list[str] = []
-    with Processes(tmp_path, LUCK) as machines:
+    with Processes(tmp_path, FIXED_PAYMENT_OUTCOMES) as machines:
         verdict = play(plan, iter(played), machines, tmp_path, lines.append)
     print("\n".join(lines))
     assert verdict.passed, "\n".join(lines)

@@ -1,4 +1,4 @@
-"""A seed is a schedule, and schedules hold every kind of fault, mostly on single nodes."""
+"""A seed determines the schedule, which contains every kind of fault and mostly targets single nodes."""
 
 import itertools
 from collections import Counter
@@ -8,11 +8,11 @@ import pytest
 from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, POSTGRES, VERIFICATION_SERVICES
 from bookstore.testing.shop_client import CLUSTERS
 from lab.faults.in_process import POINTS
-from tests.chaos.cuts import CUTS, EVERYBODY, ways
+from tests.chaos.cuts import CUTS, EVERYBODY, blocked_links
 from tests.chaos.schedule import LEADER, PAUSE_S, Fault, Kind, schedule
 
-# What can be done to local processes.
-LOCALLY = (Kind.KILL, Kind.CRASH, Kind.PAUSE, Kind.ABSENCE, Kind.POWER_CUT, Kind.RESTART, *CUTS)
+# The faults that local processes support.
+LOCALLY = (Kind.KILL, Kind.CRASH, Kind.PAUSE, Kind.KEEP_DOWN, Kind.POWER_CUT, Kind.RESTART, *CUTS)
 
 
 def first(count: int, seed: int = 7, possible: tuple[Kind, ...] = tuple(Kind)) -> list[Fault]:
@@ -25,7 +25,7 @@ def test_seed_replays_its_schedule() -> None:
 
 
 @pytest.mark.parametrize(("cycles", "possible"), [(200, LOCALLY), (600, tuple(Kind))])
-def test_as_many_cycles_strike_everybody_in_every_way(cycles: int, possible: tuple[Kind, ...]) -> None:
+def test_enough_cycles_cover_every_process_and_kind_of_fault(cycles: int, possible: tuple[Kind, ...]) -> None:
     faults = first(cycles, possible=possible)
     assert {fault.kind for fault in faults} == set(possible)
     alone = {(fault.kind, fault.targets[0].cluster) for fault in faults if len(fault.targets) == 1}
@@ -51,7 +51,7 @@ def test_only_disks_that_orders_are_written_to_are_full() -> None:
     assert {target.cluster for fault in full for target in fault.targets} == {*CLUSTERS, PAYMENT}
 
 
-def test_cuts_strike_only_whom_they_mean_something_to() -> None:
+def test_partitions_target_only_processes_that_they_apply_to() -> None:
     cuts = [fault for fault in first(3_000) if fault.kind in CUTS]
     for fault in cuts:
         clusters = {target.cluster for target in fault.targets}
@@ -63,7 +63,7 @@ def test_cuts_strike_only_whom_they_mean_something_to() -> None:
         if fault.kind is Kind.CUT_CLIENTS:
             assert clusters == {ORCHESTRATOR}
     sides = [{target.cluster for target in fault.targets} for fault in cuts if fault.kind is Kind.SPLIT]
-    # The minority's side, alone, with payment, and with the only door of the shop.
+    # The minority side occurs alone, with payment, and with the orchestrator.
     assert all(CLUSTERS.keys() | others in sides for others in (set(), {PAYMENT}, {ORCHESTRATOR}))
 
 
@@ -78,15 +78,15 @@ def test_cuts_strike_only_whom_they_mean_something_to() -> None:
             EVERYBODY - {"order_queue_1", "order_queue_3"},
         ),
         (Kind.CUT_PEER, EVERYBODY - {"order_queue_3"}, EVERYBODY - {"order_queue_3"}),
-        (Kind.MUTE, set(), EVERYBODY),
-        (Kind.DEAFEN, EVERYBODY, set()),
+        (Kind.DROP_OUTGOING, set(), EVERYBODY),
+        (Kind.DROP_INCOMING, EVERYBODY, set()),
     ],
 )
-def test_each_cut_closes_its_ways(kind: Kind, heard_by: set[str], heard_from: set[str]) -> None:
+def test_each_partition_blocks_its_links(kind: Kind, heard_by: set[str], heard_from: set[str]) -> None:
     node = "order_queue_2"
     closed = {
         (sender, receiver)
-        for senders, receivers in ways(kind, [node, "db-node2"] if kind is Kind.SPLIT else [node])
+        for senders, receivers in blocked_links(kind, [node, "db-node2"] if kind is Kind.SPLIT else [node])
         for sender in senders
         for receiver in receivers
     }

@@ -1,4 +1,4 @@
-"""A verdict names what was broken, and refuses to say anything after a run in which too little happened."""
+"""A verdict reports violations, and fails a run with too little traffic as inconclusive."""
 
 import json
 from collections import Counter
@@ -8,14 +8,14 @@ import pytest
 
 from tests.chaos.checker import Rule, Violation
 from tests.chaos.gaps import Gap
-from tests.chaos.verdict import HANDED_OUT_MIN, HEARD_ALWAYS, ORDERS_MIN, Verdict
+from tests.chaos.verdict import HANDED_OUT_MIN, ORDERS_MIN, REQUIRED_RESPONSES, Verdict
 
 GOOD = Verdict(
     orders=ORDERS_MIN,
     fault_cycles=5,
     violations=[],
     gaps={"kill": Gap(1, 2.5, "kill", one_node=True), "power cut": Gap(10, 30, "power cut", one_node=False)},
-    heard=Counter(HEARD_ALWAYS),
+    responses=Counter(REQUIRED_RESPONSES),
     cycles_min=5,
     handed_out=HANDED_OUT_MIN,
 )
@@ -48,7 +48,7 @@ def test_gap_that_is_too_long_fails_while_one_node_is_lost() -> None:
 
 
 def test_violations_fail_and_are_counted_by_what_they_are() -> None:
-    rules = (Rule.LOST, Rule.FORGOTTEN, Rule.CHARGED_TWICE, Rule.OVERSOLD, Rule.OVERSOLD, Rule.HELD)
+    rules = (Rule.LOST, Rule.NOT_FOUND, Rule.CHARGED_TWICE, Rule.OVERSOLD, Rule.OVERSOLD, Rule.HELD)
     broken = replace(GOOD, violations=[Violation(rule, "order") for rule in rules])
     summary = json.loads(broken.summary())
     assert not broken.passed
@@ -61,10 +61,13 @@ def test_violations_fail_and_are_counted_by_what_they_are() -> None:
         replace(GOOD, orders=ORDERS_MIN - 1),
         replace(GOOD, fault_cycles=4),
         replace(GOOD, handed_out=HANDED_OUT_MIN - 1),
-        *(replace(GOOD, heard=Counter(heard for heard in HEARD_ALWAYS if heard != silent)) for silent in HEARD_ALWAYS),
+        *(
+            replace(GOOD, responses=Counter(kind for kind in REQUIRED_RESPONSES if kind != missing))
+            for missing in REQUIRED_RESPONSES
+        ),
     ],
-    ids=["few orders", "few faults", "few of them in the logs", *HEARD_ALWAYS],
+    ids=["few orders", "few faults", "few of them in the logs", *REQUIRED_RESPONSES],
 )
 def test_run_with_too_little_traffic_fails(poor: Verdict) -> None:
     assert not poor.passed
-    assert poor.too_little
+    assert poor.inconclusive

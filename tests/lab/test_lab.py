@@ -1,4 +1,4 @@
-"""The lab on a running bookstore: its page breaks real processes, and the promises hold."""
+"""The lab on a running bookstore: its page injects faults into real processes, and the promises hold."""
 
 from collections.abc import Iterator
 
@@ -35,7 +35,7 @@ def page(browser: Browser, system: RunningSystem) -> Iterator[Page]:
 
 
 def leader(page: Page, cluster: str) -> tuple[str, int]:
-    """The node that leads, as the page shows it, and its term."""
+    """Returns the leader that the page shows, and its term."""
     button = page.locator(f"#{cluster} [data-role=leader]")
     return button.get_attribute("id") or "", int(button.locator(".disc").inner_text())
 
@@ -82,10 +82,10 @@ def test_a_fault_ends_when_the_page_is_gone(page: Page, system: RunningSystem) -
     page.get_by_role("button", name="Keep it down").click()
     eventually(lambda: system.state.process("suggestions").pid is None, "the process is down")
     page.goto("about:blank")
-    eventually(lambda: system.state.process("suggestions").healthy, "the process is back")
+    eventually(lambda: system.state.process("suggestions").healthy, "the process has recovered")
 
 
-def test_without_the_token_nothing_answers(system: RunningSystem) -> None:
+def test_without_the_token_every_path_is_not_found(system: RunningSystem) -> None:
     origin = system.state.lab.rsplit("/", 2)[0]
     for path in ("/", "/events", "/faults"):
         assert httpx.get(origin + path, trust_env=False, timeout=30).status_code == 404

@@ -4,11 +4,11 @@ import { announce, byId, make, setRows, setText } from "./page.js";
 import { processButton } from "./processes.js";
 
 const TITLES = {
-  order_queue: ["Queue", "keeps the orders"],
+  order_queue: ["Queue", "stores the orders"],
   order_executor: ["Executors", "coordinate each order's commit"],
-  db_node: ["Database", "has the stock"],
+  db_node: ["Database", "holds the inventory"],
 };
-const ROLES = { leader: "leader", follower: "follower", candidate: "candidate", "pre-candidate": "wants to lead" };
+const ROLES = { leader: "leader", follower: "follower", candidate: "candidate", "pre-candidate": "pre-candidate" };
 const ENTRIES = 10;
 const nodes = {};
 const leaders = {};
@@ -83,7 +83,7 @@ function showLogs(cluster) {
     }
     const has = leader?.match_index[name] ?? node.last_index;
     const behind = Math.max(0, (leader?.last_index ?? newest) - has);
-    setText(cells[ENTRIES + 1], node.silent_since_ms ? "no answer" : behind ? `${behind.toLocaleString("en")} behind` : "up to date");
+    setText(cells[ENTRIES + 1], node.silent_since_ms ? "no response" : behind ? `${behind.toLocaleString("en")} behind` : "up to date");
   }
 }
 

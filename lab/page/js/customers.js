@@ -1,9 +1,9 @@
 // The buttons that place simulated orders, and the outcomes of those orders.
 
-import { ask, byId, count, make, seconds, setRows, setText } from "./page.js";
-import { showStory } from "./story.js";
+import { byId, count, make, post, seconds, setRows, setText } from "./page.js";
+import { showOrderHistory } from "./order_history.js";
 
-const STATES = { asking: "asking", waiting: "waiting", approved: "approved", rejected: "rejected", lost: "lost!" };
+const STATES = { asking: "submitting", waiting: "waiting", approved: "approved", rejected: "rejected", lost: "lost!" };
 let isStreaming = false;
 
 export function showCustomers(customers) {
@@ -28,12 +28,12 @@ function updateOrder(row, order) {
   const [button, state] = row.children;
   setText(button, `${count(order.copies, "book")}${order.title.includes("last copy") ? ", the last copy" : ""}`);
   button.disabled = !order.order_id;
-  button.onclick = () => showStory(order.order_id);
+  button.onclick = () => showOrderHistory(order.order_id);
   const took = order.ended_ms ? ` in ${seconds(order.ended_ms - order.began_ms)}` : "";
   setText(state, `${STATES[order.state]}${took}${order.reason ? `: ${order.reason}` : ""}`);
   state.dataset.state = order.state;
 }
 
-byId("order").addEventListener("click", () => ask("customers/order"));
-byId("contest").addEventListener("click", () => ask("customers/contest"));
-byId("stream").addEventListener("click", () => ask(`customers/${isStreaming ? "stop" : "stream"}`));
+byId("order").addEventListener("click", () => post("customers/order"));
+byId("contest").addEventListener("click", () => post("customers/contest"));
+byId("stream").addEventListener("click", () => post(`customers/${isStreaming ? "stop" : "stream"}`));

@@ -6,7 +6,7 @@ import { showExperiment } from "./experiments.js";
 import { showFaults, showLimits, showProcesses, showUnavailable } from "./processes.js";
 import { showPromise, showQueue } from "./promises.js";
 import { Recording } from "./recording.js";
-import { ask, byId, setText } from "./page.js";
+import { byId, post, setText } from "./page.js";
 
 const VIEWS = {
   node: showNode,
@@ -25,7 +25,7 @@ const recording = new Recording(show);
 const stream = new EventSource("events");
 stream.addEventListener("message", (event) => recording.add(JSON.parse(event.data)));
 
-/** A part is named "view" or "view subject". */
+/** A part's name is a key of VIEWS, optionally followed by a space and a subject, such as "node db-node1". */
 function show({ clusters, ...parts }) {
   // The clusters are drawn first, because other parts render into their elements.
   if (clusters) showClusters(clusters);
@@ -42,7 +42,7 @@ setInterval(() => {
   document.body.classList.toggle("stale", !isLive);
 }, 500);
 
-byId("heal").addEventListener("click", () => ask("heal"));
+byId("heal").addEventListener("click", () => post("heal"));
 byId("pause").addEventListener("click", () => recording.pause(byId("pause").ariaPressed !== "true"));
 byId("moment").addEventListener("input", () => recording.goBack(-byId("moment").value));
 byId("replay").addEventListener("click", () => recording.replay());

@@ -2,12 +2,12 @@
 
 export const byId = (id) => document.getElementById(id);
 
-/** Makes an element. An attribute that is false or null is left out. */
+/** Creates an element. An attribute that is false or null is left out. */
 export function make(tag, attributes = {}, ...children) {
   return fill(document.createElement(tag), attributes, children);
 }
 
-/** The same for SVG. */
+/** Like `make`, but creates an SVG element. */
 export function draw(tag, attributes = {}, ...children) {
   return fill(document.createElementNS("http://www.w3.org/2000/svg", tag), attributes, children);
 }
@@ -21,12 +21,12 @@ function fill(element, attributes, children) {
   return element;
 }
 
-/** Sets a text, and touches nothing if it is there already. */
+/** Sets an element's text, without touching the DOM if it is unchanged. */
 export function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
-/** Shows one row for each item. Rows are kept by key, so that the focus stays where it is. */
+/** Shows one row for each item. Rows are reused by key, so that they keep the keyboard focus. */
 export function setRows(list, items, keyOf, makeRow, updateRow) {
   const old = new Map([...list.children].map((row) => [row.dataset.key, row]));
   items.forEach((item, place) => {
@@ -40,20 +40,20 @@ export function setRows(list, items, keyOf, makeRow, updateRow) {
   for (const row of old.values()) row.remove();
 }
 
-/** Asks the lab for something. A refusal is shown on the page. */
-export async function ask(path, body) {
+/** Sends a POST request to the lab, and shows any error on the page. */
+export async function post(path, body) {
   const problem = byId("problem");
   try {
-    const answer = await fetch(path, { method: "POST", body: body && JSON.stringify(body) });
-    problem.hidden = answer.ok;
-    if (!answer.ok) problem.textContent = (await answer.json()).error;
+    const response = await fetch(path, { method: "POST", body: body && JSON.stringify(body) });
+    problem.hidden = response.ok;
+    if (!response.ok) problem.textContent = (await response.json()).error;
   } catch {
     problem.hidden = false;
-    problem.textContent = "The lab does not answer. Open the link that `make up` prints.";
+    problem.textContent = "The lab is not responding. Open the link that `make up` prints.";
   }
 }
 
-/** Tells people who listen to the page. */
+/** Announces a sentence to screen readers. */
 export const announce = (sentence) => setText(byId("announcement"), sentence);
 
 export const count = (number, one, many = `${one}s`) => `${number.toLocaleString("en")} ${number === 1 ? one : many}`;

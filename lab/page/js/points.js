@@ -6,16 +6,16 @@ const CALLS = {
     "database-prepare": "it asks the database for its vote",
     "payment-prepare": "it asks payment for its vote",
     "log-record": "it records the decision",
-    "database-decide": "it tells the database the decision",
-    "payment-decide": "it tells payment the decision",
-    "queue-complete": "it tells the queue how the order has ended",
+    "database-decide": "it sends the decision to the database",
+    "payment-decide": "it sends the decision to payment",
+    "queue-complete": "it reports the order's outcome to the queue",
   },
-  order_queue: { "queue-dequeue": "it hands out an order", "queue-complete": "it notes how an order has ended" },
+  order_queue: { "queue-dequeue": "it hands out an order", "queue-complete": "it records an order's outcome" },
   "db-node": { "database-prepare": "it votes", "database-decide": "it sells the copies" },
   "payment-service": { "payment-prepare": "it votes", "payment-decide": "it charges the customer" },
 };
 
-/** Pairs of a name and what it means. A process that no order waits for has none. */
+/** Returns a process's crash points as [label, description] pairs. Only cluster nodes and payment have any. */
 export function pointsOf(process) {
   const cluster = Object.keys(CALLS).find((name) => process.startsWith(name));
   const victim = cluster === "order_executor" ? "executor" : "service";

@@ -1,24 +1,24 @@
 // Shows each process as a button that opens a dialog for injecting faults.
 
-import { announce, ask, byId, count, make, setText } from "./page.js";
+import { announce, byId, count, make, post, setText } from "./page.js";
 import { pointsOf } from "./points.js";
 
 const FAULTS = {
-  kill: ["Kill it", "It is started again at once."],
-  down: ["Keep it down", "It is killed, and started again after this time."],
+  kill: ["Kill it", "It is restarted immediately."],
+  down: ["Keep it down", "It is killed, and restarted after this time."],
   pause: ["Pause it", "It keeps its memory and connections, and does nothing."],
-  cut: ["Cut it off", "No packet reaches it, and none of its own arrives."],
-  deafen: ["Make it deaf", "It can speak, but no packet reaches it."],
-  slow: ["Slow network", "Every fourth packet is lost and has to be repeated."],
-  disk: ["Slow disk", "It is started again, and waits 0.2 s longer each time that it writes."],
+  cut: ["Partition it", "All packets to it and from it are dropped."],
+  deafen: ["One-way partition", "It can send, but all packets to it are dropped."],
+  slow: ["Slow network", "Every fourth packet is lost and has to be retransmitted."],
+  disk: ["Slow disk", "It is restarted, and each fsync takes 0.2 s longer."],
 };
 const FAULTS_AT_POINT = {
-  "die-at": ["Let it die there", "It is started again and leads. It dies when an order comes to this point."],
-  "pause-at": ["Freeze it there", "The same, but it only stands still, and goes on after the time."],
+  "die-at": ["Let it die there", "It is restarted and made leader. It dies when an order reaches this point."],
+  "pause-at": ["Freeze it there", "The same, but it is only paused, and resumes when the fault ends."],
 };
 const WORDS = {
-  kill: "killed", down: "kept down", pause: "paused", cut: "cut off", deafen: "deaf", slow: "slow network",
-  disk: "slow disk", "die-at": "dies at a point", "pause-at": "freezes at a point",
+  kill: "killed", down: "kept down", pause: "paused", cut: "partitioned", deafen: "partitioned one way",
+  slow: "slow network", disk: "slow disk", "die-at": "dies at a point", "pause-at": "freezes at a point",
 };
 const processes = {};
 let faults = {};
@@ -60,7 +60,7 @@ export function showProcesses(value) {
     if (button.closest("#services")) {
       button.dataset.role = process.healthy ? "healthy" : "silent";
       setText(button.querySelector(".disc"), process.healthy ? "✓" : "?");
-      setText(button.querySelector(".role"), process.pid === null && !limits ? "not running" : process.healthy ? "serves" : "does not serve");
+      setText(button.querySelector(".role"), process.pid === null && !limits ? "not running" : process.healthy ? "healthy" : "not healthy");
     }
   }
   showChosen();
@@ -75,7 +75,7 @@ export function showFaults(value) {
   showChosen();
 }
 
-/** How long each fault still lasts. */
+/** Shows the remaining time of each fault. */
 function showTimes() {
   for (const name of Object.keys(processes)) {
     const fault = faults[name];
@@ -100,20 +100,20 @@ function showChosen() {
   if (!chosen || limits) return;
   const { pid, restarts, problem } = processes[chosen];
   const fault = faults[chosen];
-  const life = pid === null ? "It does not run." : `Process ${pid}, started again ${count(restarts, "time")}.`;
+  const life = pid === null ? "It is not running." : `Process ${pid}, restarted ${count(restarts, "time")}.`;
   const state = fault ? `${life} Now ${WORDS[fault.kind]}: ${fault.effect || "beginning"}.` : life;
   setText(byId("process-state"), problem ? `${state} ${problem}` : state);
 }
 
 const faultRows = (kinds) => Object.entries(kinds).map(([kind, [name, effect]]) =>
   make("li", { class: kind === "disk" && "inner" },
-    make("button", { type: "button", "aria-describedby": `fault-${kind}`, click: () => strike(kind) }, name),
+    make("button", { type: "button", "aria-describedby": `fault-${kind}`, click: () => inject(kind) }, name),
     make("span", { id: `fault-${kind}` }, effect)));
 byId("faults").append(...faultRows(FAULTS));
 byId("faults-at-point").append(...faultRows(FAULTS_AT_POINT));
 
-function strike(kind) {
+function inject(kind) {
   const point = kind in FAULTS_AT_POINT ? byId("point").value : "";
-  ask("faults", { kind, process: chosen, duration_s: Number(byId("duration").value), point });
+  post("faults", { kind, process: chosen, duration_s: Number(byId("duration").value), point });
   byId("process").close();
 }

@@ -25,7 +25,7 @@ export class Recording {
     if (this.#replays) return `Slow motion, ${SLOWNESS} times slower.`;
     if (!this.#pausedAt) return "Live.";
     const secondsBack = Math.round((this.#pausedAt - this.#moment) / 1000);
-    return secondsBack ? `Paused, ${secondsBack} s back. The bookstore goes on.` : "Paused. The bookstore goes on.";
+    return secondsBack ? `Paused, ${secondsBack} s back. The bookstore keeps running.` : "Paused. The bookstore keeps running.";
   }
 
   add(parts) {
@@ -47,7 +47,7 @@ export class Recording {
     if (!isPaused) this.#show(this.#at(Infinity));
   }
 
-  /** Pauses the picture, and shows how it was so many seconds before, or as far back as anything is known. */
+  /** Pauses the view and rewinds it by `seconds`, at most to the start of the recording. */
   goBack(seconds) {
     if (!this.#pausedAt) this.pause(true);
     this.#moment = Math.max(this.#pausedAt - seconds * 1000, (this.#changes[0]?.at ?? 0) + 1);
@@ -55,7 +55,7 @@ export class Recording {
     this.#show(this.#at(this.#moment));
   }
 
-  /** Replays what followed the moment that is shown, or else the last seconds. Then it shows the present again. */
+  /** Replays from the rewound moment, or else the last ten seconds, in slow motion. Then returns to the live view. */
   async replay() {
     const from = this.#moment < this.#pausedAt ? this.#moment : Date.now() - REPLAYED_MS;
     const changes = this.#changes.filter((change) => change.at >= from);

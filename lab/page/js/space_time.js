@@ -22,10 +22,10 @@ export function spaceTimeDiagram(events) {
   );
 }
 
-/** A straight line could go through an event of a host in between. To the right of an event is its name. */
+/** Messages are curved, so that they miss the events of other hosts and the labels to the right of events. */
 const curve = (x1, y1, x2, y2) => `M ${x1} ${y1} Q ${x1 < x2 ? `${x1} ${y2}` : `${x2} ${y1}`} ${x2} ${y2}`;
 
-/** Pairs of an event and the first event of another host that knew of it, without those that follow from other pairs. */
+/** Infers [send, receive] pairs of events from the vector clocks, leaving out transitively implied ones. */
 export function messages(events) {
   const last = {};
   const pairs = [];

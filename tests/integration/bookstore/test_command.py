@@ -90,9 +90,9 @@ def test_status_says_what_is_wrong(
     with held:
         state.write_state(tmp_path, state.SystemState(os.getpid(), ready=True, page="", processes=(node,)))
         main._status(tmp_path, argparse.Namespace())
-    answer = capsys.readouterr().out
-    assert "\nIts data are damaged.\n" in answer
-    assert f"The disk with {tmp_path} is full" in answer
+    output = capsys.readouterr().out
+    assert "\nIts data are damaged.\n" in output
+    assert f"The disk with {tmp_path} is full" in output
 
 
 def test_down_stops_a_bookstore_that_ctrl_z_has_paused(tmp_path: Path) -> None:
@@ -106,7 +106,7 @@ def test_down_stops_a_bookstore_that_ctrl_z_has_paused(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("buffering", ["", "1"])
-def test_a_reader_that_has_read_enough_causes_no_complaint(tmp_path: Path, buffering: str) -> None:
+def test_a_closed_pipe_prints_no_error(tmp_path: Path, buffering: str) -> None:
     reader, writer = os.pipe()
     os.close(reader)
     command = [sys.executable, "-m", "bookstore", "--data-dir", str(tmp_path), "down"]
@@ -189,7 +189,7 @@ def test_a_secret_is_created_once_and_only_its_owner_can_read_it(tmp_path: Path)
     assert (tmp_path / "secrets" / "key").stat().st_mode & 0o077 == 0
 
 
-def test_protobuf_code_that_is_not_fresh_is_named(tmp_path: Path) -> None:
+def test_stale_protobuf_code_is_reported(tmp_path: Path) -> None:
     generate.generate(tmp_path)
     assert generate.stale_files(tmp_path) == []
     (tmp_path / "utils/pb/payment_pb2.py").write_text("# another version")

@@ -1,4 +1,4 @@
-"""Where PostgreSQL comes from, and what a person reads when it does not come."""
+"""Locating and downloading the PostgreSQL binaries, and the error messages when that fails."""
 
 import os
 import socket
@@ -13,7 +13,7 @@ from bookstore.launcher.postgres_programs import PostgresError, programs
 from bookstore.launcher.system import HOST, free_ports
 
 
-def test_a_chosen_folder_is_taken(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_postgres_bin_selects_the_binaries(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     mine = tmp_path / "meine Programme"
     mine.symlink_to(programs())
     monkeypatch.setenv("POSTGRES_BIN", str(mine))
@@ -26,7 +26,7 @@ def test_a_chosen_folder_without_the_programs_is_named(monkeypatch: pytest.Monke
         programs()
 
 
-def test_a_silent_registry_is_not_waited_for_for_ever(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_the_download_from_an_unresponsive_registry_times_out(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.delenv("POSTGRES_BIN", raising=False)
     monkeypatch.setattr(postgres_programs, "_HOME", tmp_path / "postgresql")
     monkeypatch.setattr(postgres_programs, "FETCH_TIMEOUT_S", 0.2)
@@ -37,7 +37,7 @@ def test_a_silent_registry_is_not_waited_for_for_ever(monkeypatch: pytest.Monkey
 
 
 @pytest.mark.skipif(bool(os.environ.get("POSTGRES_BIN")), reason="POSTGRES_BIN says that conda-forge is out of reach")
-def test_an_installation_that_failed_is_made_again_once_for_all(
+def test_a_failed_installation_is_retried_once_for_concurrent_callers(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.delenv("POSTGRES_BIN", raising=False)

@@ -1,4 +1,4 @@
-"""The bookstore starts with settings for other programs in its environment, and after a power cut."""
+"""The bookstore starts despite other programs' environment variables, and after a power failure."""
 
 import contextlib
 import os
@@ -46,7 +46,7 @@ def test_a_wrong_setting_is_named_and_nothing_starts(tmp_path: Path) -> None:
 
 
 @pytest.mark.system
-def test_a_damaged_node_is_mended_by_the_commands_that_it_shows(tmp_path: Path) -> None:
+def test_a_damaged_node_is_repaired_by_the_commands_that_it_shows(tmp_path: Path) -> None:
     with RunningSystem(tmp_path / "data") as system:
         (log,) = (system.data_directory / "db-node2" / "raft").glob("log-*")
         with log.open("r+b") as file:
@@ -62,7 +62,7 @@ def test_a_damaged_node_is_mended_by_the_commands_that_it_shows(tmp_path: Path) 
 
 @contextlib.contextmanager
 def preparing(tmp_path: Path) -> Iterator[tuple[subprocess.Popen[str], list[str]]]:
-    """Starts a bookstore whose PostgreSQL takes for ever to make its files. Yields it, and how to call commands."""
+    """Starts a bookstore whose initdb hangs. Yields its process, and the prefix of commands that address it."""
     programs = tmp_path / "programs"
     programs.mkdir()
     for name in ("postgres", "initdb"):
@@ -70,7 +70,7 @@ def preparing(tmp_path: Path) -> Iterator[tuple[subprocess.Popen[str], list[str]
         (programs / name).chmod(0o755)
     command = [sys.executable, "-m", "bookstore", "--data-dir", str(tmp_path / "data [old]")]
     environment = {**os.environ, "POSTGRES_BIN": str(programs)}
-    # Tests may run under `nohup`. Its children would ignore the signal too, but they do not inherit a handler.
+    # Under `nohup`, the child would inherit an ignored SIGHUP. A handler is reset to the default on exec instead.
     outside = signal.signal(signal.SIGHUP, lambda *_: None)
     with subprocess.Popen(
         [*command, "up", "--free-ports"], env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
@@ -86,9 +86,9 @@ def preparing(tmp_path: Path) -> Iterator[tuple[subprocess.Popen[str], list[str]
 
 def test_a_bookstore_that_prepares_its_start_is_found_and_stopped(tmp_path: Path) -> None:
     with preparing(tmp_path) as (bookstore, command):
-        for question in (("status",), ("db", "status")):
-            answer = subprocess.run([*command, *question], capture_output=True, text=True, timeout=WAIT_S, check=False)
-            assert "The bookstore is starting" in answer.stderr
+        for query in (("status",), ("db", "status")):
+            outcome = subprocess.run([*command, *query], capture_output=True, text=True, timeout=WAIT_S, check=False)
+            assert "The bookstore is starting" in outcome.stderr
         with subprocess.Popen([*command, "down"], stdout=subprocess.PIPE, text=True) as down:
             assert bookstore.wait(WAIT_S / 2) == 1
             assert down.communicate()[0] == "Stopped.\n"
@@ -115,12 +115,12 @@ def running(*command: str, environment: Mapping[str, str] | None = None) -> Iter
 
 
 def test_postgres_starts_if_another_process_has_the_pid_in_its_lock_file(tmp_path: Path) -> None:
-    """This happens after a power cut."""
+    """A pid can be reused after a power failure."""
     (port,) = free_ports(["postgres"]).values()
     postgres.prepare(tmp_path, port)
-    with running("sleep", str(WAIT_S)) as somebody:
-        (tmp_path / "postgres" / "postmaster.pid").write_text(f"{somebody.pid}\n")
+    with running("sleep", str(WAIT_S)) as unrelated:
+        (tmp_path / "postgres" / "postmaster.pid").write_text(f"{unrelated.pid}\n")
         spec = postgres.prepare(tmp_path, port)
         with running(*spec.command, environment=spec.environment) as server:
-            # `running` asserts that the server has not ended.
+            # `running` asserts that the server has not exited.
             eventually(lambda: ports_in_use({"postgres": port}) or server.poll() is not None, "it listens", WAIT_S)

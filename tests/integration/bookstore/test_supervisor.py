@@ -1,4 +1,4 @@
-"""The supervisor restarts processes that end, and leaves none behind."""
+"""The supervisor restarts processes that exit, and leaves none behind when it stops."""
 
 import asyncio
 import os
@@ -15,14 +15,14 @@ from bookstore.launcher.system import ProcessSpec
 
 WAIT_S = 30
 SLEEPER = "import time; print('up', flush=True); time.sleep(600)"
-DEAF = "import signal, time; signal.signal(signal.SIGTERM, signal.SIG_IGN); time.sleep(600)"
+IGNORES_SIGTERM = "import signal, time; signal.signal(signal.SIGTERM, signal.SIG_IGN); time.sleep(600)"
 
 TALKER = """
 import os, sys, time
-print("first words" + "." * 5_000, file=sys.stderr, flush=True)
+print("first line" + "." * 5_000, file=sys.stderr, flush=True)
 while os.fstat(2).st_size > 4_096:
     time.sleep(0.01)
-sys.exit("last words")
+sys.exit("last line")
 """
 
 
@@ -61,7 +61,7 @@ async def watched(tmp_path: Path) -> AsyncIterator[Watched]:
     await watched.supervisor.stop()
 
 
-async def test_a_killed_process_is_started_again_and_counted(watched: Watched) -> None:
+async def test_a_killed_process_is_restarted_and_counted(watched: Watched) -> None:
     killed = watched["second"].pid
     assert killed is not None
     os.kill(killed, signal.SIGKILL)
@@ -87,10 +87,10 @@ async def test_a_paused_process_is_stopped_too(watched: Watched) -> None:
 
 async def test_a_process_that_ignores_the_signal_is_killed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("bookstore.launcher.supervisor.STOP_TIMEOUT_S", 0.5)
-    watched = Watched(tmp_path, first=SLEEPER, deaf=DEAF)
+    watched = Watched(tmp_path, first=SLEEPER, stubborn=IGNORES_SIGTERM)
     watched.supervisor.start()
     await watched.until(lambda: watched.supervisor.all_healthy)
-    pid = watched["deaf"].pid
+    pid = watched["stubborn"].pid
     await watched.supervisor.stop()
     assert pid is not None
     assert not psutil.pid_exists(pid)
@@ -104,4 +104,4 @@ async def test_a_log_stays_short_and_keeps_the_last_lines(tmp_path: Path, monkey
     await watched.until(lambda: watched["talker"].restarts == 1)
     await watched.supervisor.stop()
     log = (tmp_path / "talker.log.1").read_text() + (tmp_path / "talker.log").read_text()
-    assert log == "first words" + "." * 5_000 + "\nlast words\n"
+    assert log == "first line" + "." * 5_000 + "\nlast line\n"

@@ -1,4 +1,4 @@
-"""Each fault takes effect on a real process, and ends by itself."""
+"""Each fault takes effect on a real process, and expires on its own."""
 
 import asyncio
 import os
@@ -31,7 +31,7 @@ while True:
 
 
 class Echo:
-    """A supervised process that repeats what it hears. A test asks it to see whether it is there."""
+    """A supervised echo server, which lets a test check whether the process is reachable."""
 
     def __init__(self, directory: Path) -> None:
         self.port = free_ports([NAME])[NAME]
@@ -51,7 +51,7 @@ class Echo:
                 self._changed.clear()
 
     async def begin(self, kind: FaultKind, duration_s: float) -> Fault:
-        """Returns the fault when it shows."""
+        """Starts a fault, and returns it once it has taken effect."""
         self.faults.begin(Fault(kind, NAME, duration_s))
         await self.until(lambda: any(fault.kind is kind and fault.effect for fault in self.faults.active.values()))
         return self.faults.active[NAME]
@@ -66,7 +66,7 @@ class Echo:
         return await eventually_async(connected, "the process listens", WAIT_S)
 
 
-def hears(connection: socket.socket, timeout_s: float) -> bool:
+def echoes(connection: socket.socket, timeout_s: float) -> bool:
     connection.settimeout(timeout_s)
     connection.sendall(b"x")
     try:
@@ -85,15 +85,15 @@ async def echo(tmp_path: Path) -> AsyncIterator[Echo]:
     await echo.supervisor.stop()
 
 
-async def test_a_killed_process_comes_back_at_once(echo: Echo) -> None:
+async def test_a_killed_process_is_restarted_immediately(echo: Echo) -> None:
     killed = echo.process.pid
     fault = await echo.begin(FaultKind.KILL, 30)
-    assert fault.effect == f"process {killed} has ended"
+    assert fault.effect == f"process {killed} was killed"
     await echo.until(lambda: not echo.faults.active)
     assert echo.process.pid not in (None, killed)
 
 
-async def test_a_process_is_kept_down_for_its_time(echo: Echo) -> None:
+async def test_a_process_is_kept_down_for_the_duration(echo: Echo) -> None:
     began = time.monotonic()
     await echo.begin(FaultKind.DOWN, 1)
     await echo.until(lambda: echo.process.pid is not None)
@@ -104,24 +104,27 @@ async def test_a_process_is_kept_down_for_its_time(echo: Echo) -> None:
 
 @pytest.mark.parametrize(
     "kind",
-    [FaultKind.PAUSE, *(pytest.param(kind, marks=needs_packet_loss) for kind in (FaultKind.CUT, FaultKind.DEAFEN))],
+    [
+        FaultKind.PAUSE,
+        *(pytest.param(kind, marks=needs_packet_loss) for kind in (FaultKind.PARTITION, FaultKind.ONE_WAY_PARTITION)),
+    ],
 )
-async def test_a_silent_process_answers_after_its_time(echo: Echo, kind: FaultKind) -> None:
+async def test_a_paused_or_partitioned_process_responds_after_the_fault(echo: Echo, kind: FaultKind) -> None:
     with await echo.connect() as connection:
-        assert hears(connection, WAIT_S)
+        assert echoes(connection, WAIT_S)
         fault = await echo.begin(kind, 1.5)
         assert "stopped" in fault.effect if kind is FaultKind.PAUSE else "drops packets" in fault.effect
-        assert not hears(connection, 0.3)
+        assert not echoes(connection, 0.3)
         await echo.until(lambda: not echo.faults.active)
-        assert hears(connection, WAIT_S)
+        assert echoes(connection, WAIT_S)
 
 
 @needs_packet_loss
 async def test_the_next_fault_replaces_the_last_one_and_heal_ends_all(echo: Echo) -> None:
     await echo.begin(FaultKind.PAUSE, 60)
-    await echo.begin(FaultKind.CUT, 60)
-    assert echo.faults.active[NAME].kind is FaultKind.CUT
+    await echo.begin(FaultKind.PARTITION, 60)
+    assert echo.faults.active[NAME].kind is FaultKind.PARTITION
     echo.faults.heal()
     await echo.until(lambda: not echo.faults.active)
     with await echo.connect() as connection:
-        assert hears(connection, WAIT_S)
+        assert echoes(connection, WAIT_S)

@@ -1,4 +1,4 @@
-"""Why a process has ended, for a person who has to mend it."""
+"""The exit reasons and repair commands that the launcher shows to an operator."""
 
 import json
 import traceback
@@ -39,7 +39,7 @@ def test_any_other_reason_is_quoted(tmp_path: Path) -> None:
     assert problem_of(node(tmp_path), "") == ""
 
 
-def test_a_node_joins_as_a_new_one_after_its_damaged_data_were_moved_away(tmp_path: Path) -> None:
+def test_a_node_joins_as_a_new_member_after_its_damaged_data_is_moved_aside(tmp_path: Path) -> None:
     assert "RAFT_JOIN" not in environment_now(node(tmp_path))
     (tmp_path / "db-node2.damaged").mkdir()
     assert environment_now(node(tmp_path))["RAFT_JOIN"] == "127.0.0.1:15066"

@@ -1,4 +1,4 @@
-"""The lab's page with a board that a test fills. What the page asks for is written down."""
+"""Serves the lab's page from a board that the test fills, and records the page's requests."""
 
 import asyncio
 import socket
@@ -24,10 +24,10 @@ CLUSTERS = {
 
 
 class FakeLab:
-    """`asked` has everything that the page asked for, in order."""
+    """`requests` lists the actions that the page requested, in order."""
 
     def __init__(self, trace: dict[str, Any]) -> None:
-        self.asked: list[Fault | str] = []
+        self.requests: list[Fault | str] = []
         self.board = Board()
         self.actions = ("majority",)
         self.limits = ""
@@ -39,7 +39,7 @@ class FakeLab:
         shop = httpx.AsyncClient(
             base_url="http://shop", transport=httpx.MockTransport(lambda _: httpx.Response(200, json=trace))
         )
-        # It plays all their parts.
+        # This object stands in for Faults, Customers and Experiments.
         itself = cast("Any", self)
         app = lab_app(TOKEN, self.port, Views(self.board, itself, itself, itself, shop))
         self._server = uvicorn.Server(uvicorn.Config(app, log_config=None, lifespan="off", timeout_graceful_shutdown=1))
@@ -61,32 +61,32 @@ class FakeLab:
         self._runtime.run(put())
 
     def begin(self, fault: Fault) -> None:
-        self.asked.append(fault)
+        self.requests.append(fault)
 
     def heal(self) -> None:
-        self.asked.append("heal")
+        self.requests.append("heal")
 
     async def order(self) -> None:
-        self.asked.append("order")
+        self.requests.append("order")
 
     async def contest(self) -> None:
-        self.asked.append("contest")
+        self.requests.append("contest")
 
     def stream(self) -> None:
-        self.asked.append("stream")
+        self.requests.append("stream")
 
     def start(self, name: str) -> None:
-        self.asked.append(name)
+        self.requests.append(name)
 
     def stop(self) -> None:
-        """An experiment."""
+        """Stands in for `Experiments.stop`."""
 
-    def close_doors(self) -> None:
-        self.asked.append("stop")
+    def stop_stream(self) -> None:
+        self.requests.append("stop")
 
 
 async def _end_others() -> None:
-    """What the libraries have left running."""
+    """Cancels the tasks that libraries have left running."""
     others = asyncio.all_tasks() - {asyncio.current_task()}
     for task in others:
         task.cancel()

@@ -1,4 +1,4 @@
-"""What the lab's page shows in these tests: a bookstore in the middle of an election."""
+"""Sample data for the lab's page: a bookstore in the middle of an election."""
 
 import time
 from typing import Any, Final
@@ -59,8 +59,8 @@ def scene() -> dict[str, Any]:
             "name": "majority", "state": "running", "started_ms": NOW_MS, "steps": ["Two nodes stop."],
             "order_id": ORDER_ID,
         },
-        "promise lost": {"figures": "1,223 accepted = 1,221 ended + 2 waiting", "broken": "", "unknown": ""},
-        "promise stock": {"figures": "", "broken": "", "unknown": "the database does not answer"},
+        "promise lost": {"figures": "1,223 accepted = 1,221 completed + 2 waiting", "broken": "", "unknown": ""},
+        "promise stock": {"figures": "", "broken": "", "unknown": "the database is unavailable"},
         "promise charges": {"figures": "1,204 approved", "broken": ORDER_ID, "unknown": ""},
     }  # fmt: skip
     for cluster, nodes in CLUSTERS.items():
@@ -68,7 +68,8 @@ def scene() -> dict[str, Any]:
         parts |= {f"node {name}": node("follower", 5, leader, 1_200) for name in nodes}
         parts[f"node {leader}"] = node("leader", 5, leader, 1_203, match_index=dict.fromkeys(nodes, 1_203))
         parts[f"news {cluster}"] = [
-            {"at_ms": NOW_MS + n, "node": name, "text": "asks for votes", "term": 5} for n, name in enumerate(nodes)
+            {"at_ms": NOW_MS + n, "node": name, "text": "becomes a candidate", "term": 5}
+            for n, name in enumerate(nodes)
         ]
         parts[f"elections {cluster}"] = [
             {"term": 4, "votes": {nodes[0]: nodes[0], nodes[2]: nodes[2]}, "leader": ""},
@@ -92,9 +93,9 @@ def trace() -> dict[str, Any]:
     ]  # fmt: skip
     events: list[dict[str, Any]] = []
     clocks: dict[str, dict[str, int]] = {}
-    for host, event, heard in steps:
+    for host, event, received in steps:
         own = clocks.get(host, {})
-        clock = {name: max(own.get(name, 0), heard.get(name, 0)) for name in own | heard}
+        clock = {name: max(own.get(name, 0), received.get(name, 0)) for name in own | received}
         clock[host] = own.get(host, 0) + 1
         clocks[host] = clock
         events.append({"host": host, "event": event, "clock": clock})

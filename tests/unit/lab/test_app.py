@@ -1,4 +1,4 @@
-"""Who may ask the lab, and for what."""
+"""Access control and input validation of the lab's HTTP API."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -37,7 +37,7 @@ def test_a_listed_fault_is_passed_on(http: httpx.Client, lab: FakeLab) -> None:
     point = {"kind": "die-at", "point": "queue-dequeue-after-service"}
     for body in (KILL, KILL | point):
         assert http.post("faults", json=body).status_code == 202
-    assert lab.asked == [
+    assert lab.requests == [
         Fault(FaultKind.KILL, "order_queue_1", 3),
         Fault(FaultKind.DIE_AT, "order_queue_1", 3, point="queue-dequeue-after-service"),
     ]
@@ -48,18 +48,18 @@ def test_without_the_token_nothing_happens(lab: FakeLab, path: str) -> None:
     url = f"http://127.0.0.1:{lab.port}{path}"
     assert httpx.get(url, trust_env=False).status_code == 404
     assert httpx.post(url, json=KILL, trust_env=False).status_code == 404
-    assert lab.asked == []
+    assert lab.requests == []
 
 
 @pytest.mark.parametrize(
     "headers",
     [{"Host": "evil.example"}, {"Host": "localhost:1"}, {"Origin": "http://evil.example"}, {"Origin": "null"}],
 )
-def test_other_pages_are_refused(http: httpx.Client, lab: FakeLab, headers: dict[str, str]) -> None:
+def test_cross_site_requests_are_rejected(http: httpx.Client, lab: FakeLab, headers: dict[str, str]) -> None:
     for path in ("faults", "heal", "customers/order"):
         assert http.post(path, json=KILL, headers=headers).status_code == 403
     assert http.get("", headers=headers).status_code == 403
-    assert lab.asked == []
+    assert lab.requests == []
 
 
 @pytest.mark.parametrize(
@@ -80,8 +80,8 @@ def test_other_pages_are_refused(http: httpx.Client, lab: FakeLab, headers: dict
         ("experiments/rm", {}),
     ],
 )
-def test_what_is_not_listed_is_refused(http: httpx.Client, lab: FakeLab, path: str, body: Any) -> None:
+def test_unknown_or_invalid_requests_are_rejected(http: httpx.Client, lab: FakeLab, path: str, body: Any) -> None:
     refused = http.post(path, json=body)
     assert refused.status_code == 400
     assert refused.json()["error"]
-    assert lab.asked == []
+    assert lab.requests == []

@@ -1,6 +1,6 @@
-"""A slow disk in a process of its own, because it changes what all code there calls.
+"""Tests the slow-disk fault in a subprocess, because its hooks patch classes globally.
 
-tests/chaos/test_crash_points.py kills real processes at each point.
+tests/chaos/test_crash_points.py tests the crash points.
 """
 
 import os
@@ -27,7 +27,7 @@ def write(folder: Path, **settings: str) -> None:
     subprocess.run([sys.executable, "-c", WRITE, str(folder / "written")], env=environment, check=True)
 
 
-def test_only_a_process_that_was_started_for_it_has_a_slow_disk(tmp_path: Path) -> None:
+def test_only_a_process_with_fault_hooks_has_a_slow_disk(tmp_path: Path) -> None:
     faults = tmp_path / "faults"
     arm(faults, SLOW_DISK)
     write(tmp_path)

@@ -1,4 +1,4 @@
-"""The lab's page in a real browser, with what a test puts on its board."""
+"""Tests the lab's page in a real browser, with sample data on its board."""
 
 import re
 from collections.abc import Iterator
@@ -51,24 +51,24 @@ def page(browser: Browser, lab: FakeLab, request: pytest.FixtureRequest) -> Iter
 def everything(page: Page) -> None:
     expect(page.locator("#order_queue_2 .role")).to_have_text("leader")
     expect(page.locator("#order_queue_1 .role")).to_contain_text("silent for")
-    expect(page.locator("#order_queue_1 .fault")).to_contain_text("cut off")
+    expect(page.locator("#order_queue_1 .fault")).to_contain_text("partitioned")
     expect(page.locator("#promise-charges")).to_contain_text("broken")
     expect(page.locator("#counts")).to_contain_text("1,204")
 
 
 def a_process(page: Page) -> None:
     page.locator("#order_queue_1").click()
-    expect(page.get_by_role("dialog")).to_contain_text("Now cut off: no packets.")
+    expect(page.get_by_role("dialog")).to_contain_text("Now partitioned: no packets.")
 
 
 def an_order(page: Page) -> None:
     page.locator("#latest button").first.click()
     expect(page.get_by_role("dialog")).to_contain_text("Order Approved, confirmed as PAY-7K2Q9XMD")
-    # One message leads to each of A, D, C, E, F and the queue: the others follow from them.
+    # One message each leads to A, D, C, E, F and the queue. Transitively implied messages are not drawn.
     expect(page.locator(".space-time .message")).to_have_count(6)
 
 
-def test_every_state_is_whole_and_accessible(page: Page, request: pytest.FixtureRequest) -> None:
+def test_every_state_fits_the_screen_and_is_accessible(page: Page, request: pytest.FixtureRequest) -> None:
     SCREENSHOTS.mkdir(parents=True, exist_ok=True)
     screen = request.node.callspec.params["page"]
     for reach in (everything, a_process, an_order):
@@ -82,7 +82,7 @@ def test_every_state_is_whole_and_accessible(page: Page, request: pytest.Fixture
 
 
 @pytest.mark.parametrize("page", ["desktop"], indirect=True)
-def test_a_process_is_offered_the_points_that_it_comes_to(page: Page) -> None:
+def test_a_process_is_offered_its_own_crash_points(page: Page) -> None:
     for name in ("order_queue_1", "order_executor_1", "db-node1", "payment-service"):
         page.locator(f"#{name}").click()
         options = page.locator("#point option").evaluate_all("(options) => options.map((option) => option.value)")
@@ -102,7 +102,7 @@ def test_faults_that_need_linux_are_shown_as_unavailable(
     lab.put({"unavailable": unavailable_faults()})
     page.locator("#order_queue_2").click()
     disabled = page.get_by_role("dialog").get_by_role("button", disabled=True)
-    expect(disabled).to_have_text(["Cut it off", "Make it deaf", "Slow network"])
+    expect(disabled).to_have_text(["Partition it", "One-way partition", "Slow network"])
     expect(disabled.first).to_have_accessible_description("Unavailable: only Linux can drop the packets of a process.")
     SCREENSHOTS.mkdir(parents=True, exist_ok=True)
     page.screenshot(path=SCREENSHOTS / "lab-unavailable-faults.png")
@@ -117,10 +117,10 @@ def test_everything_works_by_keyboard_and_only_changes_are_drawn(page: Page, lab
     expect(page.get_by_role("dialog")).to_have_count(0)
     page.get_by_role("button", name="One order").press("Enter")
     page.get_by_role("button", name="End all faults").press("Enter")
-    eventually(lambda: len(lab.asked) >= 3, "the lab has received three requests")
-    assert lab.asked == [Fault(FaultKind.PAUSE, "db-node1", 30), "order", "heal"]
+    eventually(lambda: len(lab.requests) >= 3, "the lab has received three requests")
+    assert lab.requests == [Fault(FaultKind.PAUSE, "db-node1", 30), "order", "heal"]
 
-    # Nothing that counts seconds.
+    # Remove the fault and the unresponsive node, whose timers would keep changing the page.
     lab.put({"faults": [], "node order_queue_1": scenes.scene()["node order_queue_2"]})
     expect(page.locator("#order_queue_1 .role")).to_have_text("leader")
     expect(page.locator("#order_queue_1 .fault")).to_be_empty()
@@ -130,21 +130,21 @@ def test_everything_works_by_keyboard_and_only_changes_are_drawn(page: Page, lab
             .observe(document.querySelector("main"), { subtree: true, childList: true, characterData: true });
     }""")
     lab.put({"queue": scenes.scene()["queue"] | {"ended": 1_222}})
-    expect(page.locator("#queue-summary")).to_contain_text("1,222 ended")
+    expect(page.locator("#queue-summary")).to_contain_text("1,222 completed")
     assert page.evaluate("window.changed") == 1
 
 
 @pytest.mark.parametrize("page", ["desktop"], indirect=True)
-def test_the_past_is_looked_at_and_replayed(page: Page, lab: FakeLab) -> None:
+def test_the_view_can_be_rewound_and_replayed(page: Page, lab: FakeLab) -> None:
     role = page.locator("#order_queue_2 .role")
     expect(role).to_have_text("leader")
     lab.put({"node order_queue_2": scenes.scene()["node order_queue_3"]})
     lab.put({"queue": scenes.scene()["queue"] | {"ended": 1_222}})
     expect(role).to_have_text("candidate")
-    expect(page.locator("#queue-summary")).to_contain_text("1,222 ended")
+    expect(page.locator("#queue-summary")).to_contain_text("1,222 completed")
     page.get_by_label("Go back").press("Home")
     expect(role).to_have_text("leader")
-    expect(page.locator("#queue-summary")).to_contain_text("1,221 ended")
+    expect(page.locator("#queue-summary")).to_contain_text("1,221 completed")
     expect(page.locator("#connection")).to_contain_text("Paused")
     page.get_by_role("button", name="Replay slowly").press("Enter")
     expect(page.locator("#connection")).to_contain_text("Slow motion")
@@ -153,7 +153,7 @@ def test_the_past_is_looked_at_and_replayed(page: Page, lab: FakeLab) -> None:
 
 
 @pytest.mark.parametrize("page", ["desktop"], indirect=True)
-def test_the_past_stays_while_the_picture_is_paused(page: Page, lab: FakeLab) -> None:
+def test_the_recording_is_kept_while_the_view_is_paused(page: Page, lab: FakeLab) -> None:
     role = page.locator("#order_queue_2 .role")
     expect(role).to_have_text("leader")
     page.clock.install()

@@ -1,4 +1,4 @@
-"""When the lab looks at the bookstore, and when it leaves it in peace."""
+"""The lab polls the bookstore only while a page is open, and cleans up after the last one closes."""
 
 import asyncio
 
@@ -8,7 +8,7 @@ from lab import session
 from lab.board import Board
 
 
-async def test_it_looks_only_while_a_page_is_open() -> None:
+async def test_the_lab_polls_only_while_a_page_is_open() -> None:
     board, started, ended = Board(), asyncio.Event(), asyncio.Event()
 
     async def watch() -> None:
@@ -18,7 +18,7 @@ async def test_it_looks_only_while_a_page_is_open() -> None:
         finally:
             ended.set()
 
-    looking = asyncio.create_task(session._attend(board.pages, [watch], lambda: None))
+    looking = asyncio.create_task(session._watch_while_open(board.pages, [watch], lambda: None))
     board.put("queue", None)
     await asyncio.sleep(0)
     assert not started.is_set()
@@ -31,10 +31,10 @@ async def test_it_looks_only_while_a_page_is_open() -> None:
     looking.cancel()
 
 
-async def test_what_a_person_began_ends_when_the_last_page_is_gone(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(session, "ABSENCE_S_MAX", 0.01)
+async def test_faults_and_streams_end_when_the_last_page_closes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(session, "RELOAD_GRACE_S", 0.01)
     board, left = Board(), asyncio.Event()
-    staying = asyncio.create_task(session._attend(board.pages, [], left.set))
+    staying = asyncio.create_task(session._watch_while_open(board.pages, [], left.set))
     with board.pages:
         await asyncio.sleep(0.05)
     with board.pages:

@@ -1,4 +1,4 @@
-"""How the clients of a chaos run reach the shop: one request, its answer written down whatever happens."""
+"""The HTTP client of a chaos run. It records every request with its response or failure."""
 
 import http.client
 import json
@@ -8,7 +8,7 @@ from typing import Any
 
 from bookstore.launcher.system import HOST
 from bookstore.testing.shop_client import expiration, order_body
-from tests.chaos.history import Exchange, Means, Purchase, Recorder, Route
+from tests.chaos.history import Exchange, PaymentMethod, Purchase, Recorder, Route
 from tests.support.shop import bank_transfer_body
 
 SHIPPING_METHODS = {0: "Standard", 499: "Express", 999: "Next-Day"}
@@ -22,8 +22,8 @@ class _Request:
     body: str | None = None
 
 
-class ShopDoor:
-    """Where the orchestrator listens; it moves when the system is started again. Each thread has a connection."""
+class ShopClient:
+    """Keeps one connection to the orchestrator per thread, and follows its port across full restarts."""
 
     def __init__(self, port: int, recorder: Recorder) -> None:
         self._port = port
@@ -35,11 +35,11 @@ class ShopDoor:
         self._port = port
 
     def closed(self) -> None:
-        """Until `opened`, nobody answers."""
+        """Makes all requests fail until `opened` is called."""
         self._port = 0
 
     def close(self) -> None:
-        """Closes every connection, once no thread uses one any more."""
+        """Closes all connections. Call it only after the client threads have finished."""
         for connection in self._connections:
             connection.close()
 
@@ -56,9 +56,9 @@ class ShopDoor:
 
     def _exchange(self, key: str, route: Route, http_request: _Request, timeout_s: float) -> Exchange:
         sent_at_s = self._recorder.now_s()
-        status, answer = self._send(http_request, timeout_s)
-        error = answer.get("error") or {}
-        reasons = answer.get("reasons") or error.get("reasons") or ()
+        status, body = self._send(http_request, timeout_s)
+        error = body.get("error") or {}
+        reasons = body.get("reasons") or error.get("reasons") or ()
         exchange = Exchange(
             key=key,
             route=route,
@@ -66,17 +66,17 @@ class ShopDoor:
             answered_at_s=self._recorder.now_s(),
             http_status=status,
             error_code=error.get("code", ""),
-            order_id=answer.get("orderId", ""),
-            order_status=answer.get("status", ""),
+            order_id=body.get("orderId", ""),
+            order_status=body.get("status", ""),
             reason_codes=tuple(reason["code"] for reason in reasons),
-            confirmation_code=answer.get("confirmationCode", ""),
-            amount_cents=answer.get("amountCents"),
+            confirmation_code=body.get("confirmationCode", ""),
+            amount_cents=body.get("amountCents"),
         )
         self._recorder.saw(exchange)
         return exchange
 
     def _send(self, http_request: _Request, timeout_s: float) -> tuple[int, dict[str, Any]]:
-        """The status and the JSON object of the answer; 0 and nothing when none comes."""
+        """Returns the response's status and JSON body, or (0, {}) if there is no response."""
         connection = self._connection(timeout_s)
         if connection is None:
             return 0, {}
@@ -106,8 +106,8 @@ class ShopDoor:
 
 def _body(purchase: Purchase) -> dict[str, Any]:
     items = tuple(purchase.items.items())
-    body = bank_transfer_body(*items) if purchase.means is Means.BANK_TRANSFER else order_body(*items)
-    if purchase.means is Means.EXPIRED_CARD:
+    body = bank_transfer_body(*items) if purchase.means is PaymentMethod.BANK_TRANSFER else order_body(*items)
+    if purchase.means is PaymentMethod.EXPIRED_CARD:
         body["creditCard"]["expirationDate"] = expiration(years=-2)
     # Many customers: what one of them orders in a minute is no fraud.
     body["user"] = {"name": "Ada Lovelace", "contact": f"{purchase.key}@example.com"}

@@ -3,43 +3,43 @@
 import { byId, make, setText } from "./page.js";
 import { spaceTimeDiagram } from "./space_time.js";
 
-const VOTES = { commit: "✓ yes", abort: "✕ no", busy: "busy, ask again" };
+const VOTES = { commit: "✓ yes", abort: "✕ no", busy: "busy, retry" };
 const REFRESH_MS = 1000;
 let chosen = null;
 
-export function showStory(orderId) {
+export function showOrderHistory(orderId) {
   chosen = orderId;
-  setText(byId("story-heading"), `Order ${orderId.slice(0, 8)}`);
-  byId("story-body").replaceChildren(make("p", {}, "Asking every service…"));
-  byId("story").showModal();
+  setText(byId("order-history-heading"), `Order ${orderId.slice(0, 8)}`);
+  byId("order-history-body").replaceChildren(make("p", {}, "Loading the event history…"));
+  byId("order-history").showModal();
   refresh(orderId, "");
 }
 
-byId("story").addEventListener("close", () => (chosen = null));
+byId("order-history").addEventListener("close", () => (chosen = null));
 
-/** Asks again until the order has ended. */
+/** Polls until the order has completed. */
 async function refresh(orderId, shown) {
-  const answer = await fetch(`orders/${orderId}`).catch(() => null);
-  const text = answer ? await answer.text() : "";
+  const response = await fetch(`orders/${orderId}`).catch(() => null);
+  const text = response ? await response.text() : "";
   if (chosen !== orderId) return;
-  if (answer?.ok && text !== shown) byId("story-body").replaceChildren(...tell(JSON.parse(text)));
-  if (!answer?.ok && !shown) byId("story-body").replaceChildren(make("p", {}, "The shop cannot tell just now. Asking again…"));
-  if (!answer?.ok || !JSON.parse(text).queue.ended) setTimeout(() => refresh(orderId, answer?.ok ? text : shown), REFRESH_MS);
+  if (response?.ok && text !== shown) byId("order-history-body").replaceChildren(...render(JSON.parse(text)));
+  if (!response?.ok && !shown) byId("order-history-body").replaceChildren(make("p", {}, "The event history is temporarily unavailable. Retrying…"));
+  if (!response?.ok || !JSON.parse(text).queue.ended) setTimeout(() => refresh(orderId, response?.ok ? text : shown), REFRESH_MS);
 }
 
-function tell(trace) {
+function render(trace) {
   const names = [...new Set(trace.attempts.flatMap((attempt) => Object.keys(attempt.votes)))].sort();
   const rest = [
     ...trace.reasons.map((reason) => reason.message),
     ...trace.pending.map((step) => `Still to happen: ${step}.`),
-    ...trace.missing.map((part) => `${part.part} did not answer.`),
+    ...trace.missing.map((part) => `${part.part} did not respond.`),
   ];
   return [
     make("p", {}, make("strong", {}, trace.status), trace.confirmationCode ? `, confirmed as ${trace.confirmationCode}` : ""),
     ...rest.map((sentence) => make("p", {}, sentence)),
     ...(trace.attempts.length ? [attemptsTable(trace, names)] : []),
-    make("h3", {}, "What happened before what"),
-    make("p", { class: "hint" }, "Time runs down. A line leads from an event to the first one elsewhere that knew of it."),
+    make("h3", {}, "Event history"),
+    make("p", { class: "hint" }, "Time runs down. A line is a message: the event at its top happened before the event at its bottom."),
     make("div", { class: "scroll", role: "region", tabindex: 0, "aria-label": "Space-time diagram" }, spaceTimeDiagram(trace.events)),
     ...trace.unrecorded.map((what) => make("p", { class: "hint" }, `Not recorded: ${what}.`)),
     make("details", {},
