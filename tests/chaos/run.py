@@ -88,7 +88,7 @@ def play(
         inventory = Inventory(editions=5 + int(expected_s / 60 * EDITIONS_PER_MINUTE), seed=plan.seed)
         observer.write_inventory(inventory.copies(), inventory.prices_cents())
         before = observer.gather(set(), settle_s=END_S_MAX)
-        recorder = Recorder({title: level.copies for title, level in before.inventory.items()})
+        recorder = Recorder({title: level.copies for title, level in before.stock.items()})
         shop = ShopClient(machines.shop_port, recorder)
         closing = threading.Event()
         shoppers = [Shopper(plan.seed + number, inventory, shop, recorder, closing) for number in range(SHOPPERS)]
