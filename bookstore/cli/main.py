@@ -12,7 +12,7 @@ from rich.console import Console
 
 from bookstore.cli import books, cluster, database, hints, orders, up
 from bookstore.cli.table import process_table
-from bookstore.launcher import environment, shutdown, state
+from bookstore.launcher import environment, lifecycle, state
 from bookstore.launcher.memory import memory_by_process
 from bookstore.launcher.system import disk_is_full
 
@@ -72,22 +72,21 @@ def _version() -> str:
 
 def _down(data_directory: Path, _: argparse.Namespace) -> None:
     try:
-        print("Stopped." if shutdown.stop(data_directory) else "No bookstore runs.")
+        print("Stopped." if lifecycle.stop(data_directory) else "No bookstore runs.")
     except TimeoutError as error:
         sys.exit(str(error))
 
 
 def _reset(data_directory: Path, arguments: argparse.Namespace) -> None:
     _down(data_directory, arguments)
-    if shutdown.delete_data(data_directory):
+    if lifecycle.delete_data(data_directory):
         print(f"Deleted {data_directory}.")
     else:
         print(f"There is no bookstore in {data_directory}, so nothing is deleted.")
 
 
 def _status(data_directory: Path, _: argparse.Namespace) -> None:
-    system = state.read_state(data_directory)
-    if system is None:
+    if (system := state.read_state(data_directory)) is None:
         sys.exit(f"No bookstore runs: `{hints.command(data_directory, 'up')}` starts one.")
     if not system.processes:
         sys.exit("The bookstore is starting.")

@@ -16,9 +16,9 @@ from bookstore.cli import hints
 from bookstore.cli.nodes import Commands
 from bookstore.cli.table import process_table
 from bookstore.launcher import postgres
+from bookstore.launcher.lifecycle import CannotStart, Cause, Plan, claim
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.runner import Runner
-from bookstore.launcher.startup import CannotStart, Cause, Plan, claim
 from bookstore.launcher.system import POSTGRES, ProcessSpec
 from lab.server import Lab
 from utils import portability
@@ -88,8 +88,8 @@ async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool) -
         loop.add_signal_handler(number, stopping.set)
     runner = Runner(plan, postgres_spec, hints.command)
     lab = Lab(runner.supervisor.processes, on_free_port=on_free_ports)
-    reporter = asyncio.create_task(_report(runner, lab.link, started_at))
-    runner.start(lab.changed)
+    reporter = asyncio.create_task(_report(runner, lab, started_at))
+    runner.start()
     serving = asyncio.create_task(lab.run())
     try:
         await asyncio.wait((asyncio.create_task(stopping.wait()), reporter), return_when=asyncio.FIRST_COMPLETED)
@@ -105,12 +105,13 @@ async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool) -
         _say(escape(f"Stopped. Orders and stock are kept: `{start}` resumes with them, `{delete}` deletes them."))
 
 
-async def _report(runner: Runner, lab_link: str, started_at: float) -> None:
-    """Prints the progress of the start, restarts and exit reasons. Raises CannotStart."""
+async def _report(runner: Runner, lab: Lab, started_at: float) -> None:
+    """Prints the progress of the start, restarts and exit reasons, and updates the lab. Raises CannotStart."""
     processes = runner.supervisor.processes
     shown_healthy, shown_restarts, was_ready = -1, dict.fromkeys(processes, 0), False
     shown_problems: dict[str, str] = {}
-    async for system in runner.states(lab_link):
+    async for system in runner.states(lab.link):
+        lab.changed()
         for name, process in processes.items():
             if process.restarts > shown_restarts[name]:
                 # Report restarts 1, 2, 4, 8 and so on, so that a crash loop does not flood the terminal.

@@ -2,7 +2,7 @@
 
 import asyncio
 import os
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 
 import msgspec
 
@@ -10,7 +10,7 @@ from bookstore.launcher import postgres, state
 from bookstore.launcher.certificates import call_as, issue_if_enabled, without
 from bookstore.launcher.exit_reason import FormatCommand
 from bookstore.launcher.health import Prober
-from bookstore.launcher.startup import CannotStart, Plan
+from bookstore.launcher.lifecycle import CannotStart, Plan
 from bookstore.launcher.supervisor import Supervisor, tail
 from bookstore.launcher.system import ORCHESTRATOR, PAGE, POSTGRES, ProcessSpec, processes
 
@@ -34,11 +34,9 @@ class Runner:
         self._tls_dir = str(self._certificates.operators) if self._certificates else ""
         call_as(self._tls_dir)
         self._prober = Prober(database_url)
-        self.supervisor = Supervisor(specs, self._directory / "logs", self._prober, self._note_change, format_command)
+        self.supervisor = Supervisor(specs, self._directory / "logs", self._prober, self._changed.set, format_command)
 
-    def start(self, on_change: Callable[[], None]) -> None:
-        """Starts the processes. `on_change` is called whenever one starts, exits or changes health."""
-        self._on_change = on_change
+    def start(self) -> None:
         if self._certificates:
             self._renewing = asyncio.create_task(self._certificates.keep_renewing())
         self.supervisor.start()
@@ -51,7 +49,7 @@ class Runner:
         (self._directory / state.STATE_FILE).unlink(missing_ok=True)
 
     async def states(self, lab_link: str) -> AsyncIterator[state.SystemState]:
-        """Writes the state file after each change, and yields the new state. Raises CannotStart until it is ready."""
+        """Writes the state file after each change, and yields the new state. Raises CannotStart if the start fails."""
         loop = asyncio.get_running_loop()
         deadline, is_ready = loop.time() + READY_TIMEOUT_S, False
         while True:
@@ -76,10 +74,6 @@ class Runner:
                 if not is_ready and process.spec.probe != "postgres" and process.exit_status == EXIT_STATUS_REFUSED:
                     raise CannotStart(f"{process.name} cannot start: {tail(self.supervisor.log_of(process), 1)}")
             yield system
-
-    def _note_change(self) -> None:
-        self._changed.set()
-        self._on_change()
 
     def _why_not_ready(self) -> str:
         lines = [f"not ready after {READY_TIMEOUT_S:.0f} s:"]

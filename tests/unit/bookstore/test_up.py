@@ -6,14 +6,15 @@ import io
 import os
 import re
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from rich.console import Console
 
 from bookstore.cli import hints, up
-from bookstore.launcher import runner, startup, state
+from bookstore.launcher import lifecycle, runner, state, system
+from bookstore.launcher.lifecycle import CannotStart, Plan
 from bookstore.launcher.runner import Runner
-from bookstore.launcher.startup import CannotStart, Plan
 from bookstore.launcher.system import ORCHESTRATOR, PAGE, PORTS, POSTGRES, ProcessSpec
 
 
@@ -23,7 +24,7 @@ def unstarted(folder: Path) -> Runner:
 
 async def reports_until(event: asyncio.Event, bookstore: Runner) -> None:
     """Runs the progress report until `event` is set, and fails if the report exits first."""
-    report = asyncio.create_task(up._report(bookstore, "", asyncio.get_running_loop().time()))
+    report = asyncio.create_task(up._report(bookstore, Mock(link=""), asyncio.get_running_loop().time()))
     done, _ = await asyncio.wait((report, asyncio.create_task(event.wait())), return_when="FIRST_COMPLETED")
     assert report not in done
     report.cancel()
@@ -32,7 +33,7 @@ async def reports_until(event: asyncio.Event, bookstore: Runner) -> None:
 def refusal(folder: Path, ports: dict[str, int]) -> str:
     """Returns the message with which `up` exits after a failed machine check."""
     with pytest.raises(CannotStart) as raised:
-        startup._check_machine(folder, ports)
+        lifecycle._check_machine(folder, ports)
     return up._with_advice(raised.value, folder)
 
 
@@ -47,7 +48,7 @@ async def test_a_bookstore_keeps_running_when_the_disk_is_full(monkeypatch: pyte
     written = asyncio.Event()
     failures = [OSError(errno.ENOSPC, "No space left on device")]
 
-    def write(_: Path, system: state.SystemState) -> None:
+    def write(_: Path, written_state: state.SystemState) -> None:
         if failures:
             raise failures.pop()
         written.set()
@@ -62,17 +63,17 @@ async def test_a_bookstore_keeps_running_when_the_disk_is_full(monkeypatch: pyte
 
 def test_data_of_another_user_are_refused(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     (tmp_path / "postgres").mkdir()
-    startup._check_owner(tmp_path)
+    lifecycle._check_owner(tmp_path)
     monkeypatch.setattr(os, "geteuid", lambda: tmp_path.stat().st_uid + 1)
     with pytest.raises(CannotStart, match=f"chown -R {os.geteuid()} {tmp_path}"):
-        startup._check_owner(tmp_path)
+        lifecycle._check_owner(tmp_path)
 
 
 def test_a_file_system_without_modes_is_refused(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(startup, "DISK_BYTES_MIN", 0)
-    monkeypatch.setattr(startup, "ports_in_use", lambda _: {})
+    monkeypatch.setattr(lifecycle, "DISK_BYTES_MIN", 0)
+    monkeypatch.setattr(system, "ports_in_use", lambda _: {})
     tmp_path.chmod(0o777)
-    startup._check_machine(tmp_path, {"frontend": 1})
+    lifecycle._check_machine(tmp_path, {"frontend": 1})
     make_directory = os.mkdir
 
     def as_on_a_windows_drive(path: str, _mode: int) -> None:
@@ -85,8 +86,8 @@ def test_a_file_system_without_modes_is_refused(monkeypatch: pytest.MonkeyPatch,
 
 
 def test_a_second_shop_is_advised_to_use_free_ports(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(startup, "ports_in_use", dict)
-    monkeypatch.setattr(startup, "DISK_BYTES_MIN", 0)
+    monkeypatch.setattr(system, "ports_in_use", dict)
+    monkeypatch.setattr(lifecycle, "DISK_BYTES_MIN", 0)
     message = refusal(tmp_path, {"frontend": 1, "orchestrator": 2})
     assert re.search(r"another bookstore runs on this machine.* up --free-ports", message)
 
@@ -103,8 +104,8 @@ async def test_the_exit_reason_of_a_process_is_printed(monkeypatch: pytest.Monke
 async def test_an_unavailable_node_does_not_prevent_the_start(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     ready = asyncio.Event()
 
-    def write(_: Path, system: state.SystemState) -> None:
-        if system.ready:
+    def write(_: Path, written_state: state.SystemState) -> None:
+        if written_state.ready:
             ready.set()
 
     monkeypatch.setattr(state, "write_state", write)

@@ -1,30 +1,24 @@
-"""The checks before a bookstore starts, and the settings that its first start fixes."""
+"""Prepares a data directory for a start, stops the bookstore that runs in it, and deletes it."""
 
 import contextlib
 import os
 import shlex
 import shutil
+import signal
 import tempfile
 from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 from typing import Literal, NamedTuple
 
 import msgspec
+import psutil
 
-from bookstore.launcher import state
-from bookstore.launcher.system import (
-    DB_NODES,
-    POSTGRES,
-    SettingsByProcess,
-    free_ports,
-    ports_in_use,
-    usual_ports,
-    write_durably,
-)
+from bookstore.launcher import state, system
 from utils.topology import CLUSTER_NODES, CLUSTER_NODES_MAX
 
 # Clusters lose their leaders when the disk fills up.
 DISK_BYTES_MIN = 500 * 1024 * 1024
+STOP_TIMEOUT_S = 40
 
 Cause = Literal["running", "sample_books", "cluster_size", "disk_space", "file_modes", "all_ports", "ports", "other"]
 
@@ -40,23 +34,22 @@ class CannotStart(Exception):
 class Plan(NamedTuple):
     data_directory: Path
     ports: Mapping[str, int]
-    own_settings: SettingsByProcess
+    own_settings: system.SettingsByProcess
 
 
 @contextlib.contextmanager
 def claim(data_directory: Path, *, is_empty: bool, on_free_ports: bool, settings_file: Path | None) -> Iterator[Plan]:
     """Locks the data directory for the block, and checks that a bookstore can start in it. Raises CannotStart."""
     _check_owner(data_directory)
-    held = state.lock(data_directory)
-    if held is None:
+    if (held := state.lock(data_directory)) is None:
         raise CannotStart(f"a bookstore already runs in {data_directory}", "running")
     with held:
         # A supervisor that was killed may have left its state file behind.
         (data_directory / state.STATE_FILE).unlink(missing_ok=True)
         os.environ["SAMPLE_BOOKS"] = _sample_books(data_directory, is_empty=is_empty)
-        ports = usual_ports(_cluster_nodes(data_directory))
+        ports = system.usual_ports(_cluster_nodes(data_directory))
         if on_free_ports:
-            ports = free_ports(ports)
+            ports = system.free_ports(ports)
         own_settings = _read_settings(settings_file, ports) if settings_file else {}
         _check_machine(data_directory, ports)
         # Publish the pid early, so that `down` can interrupt a slow start.
@@ -64,13 +57,43 @@ def claim(data_directory: Path, *, is_empty: bool, on_free_ports: bool, settings
         yield Plan(data_directory, ports, own_settings)
 
 
+def stop(data_directory: Path) -> bool:
+    """Stops the bookstore and waits for it to exit. Returns False if none is running. Raises TimeoutError."""
+    if (running := state.read_state(data_directory)) is None:
+        return False
+    supervisor = psutil.Process(running.pid)
+    os.kill(running.pid, signal.SIGTERM)
+    # A supervisor that Ctrl-Z has suspended handles no signals until it is resumed.
+    os.kill(running.pid, signal.SIGCONT)
+    try:
+        supervisor.wait(STOP_TIMEOUT_S)
+    except psutil.TimeoutExpired:
+        raise TimeoutError(f"the bookstore (pid {running.pid}) has not stopped within {STOP_TIMEOUT_S} s") from None
+    return True
+
+
+def delete_data(data_directory: Path) -> bool:
+    """Deletes a stopped bookstore's directory. Returns False, and deletes nothing, if it holds no bookstore."""
+    lock = data_directory / state.LOCK_FILE
+    if not lock.exists():
+        return False
+    # Delete the lock file last, so that an interrupted deletion can be repeated.
+    for path in data_directory.iterdir():
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path)
+        elif path != lock:
+            path.unlink()
+    shutil.rmtree(data_directory)
+    return True
+
+
 def _fixed_setting(data_directory: Path, name: str, *, wanted: str, default: str) -> str:
     """Returns a setting that the first start stores permanently. An empty `wanted` selects the default."""
     file = data_directory / name
     if not file.exists():
         # Data without this file comes from an older version, which always used the default.
-        is_new = not (data_directory / DB_NODES[0]).exists()
-        write_durably(file, wanted if wanted and is_new else default)
+        is_new = not (data_directory / system.DB_NODES[0]).exists()
+        system.write_durably(file, wanted if wanted and is_new else default)
     return file.read_text()
 
 
@@ -93,7 +116,7 @@ def _cluster_nodes(data_directory: Path) -> int:
     return int(fixed)
 
 
-def _read_settings(file: Path, names: Collection[str]) -> SettingsByProcess:
+def _read_settings(file: Path, names: Collection[str]) -> system.SettingsByProcess:
     try:
         settings = msgspec.json.decode(file.read_bytes(), type=dict[str, dict[str, str]])
     except (OSError, msgspec.DecodeError) as error:
@@ -105,7 +128,7 @@ def _read_settings(file: Path, names: Collection[str]) -> SettingsByProcess:
 
 def _check_owner(data_directory: Path) -> None:
     """PostgreSQL must run as the owner of its files, and root would create files that the owner cannot read."""
-    files = data_directory / POSTGRES
+    files = data_directory / system.POSTGRES
     if files.exists() and (owner := files.stat().st_uid) != os.geteuid():
         take_over = shlex.join(("chown", "-R", str(os.geteuid()), str(data_directory)))
         raise CannotStart(
@@ -127,7 +150,7 @@ def _check_machine(data_directory: Path, ports: Mapping[str, int]) -> None:
             "secrets need. Under WSL, this happens on Windows drives such as /mnt/c",
             "file_modes",
         )
-    taken = ports_in_use(ports)
+    taken = system.ports_in_use(ports)
     if len(taken) == len(ports):
         raise CannotStart("another bookstore runs on this machine, and has the usual ports", "all_ports")
     if taken:
