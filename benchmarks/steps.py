@@ -17,7 +17,7 @@ _STEPS: Final = {
     "answered a prepare": "prepared",
     "decided": "decided",
     "carried out a decision": "carried out",
-    "order ended": "ended in the queue",
+    "order completed": "ended in the queue",
     "response sent": "answered",
 }
 

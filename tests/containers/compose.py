@@ -13,7 +13,7 @@ from typing import Any, Self
 
 import httpx
 
-from tests.chaos.run import LUCK
+from tests.chaos.run import FIXED_PAYMENT_OUTCOMES
 from tests.support.waiting import eventually
 from utils.identity.files import TlsFiles
 from utils.rpc.transport import CLEAR_TEXT, MutualTls, use_credentials
@@ -28,7 +28,7 @@ UPGRADE_TIMEOUT_S = 1_500
 FILES = ("docker-compose.yaml", "docker/small-volumes.yaml")
 # BuildKit is off because not every Docker engine has it. The default gRPC ports are in the ephemeral range, where any
 # connection may take them, so the tests use 160xx.
-SETTINGS = {"DOCKER_BUILDKIT": "0", "GRPC_PORT_PREFIX": "160", **LUCK}
+SETTINGS = {"DOCKER_BUILDKIT": "0", "GRPC_PORT_PREFIX": "160", **FIXED_PAYMENT_OUTCOMES}
 
 
 class Compose:

@@ -51,7 +51,7 @@ class Containers:
     def harms(self) -> Mapping[Kind, Harm]:
         return {
             Kind.KILL: self._kill,
-            Kind.ABSENCE: self._kill,
+            Kind.KEEP_DOWN: self._kill,
             Kind.STOP: self._stop,
             Kind.PAUSE: self._pause,
             Kind.CUT_OFF: self._partition,

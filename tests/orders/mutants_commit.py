@@ -214,7 +214,7 @@ def an_abort_vote_is_not_final(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(ParticipantCore, "_vote", fickle)
 
 
-@mutant(killer=f"{_DATABASE}no_only_if_no_undecided_order_could_free_the_copies")
+@mutant(killer=f"{_DATABASE}the_vote_is_abort_only_if_no_undecided_order_could_free_the_copies")
 def votes_abort_instead_of_busy(patch: pytest.MonkeyPatch) -> None:
     """An order is rejected as out of stock, although the order that holds the last copy is later declined."""
     hold = Keyspace.hold
@@ -226,7 +226,7 @@ def votes_abort_instead_of_busy(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Keyspace, "hold", pessimistic)
 
 
-@mutant(killer=f"{_DATABASE}a_restored_database_goes_on_where_the_other_was")
+@mutant(killer=f"{_DATABASE}a_restored_database_behaves_like_the_original")
 def a_snapshot_without_remembered_requests(patch: pytest.MonkeyPatch) -> None:
     """A retried DecrementStock is applied twice on a node that was restored from a snapshot in between."""
     patch.setattr(RememberedRequests, "__init__", lambda self, clients: setattr(self, "clients", {}))
@@ -257,7 +257,7 @@ def the_gateway_decides_each_attempt_anew(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Payments, "hold", fickle)
 
 
-@mutant(killer=f"{_DATABASE}a_restored_database_goes_on_where_the_other_was")
+@mutant(killer=f"{_DATABASE}a_restored_database_behaves_like_the_original")
 def a_snapshot_loses_the_participant_records(patch: pytest.MonkeyPatch) -> None:
     """A restarted database loses its record of the orders that it has committed."""
     restore = DatabaseMachine.restore

@@ -9,7 +9,7 @@ from db_node.database_machine import DatabaseMachine, Restock
 from order_executor.ports import UnfinishedRefund
 from order_executor.refunds import Refunds
 from order_queue import queue_machine, record_store
-from order_queue.commands import Change, Forgot, RequestRefund
+from order_queue.commands import Change, Evicted, RequestRefund
 from order_queue.queue_machine import QueueMachine
 from order_queue.refund_servicer import RefundServicer
 from payment.payments import Payment, Payments, PaymentState
@@ -75,7 +75,7 @@ def a_snapshot_loses_the_restocked_orders(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(DatabaseMachine, "restore", forgetful)
 
 
-@mutant(killer=f"{_DATABASE}nothing_returns_of_an_order_that_took_nothing")
+@mutant(killer=f"{_DATABASE}an_uncommitted_order_is_not_restocked")
 def restocks_what_was_never_sold(patch: pytest.MonkeyPatch) -> None:
     """The copies of a rejected order are added to the inventory."""
     patch.setattr(DatabaseMachine, "_is_committed", lambda self, order_id, position: True)
@@ -153,19 +153,19 @@ def a_new_leader_knows_of_no_refund(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(QueueMachine, "restore", forgetful)
 
 
-@mutant(killer=f"{_QUEUE}a_refund_is_forgotten_only_when_postgresql_has_its_end")
+@mutant(killer=f"{_QUEUE}a_refunded_order_is_evicted_only_after_postgresql_has_the_completed_refund")
 def evicts_a_pending_refund(patch: pytest.MonkeyPatch) -> None:
     """An order is evicted because of its age, and its pending refund is lost with it."""
-    forget = QueueMachine._forget
+    forget = QueueMachine._evict
 
-    def forgetful(self: QueueMachine, up_to_index: int, orders_max: int) -> Forgot:
+    def forgetful(self: QueueMachine, up_to_index: int, orders_max: int) -> Evicted:
         self._unfinished_refunds = {}
         return forget(self, up_to_index, orders_max)
 
-    patch.setattr(QueueMachine, "_forget", forgetful)
+    patch.setattr(QueueMachine, "_evict", forgetful)
 
 
-@mutant(killer=f"{_RECORDS}a_refund_is_written_over_what_was_there_and_nothing_older_over_it")
+@mutant(killer=f"{_RECORDS}a_newer_record_overwrites_a_row_but_an_older_one_does_not")
 def a_late_leader_writes_over_what_is_newer(patch: pytest.MonkeyPatch) -> None:
     """PostgreSQL shows a completed refund as still pending."""
     newer = " AND order_records.changed_index < EXCLUDED.changed_index"

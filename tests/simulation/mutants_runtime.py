@@ -183,7 +183,7 @@ def serves_a_read_before_its_index_is_applied(patch: pytest.MonkeyPatch) -> None
     patch.setattr(Reads, "take_confirmed", lambda reads, _, voters: take_confirmed(reads, 2**62, voters))
 
 
-@mutant(killer=f"{_CALLERS}a_read_at_a_leader_that_was_cut_off_is_never_answered")
+@mutant(killer=f"{_CALLERS}a_partitioned_leader_serves_no_read")
 def serves_reads_on_a_deposed_leader(patch: pytest.MonkeyPatch) -> None:
     """The read is stale: it misses what a newer leader has committed."""
 
@@ -247,13 +247,13 @@ def compacts_the_log_before_the_snapshot_is_durable(patch: pytest.MonkeyPatch) -
     patch.setattr(Applier, "_save", save)
 
 
-@mutant(killer=f"{_CALLERS}a_leader_whose_disk_is_full_gives_way")
+@mutant(killer=f"{_CALLERS}a_leader_whose_disk_is_full_steps_down")
 def stays_leader_with_a_full_disk(patch: pytest.MonkeyPatch) -> None:
     """The leader cannot commit, and its heartbeats prevent the election of another."""
     patch.setattr(Owner, "_on_full", lambda *_: None)
 
 
-@mutant(killer=f"{_CALLERS}a_deposed_leader_tells_its_callers_soon_that_nobody_knows")
+@mutant(killer=f"{_CALLERS}a_deposed_leader_soon_reports_an_unknown_outcome")
 def leaves_proposals_of_a_deposed_leader_waiting(patch: pytest.MonkeyPatch) -> None:
     """A caller waits for its whole timeout, however long, although the leader has been deposed."""
     patch.setattr(Proposals, "give_up_before", lambda *_: None)

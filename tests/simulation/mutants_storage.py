@@ -18,7 +18,7 @@ from utils.raft.io.log_file import LogFile
 from utils.raft.io.storage import FileStorage, StoredState
 
 _CUTS = "tests/simulation/test_power_cuts.py::test_"
-_EVERY_POINT = f"{_CUTS}what_was_promised_is_there_after_a_power_cut_at_any_point"
+_EVERY_POINT = f"{_CUTS}acknowledged_writes_survive_a_power_cut_at_any_point"
 _STORAGE = "tests/unit/raft/io/test_storage.py::test_"
 _SNAPSHOTS = "tests/unit/raft/io/test_snapshot_files.py::test_"
 
@@ -49,7 +49,7 @@ def never_syncs_directories(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(SimulatedFiles, "sync_directory", lambda *_: None)
 
 
-@mutant(killer=f"{_CUTS}a_log_that_was_begun_and_read_by_a_process_outlives_the_next_power_cut")
+@mutant(killer=f"{_CUTS}a_log_recovered_after_a_process_crash_survives_a_later_power_cut")
 def skips_the_directory_sync_at_start(patch: pytest.MonkeyPatch) -> None:
     """A file that the crashed process renamed is not durable, so a power cut loses the records appended to it later."""
     original = FileStorage._read
@@ -200,7 +200,7 @@ def reads_the_log_of_another_node(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(FileStorage, "_check_owner", lambda *_: None)
 
 
-@mutant(killer=f"{_CUTS}what_did_not_fit_leaves_no_gap_in_the_log")
+@mutant(killer=f"{_CUTS}a_write_to_a_full_disk_leaves_no_gap_in_the_log")
 def counts_a_failed_write_as_written(patch: pytest.MonkeyPatch) -> None:
     """After a full disk, the records' sequence numbers have a gap and the log cannot be read."""
 

@@ -7,7 +7,7 @@ import pytest
 
 from tests.integration.db_node.database_cluster import NODE_IDS, TIMEOUT_S, coordinator, database_processes
 from tests.integration.payment.payment_process import executor_double
-from tests.unit.two_phase_commit_participant.words import attempt, commit, transaction
+from tests.unit.two_phase_commit_participant.builders import attempt, commit, transaction
 from utils.catalogue import load_catalogue
 from utils.db_client.client import DatabaseClient
 from utils.pb.database_pb2 import GetDatabaseStatusResponse

@@ -9,7 +9,7 @@ import pytest
 from db_node.database_machine import Seed, encode
 from tests.integration.db_node.database_cluster import DatabaseCluster, coordinator, database_cluster
 from tests.support.etcd import ENGINES
-from tests.unit.two_phase_commit_participant.words import abort, attempt, commit, transaction
+from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit, transaction
 from utils.db_client.client import DatabaseClient
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from utils.two_phase_commit.messages import VoteKind

@@ -29,7 +29,7 @@ _LAG_MAX = 8
 @pytest.fixture(autouse=True)
 def long_status_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keeps a slow node from being reported as down. A stopped node still refuses connections immediately."""
-    monkeypatch.setattr(command_line, "_LOOK_TIMEOUT_S", 60.0)
+    monkeypatch.setattr(command_line, "_STATUS_TIMEOUT_S", 60.0)
 
 
 async def cluster_command(address: str, action: str, *arguments: str) -> tuple[int, str]:

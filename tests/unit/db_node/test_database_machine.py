@@ -7,7 +7,7 @@ from db_node.database_machine import DecrementStock, Prepare, RaiseEpoch, Seed, 
 from db_node.keyspace import Refusal, RefusalReason, StockLeft, Written
 from db_node.remembered_requests import RequestId
 from tests.unit.db_node.words import Database
-from tests.unit.two_phase_commit_participant.words import abort, attempt, commit
+from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit
 from utils.two_phase_commit.messages import VoteKind
 
 

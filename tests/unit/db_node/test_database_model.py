@@ -4,7 +4,7 @@ from hypothesis import given, strategies as st
 
 from db_node.database_machine import DatabaseMachine
 from tests.unit.db_node.words import Database
-from tests.unit.two_phase_commit_participant.words import abort, attempt, commit
+from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit
 from utils.two_phase_commit.messages import Attempt, VoteKind
 
 attempts = st.builds(attempt, st.integers(1, 2), epoch=st.integers(1, 2), order=st.integers(1, 4))

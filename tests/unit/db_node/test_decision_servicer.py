@@ -10,7 +10,7 @@ from tests.unit.db_node.fake_consensus import FakeConsensus
 from tests.unit.db_node.test_servicer import Context
 from tests.unit.db_node.words import Database
 from tests.unit.two_phase_commit_decision_log.test_decision_log import commit, reject
-from tests.unit.two_phase_commit_participant.words import abort, attempt
+from tests.unit.two_phase_commit_participant.builders import abort, attempt
 from utils.pb import decision_log_pb2 as pb
 from utils.raft.errors import OutcomeUnknownError
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotLeader, Unavailable

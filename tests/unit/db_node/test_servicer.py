@@ -12,7 +12,7 @@ from db_node.replicated_participant import ReplicatedParticipant
 from db_node.servicer import DatabaseServicer
 from tests.unit.db_node.fake_consensus import FakeConsensus
 from tests.unit.db_node.words import Database
-from tests.unit.two_phase_commit_participant.words import attempt, commit, compensation, transaction
+from tests.unit.two_phase_commit_participant.builders import attempt, commit, compensation, transaction
 from utils.catalogue import load_catalogue
 from utils.clocks.history import unpack
 from utils.db_client.keys import details_key, price_key, stock_key

@@ -65,7 +65,7 @@ def test_a_leadership_transfer_to_a_partitioned_node_fails() -> None:
     target = stage.others(leader)[0]
     assert leader.raft is not None
     raft, term = leader.raft, leader.raft.status.term
-    stage.cut_off(target)
+    stage.isolate(target)
     transfer = stage.ask(leader, lambda raft: raft.transfer_leadership(target.node_id, timeout_s=10))
     stage.run_while(lambda: raft.status.ready)
     # During the transfer the leader rejects proposals, and does not redirect callers to itself.
@@ -87,7 +87,7 @@ def test_calls_time_out_and_stopping_fails_those_in_flight() -> None:
     leader = stage.leader()
     assert leader.raft is not None
     raft = leader.raft
-    stage.cut_off(leader)
+    stage.isolate(leader)
     short = [stage.propose(leader, timeout_s=0.01), stage.ask(leader, lambda raft: raft.read_barrier(timeout_s=0.01))]
     proposal, read = stage.propose(leader), stage.ask(leader, lambda raft: raft.read_barrier(timeout_s=1_000))
     stage.run(0.02)
