@@ -1,4 +1,4 @@
-"""Serves the page: `python -m frontend`."""
+"""`python -m frontend`: serves the storefront."""
 
 import asyncio
 

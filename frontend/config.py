@@ -1,5 +1,3 @@
-"""The page server's configuration."""
-
 from dataclasses import dataclass
 
 from utils.config import variable
@@ -10,5 +8,5 @@ class FrontendConfig:
     node_id: str = variable("NODE_ID", default="frontend")
     bind_host: str = variable("BIND_HOST", default="0.0.0.0")
     port: int = variable("PORT", default=8080, minimum=0, maximum=65535)
-    # Where browsers find the orchestrator, on the page's own host.
+    # The port at which browsers reach the orchestrator, on the same host as the storefront.
     orchestrator_port: int = variable("ORCHESTRATOR_PORT", default=8081, minimum=1, maximum=65535)

@@ -1,4 +1,4 @@
-"""Serves the page."""
+"""The HTTP server for the storefront's static files."""
 
 import asyncio
 import re
@@ -19,15 +19,15 @@ from utils.rpc.transport import listen
 from utils.web_page import PageHeaders
 
 PAGE: Final = Path(__file__).with_name("page")
-# Further connections have to wait.
+# Connections beyond this limit wait for a free slot.
 CONNECTIONS_MAX: Final = 128
 HEADER_TIMEOUT_MS: Final = 15_000
-# Only a Host header of this form is copied into the policy.
+# Only a Host header of this form is copied into the Content-Security-Policy.
 _HOST: Final = re.compile(r"([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]+)?")
 
 
 def page_app(orchestrator_port: int) -> Starlette:
-    """Serves the files of the page. config.json names the orchestrator's port."""
+    """Serves the static files, and a config.json that tells the browser the orchestrator's port."""
     routes = [
         Route("/config.json", lambda _: JSONResponse({"orchestratorPort": orchestrator_port})),
         Route("/healthz", lambda _: JSONResponse({"status": "ok"})),
@@ -38,10 +38,10 @@ def page_app(orchestrator_port: int) -> Starlette:
 
 
 def talks_to(host: str, orchestrator_port: int) -> str:
-    """Returns whom the page may call: itself, and the orchestrator on the same host. `host` is the Host header."""
+    """Returns the CSP connect-src value: the page's origin and the orchestrator. `host` is the Host header."""
     if not (named := _HOST.fullmatch(host)):
         return "'self'"
-    # A policy cannot name an IPv6 address.
+    # A Content-Security-Policy cannot contain an IPv6 address.
     name = "*" if named[1].startswith("[") else named[1].lower()
     return f"'self' {name}:{orchestrator_port}"
 
@@ -85,6 +85,6 @@ class PageServer:
 
 
 def _usable_port(host: str, port: int) -> int:
-    # The server itself would share a port that is in use, and get only half of the requests.
+    # Granian would silently share a port that is in use, and get only half of the requests.
     with listen(host, port) as probe:
         return int(probe.getsockname()[1])

@@ -22,15 +22,15 @@ from utils.rpc.transport import listen
 
 log = get_logger()
 
-# A container is killed 10 s after it was asked to stop. All requests in progress have to end before that.
+# A container is killed 10 s after SIGTERM, so all requests in flight must complete before that.
 DRAIN_S = 7.0
 STOP_S_MAX = 9.0
-# The server has nothing left to do then, but its end can wait for a connection that is already gone.
+# How long to wait for the drained server to exit. It can hang on a connection that is already closed.
 SERVER_END_S = 0.5
 HEADER_TIMEOUT_MS = 10_000
 HEADER_BYTES_MAX = 16 * 1024
 BACKLOG = 1024
-# Open files that are no connections of clients: channels to other services, logs, event loops.
+# File descriptors reserved for things other than client connections: gRPC channels, logs, event loops.
 _OTHER_FILES = 256
 
 # Sends the server's own log lines through our logging.
@@ -79,7 +79,7 @@ async def main(stopping: asyncio.Event) -> None:
     limiting.cancel()
     _end_within(STOP_S_MAX)
     latest.move_to(DRAIN_S)
-    # Accepts no more connections and closes the idle ones. Requests in progress go on.
+    # Stop accepting connections and close the idle ones. Requests in flight continue.
     server.stop()  # type: ignore[no-untyped-call]
     await edge.drained()
     await asyncio.wait((serving,), timeout=SERVER_END_S)
@@ -89,7 +89,7 @@ async def main(stopping: asyncio.Event) -> None:
 
 
 def _check_port(host: str, port: int) -> None:
-    """Raises RuntimeError if the port is in use. The server would share it, and get only half of the requests."""
+    """Raises RuntimeError if the port is in use. Granian would share it silently and get only half of the requests."""
     try:
         listen(host, port).close()
     except OSError as error:
@@ -97,9 +97,9 @@ def _check_port(host: str, port: int) -> None:
 
 
 async def _time_out_stalled_clients(port: int, timeout_s: float) -> None:
-    """Has the kernel close the connection of a client that stops reading its answer. The server has no such timeout.
+    """Makes the kernel close connections whose client stops reading the response. Granian has no such timeout.
 
-    The server does not expose its listening socket, so this function looks for it until the server has opened it.
+    Granian does not expose its listening socket, so this function polls until the socket exists.
     """
     try:
         while not portability.set_send_timeout(port, timeout_s):  # noqa: ASYNC110 the server does not signal it
@@ -109,7 +109,7 @@ async def _time_out_stalled_clients(port: int, timeout_s: float) -> None:
 
 
 def _end_within(timeout_s: float) -> None:
-    """Ends a process that hangs, so that the log says why. Otherwise it would be killed a little later."""
+    """Logs an error and exits if shutdown hangs. Otherwise the process would be killed with no reason in the log."""
 
     def end() -> None:
         log.error("requests did not end in time and are cut off")

@@ -1,4 +1,4 @@
-"""The Flask application: its routes, CORS, and JSON for every error."""
+"""The Flask application: routes, CORS and JSON error responses."""
 
 import time
 from collections.abc import Sequence
@@ -25,7 +25,7 @@ _QUIET_PATHS = _HEALTH_PATHS | {"/books", "/books/search", "/books/recommendatio
 
 
 def create_app(routes: Routes, *, cors_origins: Sequence[str]) -> Flask:
-    """Pages from `cors_origins` may call the application from a browser."""
+    """Browsers may call the application from pages served by `cors_origins`."""
     app = _Application(__name__, static_folder=None)
     # Flask would otherwise redirect similar paths, such as those with a double slash.
     app.url_map.strict_slashes = False
@@ -48,8 +48,8 @@ def create_app(routes: Routes, *, cors_origins: Sequence[str]) -> Flask:
 
 class _Application(Flask):
     def full_dispatch_request(self) -> Response:
-        """Answers a request, also after an error."""
-        # Neither health checks nor a flood that the edge refuses may fill the traces.
+        """Wraps the request, including its error handling, in a tracing span."""
+        # Health checks and requests that the edge refused are not traced, because they would flood the traces.
         if request.path in _HEALTH_PATHS or PROBLEM in request.environ:
             return super().full_dispatch_request()
         attributes: dict[str, Any] = {"http.request.method": _method(), "http.route": _route()}
@@ -61,17 +61,17 @@ class _Application(Flask):
 
 
 def _method() -> str:
-    """Returns what OpenTelemetry calls the method. Clients may invent any number of them."""
+    """Returns OpenTelemetry's label for the HTTP method. Unknown methods share one label, to bound cardinality."""
     return request.method if request.method in _METHODS else "_OTHER"
 
 
 def _route() -> str:
-    """Returns the pattern of the path, without the values in it."""
+    """Returns the route template, such as /v2/orders/<order_id>."""
     return str(request.url_rule)
 
 
 def _http_error(error: HTTPException) -> Response:
-    """Answers the errors that Flask itself raises, such as 404 and 405."""
+    """Converts Flask's own errors, such as 404 and 405, to JSON."""
     status = error.code or 500
     code = _CODES.get(status, "bad_request" if status < 500 else "internal")
     headers = {name: value for name, value in error.get_headers() if name in {"Allow", "Retry-After"}}
@@ -79,7 +79,7 @@ def _http_error(error: HTTPException) -> Response:
 
 
 def _defect(error: Exception) -> Response:
-    # The traceback shows no card data: it has no local variables, and no exception holds values of a request.
+    # The traceback cannot leak card data: it omits local variables, and no exception contains request values.
     log.error("a request failed", exc_info=error, method=request.method, route=_route())
     return json_response(
         error_answer("internal", "Something went wrong on our side; your request was not rejected."), status=500
@@ -88,13 +88,13 @@ def _defect(error: Exception) -> Response:
 
 def _begin() -> None:
     g.began_at = time.monotonic()
-    # The edge passes a refused request on, so that all errors look alike.
+    # The edge forwards a request that it refused, so that all error responses have the same format and headers.
     if (problem := request.environ.get(PROBLEM)) is not None:
         raise problem
 
 
 def _finish(response: Response) -> Response:
-    # Every answer can change a moment later: an order's state, the stock, and also an error.
+    # Nothing is cacheable: order states, stock and errors can all change at any moment.
     response.headers.setdefault("Cache-Control", "no-store")
     duration_s = time.monotonic() - g.get("began_at", time.monotonic())
     labels: dict[str, str | int] = {

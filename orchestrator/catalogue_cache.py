@@ -1,4 +1,4 @@
-"""Keeps a copy of the prices and the stock, so that no checkout waits for the database."""
+"""Caches prices and stock, so that a checkout does not wait for the database."""
 
 import threading
 import time
@@ -21,25 +21,25 @@ from utils.rpc.errors import ServiceError
 log = get_logger()
 
 REFRESH_INTERVAL_S: Final = 1.0
-# The pause is at least this multiple of the time that a reading took. Ten thousand books take a quarter of a second,
-# and orders need the processor more.
+# The pause between refreshes is this multiple of the last refresh's duration, up to PAUSE_S_MAX. Refreshing ten
+# thousand books takes 0.25 s of CPU time that orders need more.
 PAUSE_FACTOR: Final = 10
 PAUSE_S_MAX: Final = 5.0
 _UNAVAILABLE = "The database is not available; nothing was ordered. Please try again."
 
 
 class _Seen(msgspec.Struct, frozen=True):
-    """What one reading of the database has found."""
+    """The result of one refresh."""
 
     snapshot: Snapshot
     read_at: float
-    # The books that have a price and a stock, by title, in the order of the catalogue.
+    # The books that have both a price and a stock entry, keyed by title, in catalogue order.
     books: dict[str, CatalogueBook]
     removed: frozenset[str]
 
 
 class Shelf:
-    """Thread-safe. One thread reads the database, and replaces `_seen` as a whole."""
+    """Thread-safe: one background thread reads the database and replaces `_cached` atomically."""
 
     def __init__(self, database: BlockingDatabase, samples: tuple[CatalogueBook, ...]) -> None:
         self._database = database
@@ -51,7 +51,7 @@ class Shelf:
         self._refresher = threading.Thread(target=self._keep_refreshing, name="shelf", daemon=True)
 
     def start(self) -> None:
-        """Starts the thread that reads the database."""
+        """Starts the background refresh."""
         self._refresher.start()
 
     def close(self) -> None:
@@ -59,7 +59,7 @@ class Shelf:
         self._refresher.join()
 
     def refresh(self) -> None:
-        """Reads the database once. Raises ServiceError."""
+        """Reloads the cache from the database. Raises ServiceError."""
         read_at = time.monotonic()
         snapshot = self._database.snapshot()
         if snapshot.details != self._details:
@@ -74,8 +74,8 @@ class Shelf:
     def price_cents(self, title: str) -> int | None:
         """Returns None if the book is not for sale. Raises ComponentUnavailable.
 
-        If the copy has no price, a linearizable read decides. A sample book without a price means that the database has
-        not been filled yet.
+        A cache miss falls back to a linearizable read. A sample book without a price means that the database has not
+        been seeded yet.
         """
         if self._seen is not None:
             if title in self._seen.removed:
@@ -92,7 +92,7 @@ class Shelf:
         return price
 
     def stock(self, title: str) -> Stock:
-        """Asks the database (linearizable). Raises BookNotFound, ComponentUnavailable."""
+        """Bypasses the cache with a linearizable read. Raises BookNotFound, ComponentUnavailable."""
         if not title.isprintable() or not 0 < len(title) <= TITLE_LENGTH_MAX:
             raise BookNotFound("No book has such a title.")
         try:
@@ -104,7 +104,7 @@ class Shelf:
         return stock
 
     def component(self) -> Component:
-        """The shelf is ready once every sample book that is still sold has a price and a stock."""
+        """The cache is ready once every sample book that is still for sale has a price and a stock entry."""
         if self._seen is None:
             return Component(ready=False, detail="prices and stock have not been read yet")
         sold = {sample.title for sample in self._samples} - self._seen.removed
@@ -112,7 +112,7 @@ class Shelf:
         return Component(ready=shelved == len(sold), detail=f"{shelved} of {len(sold)} books have a price and a stock")
 
     def books(self, part: Part | None = None) -> dict[str, Any]:
-        """Returns the answer to GET /books. Raises ComponentUnavailable before the first reading."""
+        """Returns the response body of GET /books. Raises ComponentUnavailable before the first refresh."""
         seen = self._seen
         if seen is None:
             raise ComponentUnavailable("Prices and stock have not been read yet. Please try again.")

@@ -1,6 +1,6 @@
-"""What the orchestrator does with an order: it prices it, has it verified and accepted, and waits for its end.
+"""The checkout flow: price an order, verify it, enqueue it, and wait for it to complete.
 
-It must never say "rejected" because of a fault of ours, and never accept an order twice.
+An infrastructure failure must never be reported as a rejection, and an order must never be accepted twice.
 """
 
 import threading
@@ -35,15 +35,16 @@ from utils.sealing import Sealer
 
 log = get_logger()
 
-# The timeout of one call to the queue. The call finds a new leader in this time, unless the machine is very busy.
+# The timeout of one call to the queue. It is long enough to find a new leader, unless the machine is overloaded.
 _TRY_S: Final = 3.0
-# A service that does not answer may only be restarting. It is asked again after this pause.
+# The delay before a call to an unavailable service is retried. The service may only be restarting.
 _AGAIN_S: Final = 0.5
-# A request without a key cannot be repeated. So its rejection may be told even if the queue does not keep it in time.
+# The timeout for recording the rejection of a request without an idempotency key. Such a request cannot be retried, so
+# the client gets the rejection even if recording it fails.
 _COURTESY_S: Final = 1.0
-# Nearly all orders end in this time. The queue then answers once: with the order's end.
+# How long Enqueue waits for the order to complete. Nearly all orders do so in this time, which saves a second call.
 _END_S: Final = 1.0
-# The longest poll for an order's end. It is shorter than the whole wait, because the queue's leader may die meanwhile.
+# The timeout of one long poll. It is shorter than the total wait, because the queue's leader may crash meanwhile.
 _POLL_S: Final = 5.0
 _TRANSIENT: Final = (Unavailable, DeadlineExceeded)
 _WITHDRAWN: Final = Reason("withdrawn", "This order was not accepted before somebody asked what became of it.")
@@ -63,24 +64,24 @@ class Prices(Protocol):
 
 @dataclass(frozen=True)
 class CheckoutLimits:
-    """Times count from the receipt of a request."""
+    """Timeouts are measured from the arrival of the request."""
 
-    # The longest time that a request waits for the end of its order.
+    # How long a request waits for its order to complete.
     wait_s: float = 25.0
-    # The queue must have accepted the order in this time.
+    # The queue must accept the order within this time.
     accept_s: float = 20.0
-    # So many requests may wait for the end of their orders. One more is told at once that its order is pending.
+    # The number of long-poll slots. A request that gets no slot is told immediately that its order is pending.
     waiting_max: int = 192
 
 
 @dataclass(frozen=True)
 class Ticket:
-    """One request for an order."""
+    """The identity and deadlines of one checkout request."""
 
     order_id: str
-    # Whether the request has an Idempotency-Key, and so can be repeated.
+    # Whether the request has an Idempotency-Key, and so can be retried.
     keyed: bool
-    # Whether the client waits for the end of the order.
+    # Whether the client waits for the order to complete.
     waits: bool
     accept_by: Deadline
     wait_until: Deadline
@@ -113,7 +114,7 @@ class Checkout:
         self._waiting = threading.BoundedSemaphore(self._limits.waiting_max)
 
     def begin(self, idempotency_key: str | None, *, waits: bool = False) -> Ticket:
-        """Call it when a request arrives. Raises KeyInvalid."""
+        """Assigns the order id and starts the request's deadlines. Raises KeyInvalid."""
         return Ticket(
             order_id=self._identities.order_id(idempotency_key),
             keyed=idempotency_key is not None,
@@ -123,10 +124,10 @@ class Checkout:
         )
 
     def accept(self, ticket: Ticket, body: Mapping[str, Any]) -> OrderRecord:
-        """Returns the order as the queue has it: accepted now or earlier, or rejected.
+        """Returns the queue's record of the order, which was accepted or rejected by this request or an earlier one.
 
-        Raises RequestInvalid, KeyReused, TotalRaised and QueueFull if nothing was ordered, ComponentUnavailable if this
-        request ordered nothing, and OrderUnconfirmed if it is not known whether something was ordered.
+        Raises RequestInvalid, KeyReused, TotalRaised or QueueFull if nothing was ordered, ComponentUnavailable if this
+        request ordered nothing, and OrderUnconfirmed if the outcome is unknown.
         """
         request = parse_checkout(body)
         fingerprint = self._identities.fingerprint(body)
@@ -140,7 +141,8 @@ class Checkout:
                 try:
                     return self._run(ticket, request, fingerprint)
                 except (RequestInvalid, TotalRaised, ComponentUnavailable, QueueFull):
-                    # "Nothing was ordered" must also be true of the earlier request.
+                    # These errors say "nothing was ordered", so first check that no earlier request with this key
+                    # succeeded.
                     earlier = self._earlier(ticket, may_be_stale=False)
                     if earlier is None:
                         raise
@@ -150,13 +152,13 @@ class Checkout:
         return self._flights.run(ticket.order_id, fingerprint, accept_once, timeout_s=ticket.accept_by.remaining_s())
 
     def outcome(self, idempotency_key: str) -> OrderRecord:
-        """Returns what became of the checkout with this key. If it was not accepted by now, it never will be.
+        """Returns the outcome of the checkout with this key, and withdraws it if it has not been accepted yet.
 
-        The queue then records a rejection, which wins over a request that arrives later. Raises KeyInvalid,
-        ComponentUnavailable.
+        A withdrawal is a rejection in the queue, which takes precedence over a request that arrives later. Raises
+        KeyInvalid, ComponentUnavailable.
         """
         order_id = self._identities.order_id(idempotency_key)
-        # If the request still runs here, the customer wants its order and not a rejection.
+        # Let a checkout that is still in flight in this process finish: the customer wants the order, not a withdrawal.
         self._flights.wait_for(order_id, timeout_s=Deadline(_POLL_S, self._latest).remaining_s())
         try:
             record = self._queue.record_rejection(
@@ -168,7 +170,7 @@ class Checkout:
         return record
 
     def end_of(self, record: OrderRecord, deadline: Deadline) -> OrderRecord:
-        """Returns the order when it has ended, or as it is when the time is over."""
+        """Waits for the order to complete. Returns it still pending if the deadline passes or no slot is free."""
         if record.state is not OrderState.PENDING:
             return record
         with self._place_to_wait() as may_wait:
@@ -191,10 +193,7 @@ class Checkout:
         return record
 
     def order(self, order_id: str, *, wait_s: float) -> OrderRecord:
-        """Returns the order when it has ended, or as it is after `wait_s`.
-
-        Raises OrderNotFound, ComponentUnavailable.
-        """
+        """Returns the order, waiting up to `wait_s` for it to complete. Raises OrderNotFound, ComponentUnavailable."""
         if not ORDER_ID.fullmatch(order_id):
             raise OrderNotFound("No order has such an id.")
         try:
@@ -206,11 +205,10 @@ class Checkout:
         return self.end_of(record, Deadline(wait_s, self._latest)) if wait_s > 0 else record
 
     def _earlier(self, ticket: Ticket, *, may_be_stale: bool) -> OrderRecord | None:
-        """Returns the order of an earlier request with the same key.
+        """Returns the order of an earlier request with the same key, so that a retry can skip verification.
 
-        It spares a repeated request the verification. A stale answer is cheaper. It can miss an order that was accepted
-        a moment ago. Then the order is verified again, and the queue answers with the earlier one. Raises
-        ComponentUnavailable.
+        A stale read is cheaper, but can miss an order that was just accepted. That is safe: the order is verified
+        again, and Enqueue returns the earlier record. Raises ComponentUnavailable.
         """
         while True:
             timeout_s = ticket.accept_by.remaining_s(_TRY_S)
@@ -242,12 +240,12 @@ class Checkout:
         return _same_body(record, fingerprint)
 
     def _verify(self, ticket: Ticket, priced: PricedCheckout) -> Verdict:
-        """Repeats the verification until all services answer. Raises ComponentUnavailable."""
+        """Retries verification while a service is unavailable. Raises ComponentUnavailable near the deadline."""
         while True:
             try:
                 return self._verifier.verify(priced, timeout_s=ticket.accept_by.remaining_s())
             except ComponentUnavailable:
-                # The queue needs some of the time, too.
+                # Leave enough time for one call to the queue.
                 if ticket.accept_by.remaining_s() <= _AGAIN_S + _TRY_S:
                     raise
                 self._sleep(_AGAIN_S)
@@ -276,7 +274,7 @@ class Checkout:
     def _enqueue(
         self, order: QueuedOrder, delivery: bytes, fingerprint: bytes, story: EventHistory, ticket: Ticket
     ) -> OrderRecord:
-        """Repeats the call until its outcome is known. The queue recognises the order by its id."""
+        """Retries Enqueue until its outcome is known. The queue deduplicates by order id."""
         attempt = 0
         with self._place_to_wait(ticket.waits) as may_wait:
             while (timeout_s := ticket.accept_by.remaining_s(_TRY_S)) > 0:
@@ -284,7 +282,8 @@ class Checkout:
                 try:
                     return self._queue.enqueue(order, delivery, fingerprint, story, wait_s=wait_s, timeout_s=timeout_s)
                 except ResourceExhausted as error:
-                    # After an earlier try without an answer, the order may be in the queue although it is full.
+                    # If an earlier attempt got no response, the order may be in the queue even though the queue is
+                    # full.
                     if attempt == 0:
                         raise QueueFull(
                             "There are more orders than we can take; this one was not. Please try again later."
@@ -305,7 +304,7 @@ class Checkout:
 
     @contextmanager
     def _place_to_wait(self, is_wanted: bool = True) -> Iterator[bool]:
-        """Gives the block whether its request may wait for the end of the order."""
+        """Yields True if a long-poll slot was acquired."""
         has_place = is_wanted and self._waiting.acquire(blocking=False)
         try:
             yield has_place
@@ -314,7 +313,7 @@ class Checkout:
                 self._waiting.release()
 
     def _reject(self, ticket: Ticket, fingerprint: bytes, verdict: Verdict) -> OrderRecord:
-        """Has the queue keep the rejection, so that a repeated request gets the same answer."""
+        """Records the rejection in the queue, so that a retry gets the same response."""
         timeout_s = ticket.accept_by.remaining_s(_TRY_S if ticket.keyed else _COURTESY_S)
         try:
             record = self._queue.record_rejection(

@@ -1,4 +1,4 @@
-"""Puts the orchestrator together: from its configuration to an application whose parts talk over gRPC."""
+"""Builds the Flask application and its gRPC clients from the configuration."""
 
 import contextlib
 
@@ -26,7 +26,7 @@ from utils.sealing import Sealer
 
 
 def compose(config: OrchestratorConfig, latest: LatestEnd) -> tuple[Flask, contextlib.ExitStack]:
-    """Returns the application, and a stack that closes its parts. Close it when no request runs any more."""
+    """Returns the application and an ExitStack to close after the last request has completed."""
     closing = contextlib.ExitStack()
     runtime = BlockingRuntime()
     closing.callback(runtime.close)
@@ -45,7 +45,7 @@ def compose(config: OrchestratorConfig, latest: LatestEnd) -> tuple[Flask, conte
     database = BlockingDatabase(runtime, config.db_nodes)
     closing.callback(database.close)
     participants = {"payment": config.payment_service, **(config.participants or {})}
-    # Suggestions reports that it is healthy once PostgreSQL has the books.
+    # PostgreSQL needs no probe: the suggestions service is healthy only once PostgreSQL has the books.
     prober = ReadinessProber(
         runtime, clusters, {**{str(name): address for name, address in trio.items()}, **participants}
     )
@@ -63,7 +63,7 @@ def compose(config: OrchestratorConfig, latest: LatestEnd) -> tuple[Flask, conte
         sealer=Sealer([*config.delivery_key.split(), config.order_id_key]),
         limits=CheckoutLimits(
             wait_s=config.checkout_wait_s,
-            # The other threads serve requests that do not wait for an order to end.
+            # A quarter of the threads stay free for requests that do not long-poll.
             waiting_max=config.http_threads * 3 // 4,
         ),
         latest=latest,

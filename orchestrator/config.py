@@ -2,16 +2,16 @@ from dataclasses import dataclass
 
 from utils.config import ConfigError, variable
 
-# Whoever guesses the secret can compute order ids and fingerprints.
+# Anyone who guesses ORDER_ID_KEY can compute order ids and fingerprints.
 ORDER_ID_KEY_LENGTH_MIN = 16
 
 
 @dataclass(frozen=True, kw_only=True)
 class OrchestratorConfig:
-    """Addresses are host:port. A cluster has the addresses of all its nodes."""
+    """Addresses are host:port. A cluster's setting lists the addresses of all its nodes."""
 
     order_id_key: str = variable("ORDER_ID_KEY", secret=True)
-    # Keys for names and addresses, separated by white space. The first one seals; without any, ORDER_ID_KEY does.
+    # Whitespace-separated encryption keys for names and addresses. The first one encrypts; the default is ORDER_ID_KEY.
     delivery_key: str = variable("DELIVERY_KEY", default="", secret=True)
     transaction_verification: str = variable("TRANSACTION_VERIFICATION")
     fraud_detection: str = variable("FRAUD_DETECTION")
@@ -27,15 +27,15 @@ class OrchestratorConfig:
     port: int = variable("PORT", default=5000, minimum=1, maximum=65535)
     # The origins of the pages that may call this service from a browser.
     cors_origins: tuple[str, ...] = variable("CORS_ORIGINS", default=("http://localhost:8080", "http://127.0.0.1:8080"))
-    # Requests in progress. Each takes a thread.
+    # The maximum number of requests in flight. Each one uses a thread.
     http_threads: int = variable("HTTP_THREADS", default=256, minimum=4, maximum=1024)
-    # Requests in progress from one client address.
+    # The maximum number of requests in flight from one client IP address.
     http_threads_per_address: int = variable("HTTP_THREADS_PER_ADDRESS", default=128, minimum=1, maximum=1024)
-    # Further connections wait until one of these ends. A connection that sends nothing for 10 s is closed.
+    # Connections beyond this limit wait for a free slot. A connection that sends nothing for 10 s is closed.
     http_connections: int = variable("HTTP_CONNECTIONS", default=2048, minimum=16, maximum=65536)
-    # Has to be shorter than the time that requests in progress get when the process stops.
+    # Must be shorter than the drain timeout at shutdown (DRAIN_S).
     body_timeout_s: float = variable("BODY_TIMEOUT_S", default=5.0, minimum=0.1, maximum=6)
-    # A client that reads nothing of its answer for this long loses its connection.
+    # The connection is closed if the client reads nothing of the response for this long.
     answer_timeout_s: float = variable("ANSWER_TIMEOUT_S", default=30.0, minimum=1, maximum=600)
     verification_timeout_s: float = variable("VERIFICATION_TIMEOUT_S", default=5.0, minimum=0.1, maximum=60)
     # How long POST /checkout waits until the order is approved or rejected.

@@ -3,18 +3,18 @@ import time
 
 
 class LatestEnd:
-    """When all requests must have ended. That is never, until the process stops."""
+    """The time by which all requests must complete. It is infinite until shutdown begins."""
 
     def __init__(self) -> None:
         self.at = math.inf
 
     def move_to(self, timeout_s: float) -> None:
-        """Also shortens the deadlines of the requests in progress."""
+        """Sets the deadline to `timeout_s` from now, also for the requests in flight."""
         self.at = time.monotonic() + timeout_s
 
 
 class Deadline:
-    """When a request must have ended: `timeout_s` from now, or at the latest end if that is earlier."""
+    """A request's deadline: `timeout_s` from now, or the shutdown deadline if that is earlier."""
 
     def __init__(self, timeout_s: float, latest: LatestEnd) -> None:
         self._at = time.monotonic() + timeout_s

@@ -1,4 +1,4 @@
-"""Searches books for visitors, and recommends books that go with their basket."""
+"""Book search, and recommendations for a basket."""
 
 import threading
 from collections.abc import Callable, Sequence
@@ -18,14 +18,14 @@ FOUND_DEFAULT: Final = 20
 FOUND_MAX: Final = 50
 RECOMMENDED_DEFAULT: Final = 5
 RECOMMENDED_MAX: Final = 20
-# Each question takes the thread of its request. The limit leaves the other threads to orders.
+# Each concurrent query blocks a request thread. This limit leaves the other threads free for orders.
 QUESTIONS_MAX: Final = 32
 
 _T = TypeVar("_T")
 
 
 class Discovery:
-    """Thread-safe. Its methods take the values of a query string as the client sent them."""
+    """Thread-safe. The methods take raw query-string values and validate them."""
 
     def __init__(self, guide: BookGuideClient) -> None:
         self._guide = guide

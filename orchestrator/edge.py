@@ -1,8 +1,8 @@
 """An ASGI application that protects the WSGI application from slow clients and floods.
 
-The event loop first reads a request to its end, within limits of time and size. So a slow client takes a connection,
-but no thread. The application then runs in one of a limited number of threads, and each client address may use only a
-share of them. If no thread is free, the request is refused after a short pause, which slows a flood down.
+The event loop first reads the whole request, within time and size limits, so a slow client holds a connection but no
+thread. The application then runs in a bounded thread pool, of which each client address may use only a share. If no
+thread is free, the request is refused after a short delay, which slows a flood down.
 """
 
 import asyncio
@@ -24,16 +24,16 @@ Receive = Callable[[], Awaitable[dict[str, Any]]]
 Send = Callable[[dict[str, Any]], Awaitable[None]]
 
 BODY_BYTES_MAX: Final = 256 * 1024
-# How much of a refused body is read and discarded, so that its sender can read the answer.
+# How much of a refused body is read and discarded, so that the client can read the error response.
 DISCARDED_BYTES_MAX: Final = 16 * 1024 * 1024
-# Few orders are larger than 16 KB. Only 64 larger bodies are read at once, so that a flood of them fits into memory.
+# Few orders exceed 16 KB. At most 64 larger bodies are read concurrently, which bounds memory use in a flood.
 _LARGE_BODY_BYTES: Final = 16 * 1024
 _LARGE_BODIES_MAX: Final = 64
 _REFUSAL_PAUSE_S: Final = 0.2
 _LOG_INTERVAL_S: Final = 1.0
-# Runs on the event loop, so that it answers under any load. It never blocks.
+# This route never blocks, so it runs on the event loop and responds even if all threads are busy.
 _LIVENESS_PATH: Final = "/healthz"
-# The key in the WSGI environment of a refused request. Its value is the Problem to answer with.
+# The WSGI environ key that marks a refused request. Its value is the Problem to respond with.
 PROBLEM: Final = "bookstore.problem"
 
 
@@ -46,7 +46,7 @@ class Edge:
         requests_per_address_max: int = 128,
         body_timeout_s: float = 5.0,
     ) -> None:
-        """The first two limit the requests in progress."""
+        """`requests_max` and `requests_per_address_max` limit the requests in flight."""
         self._app = app
         self._requests_max = requests_max
         self._requests_per_address_max = requests_per_address_max
@@ -54,20 +54,20 @@ class Edge:
         self._threads = ThreadPoolExecutor(requests_max, thread_name_prefix="request")
         self._running: Counter[str] = Counter()
         self._large_bodies = 0
-        # Also counts requests whose body is not read yet.
+        # The number of requests in flight, including those whose body is still being read.
         self._open = 0
         self._is_idle = asyncio.Event()
         self._is_idle.set()
-        # The refused requests since the last log line, by the problem's code.
+        # The number of requests refused since the last log line, by error code.
         self._refused: Counter[str] = Counter()
         metrics.watch("http.server.active_requests", lambda: self._open)
 
     async def drained(self) -> None:
-        """Waits until every request has its answer."""
+        """Waits until every request in flight has been responded to."""
         await self._is_idle.wait()
 
     async def close(self) -> None:
-        """Waits for all threads, also for those whose clients have disconnected."""
+        """Waits for all request threads, including those whose clients have disconnected."""
         await asyncio.to_thread(self._threads.shutdown)
 
     async def __call__(self, scope: dict[str, Any], receive: Receive, send: Send) -> None:
@@ -96,9 +96,9 @@ class Edge:
             await self._discard_body(receive)
 
     async def _discard_body(self, receive: Receive) -> None:
-        """Delays the close, as RFC 9112, section 9.6, recommends.
+        """Delays closing the connection, as RFC 9112, section 9.6, recommends.
 
-        Closing with unread data resets the connection, and a client that is still writing never reads its answer.
+        Closing with unread data resets the connection, so a client that is still writing would never see the response.
         """
         discarded = 0
         with suppress(TimeoutError):
@@ -118,13 +118,13 @@ class Edge:
             return await self._refusal(scope, problem)
 
     async def _refusal(self, scope: dict[str, Any], problem: Problem) -> WsgiResponse:
-        """Has the application answer, so that all errors look alike. It does not block for that."""
+        """Lets the application format the refusal like any other error. This does not block the event loop."""
         if not self._refused:
             asyncio.get_running_loop().call_later(_LOG_INTERVAL_S, self._log_refused)
         self._refused[problem.code] += 1
-        # If a body was not read, the server closes the connection only when nothing refers to the request any more. But
-        # Flask keeps errors in reference cycles, and an error refers to the frames that it has passed. So the error
-        # goes without its traceback, and the application runs in a task of its own.
+        # Granian closes a connection with an unread body only once nothing references the request. Flask keeps
+        # exceptions in reference cycles, and an exception references its stack frames. So drop the traceback, and run
+        # the application in a separate task.
         problem.__traceback__ = problem.__context__ = None
         return await asyncio.create_task(_run_app(self._app, environ(scope, b"") | {PROBLEM: problem}))
 

@@ -1,7 +1,4 @@
-"""An order's story, and the answers that clients get about it.
-
-The docstrings of the answers name their schemas in utils/api/bookstore.yaml.
-"""
+"""Builds the responses about an order's event history, whose schemas are in utils/api/bookstore.yaml."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
@@ -13,9 +10,9 @@ from orchestrator.shiviz import in_causal_order, shiviz_log
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, PAYMENT, HistoryEvent
 from utils.domain.order_record import OrderRecord, OrderState
 
-# The vote that each event of a participant stands for.
+# Maps a participant's event to its vote.
 _VOTES: Final = {"prepared": "commit", "declined": "abort", "busy": "busy"}
-# What each decision does to the attempt at a participant.
+# Maps the coordinator's decision event to the event that a participant records when it applies the decision.
 _DECISIONS: Final = {"commit decided": "committed", "reject decided": "aborted"}
 _TEXTS: Final = {
     "received": "checkout received",
@@ -40,9 +37,9 @@ class OrderHistory(msgspec.Struct, frozen=True):
     record: OrderRecord
     events: tuple[HistoryEvent, ...]
     claim: Claim | None = None
-    # The present attempt, if the order is with an executor and not decided.
+    # The current two-phase commit attempt, if an executor has the order and has not decided yet.
     under_way: AttemptKey | None = None
-    # Why a service did not answer, by service. For an order that has ended, only the queue is asked.
+    # The error message of each service that did not respond. For a completed order, only the queue is queried.
     missing: Mapping[str, str] = {}
 
     @property
@@ -51,21 +48,20 @@ class OrderHistory(msgspec.Struct, frozen=True):
 
     @property
     def participants(self) -> Sequence[str]:
-        # There may be more than these two.
+        # The database and payment always take part. Any other participants are found by their votes.
         voted = (event.host for event in self.events if event.name in _VOTES)
         return tuple(dict.fromkeys((DATABASE, PAYMENT, *voted)))
 
     def delivered(self, participant: str) -> str:
-        """Returns "committed" or "aborted", or "" if the participant has not carried out the decision."""
+        """Returns "committed" or "aborted", or "" if the participant has not applied the decision yet."""
         if (decided := self.decided) is None:
             return ""
         ends = [event for event in self.events if event.host == participant and event.name == _DECISIONS[decided.name]]
-        # An abort ends all attempts up to its own, so the abort of a later attempt counts too.
+        # An abort also covers all earlier attempts, so the abort of a later attempt counts too.
         return ends[-1].name if ends and _attempt_of(ends[-1]) >= _attempt_of(decided) else ""
 
 
 def trace_answer(story: OrderHistory) -> dict[str, Any]:
-    """Trace."""
     record = story.record
     answer: dict[str, Any] = {
         "orderId": record.order_id,
@@ -91,7 +87,6 @@ def trace_answer(story: OrderHistory) -> dict[str, Any]:
 
 
 def clock_answer(story: OrderHistory) -> dict[str, Any]:
-    """OrderClock."""
     return {"orderId": story.record.order_id, **_events(story)}
 
 
@@ -154,7 +149,7 @@ def _attempt(story: OrderHistory, attempt: AttemptKey) -> dict[str, Any]:
 
 
 def _pending(story: OrderHistory) -> list[str]:
-    """Returns what still has to happen, as far as the services that answered know."""
+    """Returns the remaining steps, according to the services that responded."""
     if story.record.state is not OrderState.PENDING:
         refund = story.record.refund
         return ["an executor carries the refund out"] if refund is not None and not refund.refund_code else []
@@ -171,7 +166,7 @@ def _pending(story: OrderHistory) -> list[str]:
 
 
 def _unrecorded(story: OrderHistory) -> list[str]:
-    """Returns what must have happened although no service has a record of it."""
+    """Describes the events that must have happened but that no service has a record of."""
     unrecorded: list[str] = []
     begun = {_attempt_of(event) for event in story.events if event.host == ORDER_EXECUTOR}
     if ORDER_EXECUTOR not in story.missing:
@@ -184,7 +179,7 @@ def _unrecorded(story: OrderHistory) -> list[str]:
         counts = [event.clock[name] for event in story.events if event.host == name]
         if counts and (lost := max(counts) - len(counts)):
             unrecorded.append(f"the first {lost} events of {name}: it keeps the latest")
-    # While an order is pending, the queue names the executor that has claimed it, if there is one.
+    # The queue reports which executor claimed an order only while the order is pending.
     if story.record.order is not None and story.record.state is not OrderState.PENDING:
         unrecorded.append("which executor claimed the order: only the queue's leader of that time knew")
     return unrecorded

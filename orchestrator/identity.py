@@ -1,4 +1,4 @@
-"""Names orders, request bodies and customers by keyed hashes. Without the key, nobody can guess or check one."""
+"""Derives order ids, request fingerprints and customer hashes by HMAC, so that they cannot be guessed or checked."""
 
 import hashlib
 import hmac
@@ -22,7 +22,7 @@ class Identities:
         self._secret = secret.encode()
 
     def order_id(self, idempotency_key: str | None) -> str:
-        """Returns 32 hexadecimal digits. The same key always gives the same ones. Raises KeyInvalid."""
+        """Returns 32 hex digits: derived from the idempotency key, or random without one. Raises KeyInvalid."""
         if idempotency_key is None:
             return secrets.token_hex(16)
         if len(idempotency_key) > KEY_LENGTH_MAX or not _IDEMPOTENCY_KEY.fullmatch(idempotency_key):
@@ -30,7 +30,7 @@ class Identities:
         return self._hash("order id", idempotency_key.encode()).hex()[:32]
 
     def fingerprint(self, body: Mapping[str, Any]) -> bytes:
-        """Returns 32 bytes that tell a retry from another order with the same key. They do not depend on the CVV."""
+        """Returns a 32-byte hash of the body without the CVV, to tell a retry from a different order with its key."""
         named = dict(body)
         if isinstance(card := named.get("creditCard"), dict):
             named["creditCard"] = {name: value for name, value in card.items() if name != "cvv"}

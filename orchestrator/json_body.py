@@ -1,8 +1,8 @@
-"""Decodes a request's body as strict JSON (RFC 8259 and I-JSON, RFC 7493).
+"""Decodes a request body as strict JSON (RFC 8259 and I-JSON, RFC 7493).
 
-The standard library's decoder also accepts NaN, duplicate keys, numbers of any length and lone surrogates, and recurses
-as deep as the body asks. This module refuses all of these. It accepts a byte order mark and UTF-16, which Windows
-programs write, because they are unambiguous.
+The standard library's decoder accepts NaN, duplicate keys, numbers of any length, lone surrogates and unbounded
+nesting. This module refuses all of these. It accepts a byte order mark and UTF-16, which Windows programs write,
+because they are unambiguous.
 """
 
 import json
@@ -13,7 +13,7 @@ from typing import Any, Final
 from orchestrator.problems import BodyInvalid
 
 DEPTH_MAX: Final = 16
-# No signed 64-bit integer is longer.
+# The length of the longest signed 64-bit integer, including its sign.
 _INTEGER_LENGTH_MAX: Final = 20
 # The closing quote is optional, so that an unclosed string cannot make the search quadratic.
 _STRING = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"?', re.DOTALL)
@@ -52,7 +52,7 @@ def _check_depth(text: str) -> None:
 
 
 def _check_text(value: Any) -> None:
-    """Refuses lone surrogates and NUL, which only escapes can write."""
+    """Refuses lone surrogates and NUL, which can only appear as escape sequences."""
     if isinstance(value, str):
         if "\0" in value:
             raise BodyInvalid("the body holds a NUL character")

@@ -1,8 +1,7 @@
-"""Lets the pages from CORS_ORIGINS call the REST interface, under any name of this machine.
+"""Lets the pages in CORS_ORIGINS call the REST API under any host name of this machine.
 
-A browser lets a page read an answer only if the answer names the page's origin. flask-cors does that for the configured
-origins, which are usually on localhost. But a telephone, for example, opens the page by the machine's name or address.
-`accept_host_aliases` treats such an origin as the configured one.
+flask-cors allows only the configured origins, which are usually on localhost. But another device, such as a phone,
+opens the page by the machine's name or IP address. `accept_host_aliases` treats such an origin as the configured one.
 """
 
 import ipaddress
@@ -15,20 +14,20 @@ from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 _ANY: Final = "*"
 _LOOPBACK: Final = frozenset({"localhost", "127.0.0.1", "::1"})
-# Nobody can register a name with one of these endings. They are reserved for local networks.
+# These suffixes are used for local networks and cannot be registered publicly.
 _LOCAL_ENDINGS: Final = (".local", ".home.arpa", ".internal", ".lan")
 
 
 def origin_patterns(origins: Sequence[str]) -> list[str | re.Pattern[str]]:
-    """Returns the origins as flask-cors needs them. It would read a text with special characters as a pattern.
+    """Escapes the origins for flask-cors, which treats a string with special characters as a regular expression.
 
-    Only `*` alone stands for any origin.
+    Only `*` on its own matches any origin.
     """
     return [origin if origin == _ANY else re.compile(re.escape(origin) + r"\Z", re.IGNORECASE) for origin in origins]
 
 
 def accept_host_aliases(app: WSGIApplication, origins: Sequence[str]) -> WSGIApplication:
-    """Returns an application that calls `app` with the configured origin in place of its alias."""
+    """Wraps `app` so that it sees the configured origin in place of an alias."""
 
     def with_aliases(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         origin = environ.get("HTTP_ORIGIN", "")
@@ -48,11 +47,11 @@ def accept_host_aliases(app: WSGIApplication, origins: Sequence[str]) -> WSGIApp
 def configured_origin(origin: str, host: str, origins: Sequence[str]) -> str | None:
     """Returns the configured origin that `origin` is an alias of, or None. `host` is the request's Host header.
 
-    An alias has the scheme and port of a configured origin on loopback, and the same host name as this service.
+    An alias has the scheme and port of a configured loopback origin, and the same host name as this service.
 
-    The same host name alone is not safe. A stranger can serve a page from his own domain, and then point that domain to
-    this machine (DNS rebinding). So a host name counts only if no stranger can own it: an address, a name without a
-    dot, a name reserved for local networks, or this machine's host name. Any other name has to be configured.
+    A matching host name alone is not safe: an attacker can serve a page from their own domain, and then point that
+    domain at this machine (DNS rebinding). So the name must be one that an attacker cannot register: an IP address, a
+    name without a dot, a local-network name, or this machine's host name. Any other name must be configured.
     """
     page, own = _split(origin), _split(f"//{host}")
     if page is None or own is None or not page.hostname or page.hostname != own.hostname:
@@ -67,7 +66,7 @@ def configured_origin(origin: str, host: str, origins: Sequence[str]) -> str | N
 
 
 def _is_local_name(name: str) -> bool:
-    """Whether no stranger can own the name."""
+    """Whether the name is one that cannot be registered in public DNS, or this machine's own."""
     try:
         ipaddress.ip_address(name)
     except ValueError:

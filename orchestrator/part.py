@@ -1,4 +1,4 @@
-"""The part of the shelf that a page asks for: a range of the books, or the books with some titles."""
+"""The books that GET /books should return: a range of the catalogue, or specific titles."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import islice
@@ -21,14 +21,14 @@ class Part(msgspec.Struct, frozen=True):
     titles: tuple[str, ...] = ()
 
     def of(self, books: Mapping[str, _T]) -> Iterable[_T]:
-        """`books` are by title."""
+        """Returns the selected values of `books`, which is keyed by title."""
         if self.titles:
             return [books[title] for title in self.titles if title in books]
         return islice(books.values(), self.offset, self.offset + self.limit)
 
 
 def part_of(offsets: Sequence[str], limits: Sequence[str], titles: Sequence[str]) -> Part | None:
-    """Reads the parameters of a query string. Returns None if there are none. Raises QueryInvalid."""
+    """Parses the query-string parameters. Returns None if there are none. Raises QueryInvalid."""
     if titles:
         if offsets or limits:
             raise QueryInvalid("title cannot be combined with offset or limit.")
@@ -43,10 +43,10 @@ def part_of(offsets: Sequence[str], limits: Sequence[str], titles: Sequence[str]
 
 
 def number_of(name: str, texts: Sequence[str], default: int, minimum: int, maximum: int) -> int:
-    """Reads one parameter of a query string. Raises QueryInvalid."""
+    """Parses one integer query-string parameter. Raises QueryInvalid."""
     if not texts:
         return default
-    # Zeros before a number are harmless.
+    # Leading zeros are allowed.
     digits = texts[0].lstrip("0") or texts[0][:1]
     is_number = len(texts) == 1 and digits.isascii() and digits.isdigit() and len(digits) <= len(str(maximum))
     if not is_number or not minimum <= int(digits) <= maximum:

@@ -1,6 +1,6 @@
-"""The exceptions for the errors of the REST interface. The application turns them into answers.
+"""Exceptions that the application converts to REST error responses.
 
-A status of 5xx never means that an order was rejected.
+A 5xx status never means that an order was rejected.
 """
 
 from typing import ClassVar
@@ -9,11 +9,11 @@ from utils.domain.order import Reason
 
 
 class Problem(Exception):
-    """The message is for people. It holds neither card data nor values from the body."""
+    """An error response. Its human-readable message must not contain card data or other values from the body."""
 
     status: ClassVar[int]
     code: ClassVar[str]
-    # Set if the client should try again.
+    # None if the client should not retry.
     retry_after_s: ClassVar[int | None]
 
     def __init_subclass__(cls, *, status: int, code: str, retry_after_s: int | None = None) -> None:
@@ -45,7 +45,7 @@ class QueryInvalid(Problem, status=400, code="query_invalid"):
 
 
 class OrderRejected(Problem, status=400, code="order_rejected"):
-    """Verification rejected an order from POST /v2/checkout. POST /checkout answers with the rejected order."""
+    """Verification rejected an order from POST /v2/checkout. POST /checkout returns a rejected order with 200."""
 
 
 class OrderNotFound(Problem, status=404, code="order_not_found"):
@@ -77,19 +77,19 @@ class UnsupportedMediaType(Problem, status=415, code="unsupported_media_type"):
 
 
 class KeyReused(Problem, status=422, code="idempotency_key_reused"):
-    """The same Idempotency-Key came with another body before."""
+    """The Idempotency-Key was already used with a different body."""
 
 
 class TooManyRequests(Problem, status=429, code="too_many_requests", retry_after_s=1):
-    """The client's address has too many requests in progress."""
+    """The client's IP address has too many requests in flight."""
 
 
 class Overloaded(Problem, status=503, code="overloaded", retry_after_s=1):
-    """All clients together have too many requests in progress."""
+    """The server has too many requests in flight."""
 
 
 class ComponentUnavailable(Problem, status=503, code="unavailable", retry_after_s=2):
-    """A service does not answer, and nothing was ordered."""
+    """A required service is unavailable, and nothing was ordered."""
 
 
 class QueueFull(Problem, status=503, code="queue_full", retry_after_s=5):
@@ -101,4 +101,4 @@ class OrderUnconfirmed(Problem, status=503, code="order_unconfirmed", retry_afte
 
 
 class OrderPending(Problem, status=504, code="order_pending", retry_after_s=1):
-    """The order was accepted, but it has not ended while the client waited."""
+    """The order was accepted, but did not complete before the request timed out."""

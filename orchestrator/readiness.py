@@ -1,4 +1,4 @@
-"""Whether a part of the bookstore can do what an order needs of it."""
+"""The readiness of a cluster or service, as GET /readyz reports it."""
 
 from collections.abc import Sequence
 
@@ -15,7 +15,7 @@ class Component(msgspec.Struct, frozen=True):
 def cluster_component(statuses: Sequence[NodeStatus], nodes: int) -> Component:
     """A cluster is ready if a majority of its `nodes` follow the same ready leader in the same term.
 
-    `statuses` are those of the nodes that answered.
+    `statuses` has one entry for each node that responded.
     """
     leaders = [status for status in statuses if status.role == "leader" and status.ready]
     if not leaders:

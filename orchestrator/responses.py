@@ -1,4 +1,4 @@
-"""The JSON answers. The docstrings name their schemas in utils/api/bookstore.yaml."""
+"""Builds JSON responses, whose schemas are in utils/api/bookstore.yaml."""
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -12,7 +12,7 @@ from utils.domain.order import Book, Reason
 from utils.domain.order_record import OrderRecord, OrderState, Refund
 from utils.observe import tracing
 
-# The values of `status`.
+# The `status` field of a response for each order state.
 STATUSES: Final = {
     OrderState.PENDING: "PENDING",
     OrderState.APPROVED: "Order Approved",
@@ -29,7 +29,7 @@ def order_location(order_id: str) -> str:
 
 
 def order_answer(record: OrderRecord) -> dict[str, Any]:
-    """Order, or EndedOrder if the order has ended."""
+    """Follows the OpenAPI schema Order, and also EndedOrder if the order has completed."""
     order = record.order
     answer: dict[str, Any] = {
         "orderId": record.order_id,
@@ -55,7 +55,6 @@ def order_answer(record: OrderRecord) -> dict[str, Any]:
 
 
 def refund_answer(refund: Refund) -> dict[str, str]:
-    """Refund."""
     answer = {
         "status": "REFUNDED" if refund.refund_code else "REQUESTED",
         "reason": refund.reason,
@@ -71,12 +70,11 @@ def _time(unix_ms: int) -> str:
 
 
 def book_answers(books: Sequence[Book]) -> list[dict[str, str]]:
-    """A list of Book."""
     return [{"bookId": book.book_id, "title": book.title, "author": book.author} for book in books]
 
 
 def problem_response(problem: Problem) -> Response:
-    """Error, with the headers that tell a client what to do next."""
+    """Returns the error response, with Retry-After and Location headers where they apply."""
     headers: dict[str, str] = {}
     if problem.retry_after_s is not None:
         headers["Retry-After"] = str(problem.retry_after_s)

@@ -32,17 +32,17 @@ WAIT_S_MAX: Final = 20
 API_FILE: Final = Path(__file__).parents[1] / "utils/api/bookstore.yaml"
 _API_PATH: Final = "/openapi.yaml"
 _MEDIA_TYPES: Final = ("application/json", "text/plain", "")
-# The decoder sees for itself which of these it is.
+# The JSON decoder detects which of these encodings the body uses.
 _CHARSETS: Final = ("utf-8", "utf8", "us-ascii", "utf-16", "utf-16le", "utf-16be")
 _WAIT = re.compile(r"wait=([0-9]{1,9})")
 _CLOCK_FORMATS: Final = ("json", "shiviz")
 
-# Returns the clusters and services that an order needs.
+# Returns the readiness of each cluster and service that an order needs.
 Probe = Callable[[], dict[str, Component]]
 
 
 class Routes:
-    """The views. `g.order_id` names the order of the request, for the log."""
+    """The Flask views. They set `g.order_id` for the request's log line and span."""
 
     def __init__(
         self, checkout: Checkout, shelf: Shelf, discovery: Discovery, stories: HistoryClient, probe: Probe
@@ -102,12 +102,12 @@ class Routes:
         if "respond-async" in _preferences(request):
             status = 202
             headers["Preference-Applied"] = "respond-async"
-        # The same request gets the same answer, even if the order has ended since.
+        # A retry gets the same response, even if the order has completed since.
         answer = {"orderId": record.order_id, "status": STATUSES[OrderState.PENDING]}
         return json_response(answer, status=status, headers=headers)
 
     def get_outcome(self) -> Response:
-        """For a client that did not receive the answer to its checkout."""
+        """Serves a client whose checkout response was lost."""
         key = request.headers.get("Idempotency-Key")
         if key is None:
             raise KeyInvalid("Idempotency-Key should name the checkout that is asked for.")
@@ -129,7 +129,7 @@ class Routes:
         if wanted == "json":
             return json_response(clock_answer(story))
         if story.missing:
-            # A ShiViz log cannot say that events are missing.
+            # The ShiViz format cannot mark a log as incomplete.
             raise ComponentUnavailable(f"{', '.join(story.missing)} cannot be asked just now. Please try again.")
         return Response(shiviz_answer(story), mimetype="text/plain")
 
@@ -186,7 +186,7 @@ def _body(http_request: Request) -> dict[str, Any]:
 
 
 def _preferences(http_request: Request) -> set[str]:
-    """Returns the parts of the header Prefer (RFC 7240) in lower case, such as "respond-async" and "wait=10"."""
+    """Returns the tokens of the Prefer header (RFC 7240) in lower case, such as "respond-async" and "wait=10"."""
     return {part.strip().lower() for part in http_request.headers.get("Prefer", "").split(",")}
 
 
@@ -196,6 +196,5 @@ def _wait_s(http_request: Request) -> float:
 
 
 def _rejected(record: OrderRecord) -> OrderRejected:
-    """The message names every cause."""
     causes = " ".join(reason.message for reason in record.reasons)
     return OrderRejected(f"Order Rejected: {causes}", reasons=record.reasons, order_id=record.order_id)

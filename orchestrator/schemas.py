@@ -1,8 +1,8 @@
-"""What an order is on its way to the queue: as the customer asks for it, with its prices, and as it is accepted.
+"""Parses a checkout request, and defines the stages of an order before the queue: requested, priced, accepted.
 
-Customers type and paste texts in many forms, so `parse_checkout` normalizes each text (utils/domain/spelling.py) and
-then checks it. It refuses only a body that is no order at all, for example because a field has the wrong type.
-Verification decides whether the order is good, so here a missing text is just empty.
+Customers type and paste text in many forms, so `parse_checkout` normalizes each field (utils/domain/spelling.py) before
+it validates it. It refuses only a malformed body, such as one with a field of the wrong type. A missing text field
+becomes an empty string, which the verification services judge later.
 """
 
 import re
@@ -39,7 +39,7 @@ _NUMBER_LENGTH_MAX: Final = 64
 _PREFERENCES_MAX: Final = 20
 _CENTS_MAX: Final = 2**63 - 1
 
-# What each spelling stands for, in the form of `spelling.key`.
+# Maps each accepted spelling, normalized by `spelling.key`, to its canonical value.
 _SHIPPING_METHODS: Final = {
     "": "Standard", "standard": "Standard", "express": "Express", "nextday": "Next-Day", "overnight": "Next-Day",
 }  # fmt: skip
@@ -48,12 +48,12 @@ _PAYMENT_METHODS: Final = {
 }  # fmt: skip
 
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
-# Tabs and line ends are allowed in a text of several lines.
+# Multi-line text may contain tabs and line breaks.
 _CONTROL_IN_LINES: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
 
 
 class CheckoutRequest(msgspec.Struct, frozen=True):
-    """An order as a customer asks for it. No title comes twice."""
+    """An order as the customer submitted it. Each title appears once in `items`."""
 
     customer: Customer
     billing_address: Address
@@ -61,10 +61,10 @@ class CheckoutRequest(msgspec.Struct, frozen=True):
     payment_method: PaymentMethod
     # Empty for a bank transfer.
     card: PaymentCard
-    # Empty for a card.
+    # Empty for a card payment.
     bank_account: BankAccount
     terms_accepted: bool
-    # The total that the customer saw. None if the client does not say it.
+    # The total that the customer saw, or None if the client did not send it.
     shown_total_cents: int | None
     shipping_method: str
     discount_code: str
@@ -78,7 +78,7 @@ class PricedCheckout(msgspec.Struct, frozen=True):
     order_id: str
     request: CheckoutRequest
     items: tuple[PricedItem, ...]
-    # Titles that are not for sale. Event A rejects an order that has any.
+    # Titles that are not for sale. The item check (event A) rejects an order that has any.
     unknown_titles: tuple[str, ...]
     shipping_cents: int
     amount_cents: int
@@ -87,7 +87,7 @@ class PricedCheckout(msgspec.Struct, frozen=True):
     def accepted(
         self, instrument: PaymentInstrument, suggested_books: tuple[Book, ...], risk_score: int, clock: VectorClock
     ) -> QueuedOrder:
-        """Returns the order for the queue, with what its verification has found."""
+        """Returns the order to enqueue, including the results of its verification."""
         assert not self.unknown_titles, "verification passed an order for a book that is not for sale"
         assert self.items, "verification passed an order without items"
         return QueuedOrder(
@@ -106,9 +106,9 @@ class PricedCheckout(msgspec.Struct, frozen=True):
 
 
 class _Object:
-    """An object in the body. Each method reads one member, and raises RequestInvalid if that is not as it should be.
+    """A JSON object in the request body. Each method reads one member and raises RequestInvalid if it is invalid.
 
-    An array is an object, too. The names of its members are "0", "1" and so on.
+    An array is represented as an object with the members "0", "1" and so on.
     """
 
     def __init__(self, members: Mapping[str, Any], path: str = "") -> None:
@@ -160,7 +160,7 @@ class _Object:
         return bool(self._member(name, bool, "true or false", default))
 
     def invalid(self, name: str, what: str) -> RequestInvalid:
-        """The message never quotes the value."""
+        """Builds the error for one member. The message never quotes the value, which may be card data."""
         path = f"{self._path}/{name}"
         message = f"{path[1:].replace('/', '.')} {what}"
         return RequestInvalid(message, reasons=(Reason("field_invalid", message, path),))
@@ -173,7 +173,10 @@ class _Object:
 
 
 def parse_checkout(body: Mapping[str, Any]) -> CheckoutRequest:
-    """Reads a decoded body without nulls. Raises RequestInvalid, whose reason names the field."""
+    """Parses a body from `decode_object`. Raises RequestInvalid, whose reason names the field.
+
+    With `titles`, each item's name is resolved to its title in the catalogue.
+    """
     checkout = _Object(body)
     _check_unused(checkout)
     user, address, card = (checkout.object(name) for name in ("user", "billingAddress", "creditCard"))
@@ -218,7 +221,7 @@ def parse_checkout(body: Mapping[str, Any]) -> CheckoutRequest:
 
 
 def _items(items: _Object) -> tuple[OrderItem, ...]:
-    """Adds up the copies of titles that come more than once."""
+    """Merges items that have the same title by adding their quantities."""
     quantities: dict[str, int] = {}
     for number in items.members:
         item = items.object(number)
@@ -232,7 +235,7 @@ def _items(items: _Object) -> tuple[OrderItem, ...]:
 
 
 def _check_unused(checkout: _Object) -> None:
-    """Checks the fields that the API describes but the shop does not use."""
+    """Validates the fields that the API defines but the shop does not use."""
     preferences = checkout.array("notificationPreferences", _PREFERENCES_MAX)
     device, browser = checkout.object("device"), checkout.object("browser")
     for part, names in (
@@ -251,11 +254,11 @@ def _title(text: str) -> str:
 
 
 def _contact(text: str) -> str:
-    """Finds the address in what people copy from a link or a list of recipients: `mailto:...`, `Ada <...>,`."""
+    """Extracts the address from a pasted link or recipient list, such as `mailto:...` or `Ada <...>,`."""
     address = re.fullmatch(r"(?:(?:mailto|tel):|[^<>]*<)?([^<>]*)>?[.,;]?", spelling.code(text), re.IGNORECASE)
     return address[1].strip() if address else text
 
 
 def _iban(text: str) -> str:
-    """Removes the word that stands before the number in a letter: `IBAN: EE38 2200 ...`."""
+    """Strips the label that is often pasted with the number: `IBAN: EE38 2200 ...`."""
     return re.sub(r"\AIBAN[:\s]*", "", spelling.code(text), flags=re.IGNORECASE)

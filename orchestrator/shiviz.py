@@ -1,7 +1,7 @@
-"""Writes a story as a log for the default parser of ShiViz (https://bestchai.bitbucket.io/shiviz).
+"""Formats an event history as a log for the default parser of ShiViz (https://bestchai.bitbucket.io/shiviz).
 
-Each event has two lines: a text, and then `host {clock}` with the clock as JSON. In such a log, each host numbers its
-own events 1, 2, 3 and so on, and every host in a clock has events.
+Each event has two lines: a description, and `host {clock}` with the clock as JSON. ShiViz requires that each host
+numbers its events 1, 2, 3 and so on, and that every host in a clock has events.
 """
 
 import json
@@ -15,10 +15,10 @@ from utils.clocks.vector_clock import VectorClock
 
 
 def in_causal_order(events: Iterable[HistoryEvent]) -> list[HistoryEvent]:
-    """Sorts the events so that each comes after all that happened before it, and renumbers their clocks without gaps.
+    """Sorts the events in causal order, and renumbers their vector clocks to remove gaps.
 
-    The clocks can have gaps, because an event is lost with the only process that knew it, and because each leader of a
-    cluster counts from its own number. Renumbering does not change which event happened before which.
+    Gaps arise because events are lost when the only process that recorded them crashes, and because each leader of a
+    cluster counts from a different base. Renumbering preserves the happened-before relation.
     """
     unique = {(event.host, event.clock[event.host]): event for event in events}
     counts: dict[str, list[int]] = {}
@@ -30,7 +30,7 @@ def in_causal_order(events: Iterable[HistoryEvent]) -> list[HistoryEvent]:
 
 
 def shiviz_log(events: Iterable[HistoryEvent], text: Callable[[HistoryEvent], str]) -> str:
-    """`text` returns one line for an event. The names of hosts must not contain blanks."""
+    """`text` returns an event's one-line description. Host names must not contain spaces."""
     return "".join(
         f"{text(event)}\n{event.host} {json.dumps(event.clock.entries)}\n" for event in in_causal_order(events)
     )

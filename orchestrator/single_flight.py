@@ -1,6 +1,6 @@
-"""Runs concurrent requests for the same order only once in this process.
+"""Coalesces concurrent requests for the same order within this process.
 
-Between processes, the queue's log decides which request counts.
+Across processes, the queue's log deduplicates them.
 """
 
 import threading
@@ -19,7 +19,7 @@ class _Flight:
 
 
 class SingleFlight:
-    """Thread-safe. Forgets an order as soon as its first request has a result."""
+    """Thread-safe. An entry is evicted as soon as the first request for its order completes."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -28,9 +28,10 @@ class SingleFlight:
     def run(
         self, order_id: str, fingerprint: bytes, accept: Callable[[], OrderRecord], *, timeout_s: float
     ) -> OrderRecord:
-        """Calls `accept`, or waits for a request for the same order that already does. Returns or raises the same.
+        """Calls `accept`, or shares the result or exception of a request for the same order that is in flight.
 
-        Raises KeyReused if that request has another body, and ComponentUnavailable if it takes longer than `timeout_s`.
+        Raises KeyReused if that request has a different body, and ComponentUnavailable if it takes longer than
+        `timeout_s`.
         """
         own = _Flight(fingerprint)
         with self._lock:
@@ -50,7 +51,7 @@ class SingleFlight:
                 del self._flights[order_id]
 
     def wait_for(self, order_id: str, *, timeout_s: float) -> None:
-        """Waits until no request for this order runs in this process, or until `timeout_s` have passed."""
+        """Waits up to `timeout_s` for the request for this order that is in flight in this process, if any."""
         with self._lock:
             flight = self._flights.get(order_id)
         if flight is not None:

@@ -1,4 +1,4 @@
-"""Finds the book that a customer means."""
+"""Resolves a title as a customer typed it to the title in the catalogue."""
 
 import re
 from collections.abc import Iterable
@@ -17,7 +17,7 @@ class Titles:
         self.replace(books)
 
     def replace(self, books: Iterable[CatalogueBook]) -> None:
-        """Any thread may call `meant` meanwhile."""
+        """Swaps in a new index. Other threads may call `resolve` concurrently."""
         titles: dict[str, set[str]] = {}
         for book in books:
             for name in (book.title, *book.also_called):

@@ -1,6 +1,6 @@
-"""Verifies an order by concurrent calls to three services. The first failure ends all three calls early.
+"""Verifies an order by calling three services concurrently. The first failure stops all three calls.
 
-The threads of a pool make the three calls. The request's own thread waits for the answers.
+Pool threads start the calls, and the request's own thread waits for the responses.
 """
 
 import secrets
@@ -25,21 +25,21 @@ log = get_logger()
 
 # After the first failure, the other services have this long to return their own reasons.
 COLLECT_S: Final = 0.3
-# An order does not need suggestions. Once it is verified, it waits for them only this long.
+# Suggestions are optional. A verified order waits only this long for them.
 SUGGESTIONS_S: Final = 0.5
 _NEEDED: Final = (Service.TRANSACTION_VERIFICATION, Service.FRAUD_DETECTION)
 
 
 @dataclass(frozen=True)
 class Verdict:
-    """Without reasons, the order has passed: events A to E have happened, and F unless suggestions were away."""
+    """The order passed if `reasons` is empty: events A to E happened, and F too unless suggestions were unavailable."""
 
     reasons: tuple[Reason, ...]
     risk_score: int
     clock: VectorClock
     instrument: PaymentInstrument | None
     books: tuple[Book, ...]
-    # The received request, and all events that the services reported.
+    # The "received" event, followed by all events that the services reported.
     story: EventHistory = ()
 
 
@@ -50,7 +50,7 @@ class _Collected:
         self.first_failure: str | None = None
 
     def take(self, service: Service, call: Future[Finding]) -> None:
-        """`call` has ended."""
+        """Records the result of a completed call."""
         error = call.exception() if not call.cancelled() else CancelledError()
         if error is not None:
             self.failures[service] = error
@@ -63,7 +63,7 @@ class _Collected:
 
     @property
     def verified(self) -> bool:
-        """Whether all needed services have accepted the order."""
+        """Whether all required services have approved the order."""
         return self.first_failure is None and all(service in self.findings for service in _NEEDED)
 
     def reasons(self) -> tuple[Reason, ...]:
@@ -72,7 +72,7 @@ class _Collected:
         return tuple(dict.fromkeys(reason for reasons in found for reason in reasons))[:REASONS_MAX]
 
     def story(self, start: HistoryEvent) -> EventHistory:
-        """Returns the events that the services reported, each after all that happened before it."""
+        """Returns `start` and the events that the services reported, in causal order."""
         events = [event for finding in self.findings.values() for event in finding.outcome.events]
         events.sort(key=lambda event: sum(event.clock.entries.values()))
         return tuple(pack(event) for event in (start, *events))
@@ -90,14 +90,14 @@ class Verification:
         self._trio = trio
         self._node_id = node_id
         self._timeout_s = timeout_s
-        # No thread waits for an answer, so three are enough for all orders.
+        # Pool threads only start calls and never block on a response, so three are enough for all orders.
         self._pool = ThreadPoolExecutor(len(Service), thread_name_prefix="verification")
 
     def close(self) -> None:
         self._pool.shutdown(cancel_futures=True)
 
     def verify(self, order: PricedCheckout, *, timeout_s: float) -> Verdict:
-        """Raises ComponentUnavailable if a needed service does not answer. The order is then not rejected."""
+        """Raises ComponentUnavailable, instead of rejecting the order, if a required service does not respond."""
         began_at = time.monotonic()
         run = VerificationRun(
             order_id=order.order_id,
@@ -121,7 +121,7 @@ class Verification:
 
     def _collect(self, running: dict[Future[Finding], Service], run: VerificationRun) -> _Collected:
         collected = _Collected()
-        # Each call ends within the run's timeout by itself.
+        # Each call has the run's timeout, so this deadline is only a fallback.
         ends_at = time.monotonic() + run.timeout_s + COLLECT_S
         while running:
             done, _ = wait(running, max(0.0, ends_at - time.monotonic()), FIRST_COMPLETED)
@@ -134,7 +134,7 @@ class Verification:
                     collected.failures[service] = DeadlineExceeded(f"{service} took too long")
                 break
             if collected.first_failure is not None and had_failed is None:
-                # The other services may have reasons of their own, so they are asked to stop before they are cut off.
+                # Send Stop before cancelling, so that the other services can still return their own rejection reasons.
                 self._trio.stop(run, collected.first_failure)
                 ends_at = min(ends_at, time.monotonic() + COLLECT_S)
             elif collected.verified and not was_verified:
@@ -166,7 +166,7 @@ def _verdict(order_id: str, collected: _Collected, final_clock: VectorClock, sto
 
 
 def _raise_defect(failures: Mapping[Service, BaseException]) -> None:
-    """Raises an error that is a defect, such as a request that the service finds invalid. Trying again cannot help."""
+    """Re-raises a non-retryable error, such as InvalidArgument, which indicates a bug."""
     for service in _NEEDED:
         error = failures.get(service)
         if error and not isinstance(error, Unavailable | DeadlineExceeded | ResourceExhausted | CancelledError):

@@ -16,7 +16,7 @@ _CONSTANT_VARIABLES: Final[WSGIEnvironment] = {
     "wsgi.multiprocess": False,
     "wsgi.run_once": False,
 }
-# These describe how the body was sent. The application gets it decoded.
+# These headers are dropped, because the application gets the body already de-chunked.
 _FRAMING_HEADERS: Final = frozenset({b"content-length", b"transfer-encoding"})
 
 
@@ -33,7 +33,7 @@ def environ(scope: dict[str, Any], body: bytes) -> WSGIEnvironment:
     variables = {
         **_CONSTANT_VARIABLES,
         "REQUEST_METHOD": scope["method"],
-        # PEP 3333 wants each byte as one character. The scope's decoded path has lost the bytes that are not UTF-8.
+        # PEP 3333 requires one character per byte. Use the raw path, because `path` has lost any non-UTF-8 bytes.
         "PATH_INFO": unquote_to_bytes(scope["raw_path"]).decode("latin-1"),
         "QUERY_STRING": scope["query_string"].decode("latin-1"),
         "SERVER_NAME": host,
@@ -44,7 +44,7 @@ def environ(scope: dict[str, Any], body: bytes) -> WSGIEnvironment:
         "wsgi.input": BytesIO(body),
     }
     for name, value in scope["headers"]:
-        # A name with an underscore could pass for one with a hyphen.
+        # A header name with an underscore could spoof the one with a hyphen, since WSGI maps both to one key.
         if b"_" in name or name in _FRAMING_HEADERS:
             continue
         variable = name.decode("latin-1").upper().replace("-", "_")

@@ -1,4 +1,4 @@
-"""The clients of the other services. No other module of the orchestrator knows protobuf.
+"""gRPC clients for the other services. No other part of the orchestrator uses protobuf.
 
-The threads of the requests call the clients, whose channels live on the event loop of a `BlockingRuntime`.
+Request threads call the clients, whose channels run on the event loop of a `BlockingRuntime`.
 """

@@ -11,7 +11,7 @@ from utils.pb.convert import book_from_proto
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 
-# Longer than suggestions wait for their encoder and PostgreSQL.
+# Longer than the suggestions service's own timeouts for its text encoder and PostgreSQL.
 TIMEOUT_S: Final = 2.0
 
 

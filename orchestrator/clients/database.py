@@ -13,7 +13,7 @@ from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.errors import NotFound
 
 TIMEOUT_S: Final = 3.0
-# Ten thousand books are twenty pages, and nobody waits for them.
+# A snapshot of ten thousand books takes twenty pages. It is read in the background, so no request waits for it.
 SNAPSHOT_TIMEOUT_S: Final = 15.0
 
 
@@ -28,7 +28,7 @@ class Snapshot(msgspec.Struct, frozen=True):
 
     prices_cents: dict[str, int]
     stock: dict[str, Stock]
-    # An upper bound of its age when it was read. None if that is not known.
+    # An upper bound on the snapshot's age when it was read, or None if unknown.
     stale_ms: int | None
     details: Mapping[str, BookDetails] = {}
 
@@ -45,7 +45,7 @@ class BlockingDatabase:
         self._details = DetailsReader(self._client)
 
     def snapshot(self) -> Snapshot:
-        """Asks any node, so the answer can be stale."""
+        """Reads from any replica, so the result may be stale."""
         return self._runtime.run(self._snapshot())
 
     def price_cents(self, title: str) -> int | None:
@@ -68,7 +68,7 @@ class BlockingDatabase:
             return None
 
     async def _snapshot(self) -> Snapshot:
-        # The details come first. A book that has details then also has its price and its stock.
+        # Read the details first, so that every book with details also has its price and stock in the snapshot.
         details = await self._details.read(timeout_s=SNAPSHOT_TIMEOUT_S)
         prices, stock = await asyncio.gather(
             self._client.read_all_stale(PRICE_PREFIX, timeout_s=SNAPSHOT_TIMEOUT_S),

@@ -1,4 +1,4 @@
-"""Collects an order's story from the services that have a part of it."""
+"""Collects an order's event history from the services that each hold a part of it."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
@@ -24,7 +24,7 @@ class HistoryClient:
     def __init__(
         self, runtime: BlockingRuntime, clusters: Mapping[str, Sequence[str]], participants: Mapping[str, str]
     ) -> None:
-        """Takes addresses by the host's name in stories. The database is a cluster, so it is not in `participants`."""
+        """Both mappings are keyed by the host name used in events. The database belongs in `clusters` only."""
         self._runtime = runtime
         runtime.run(self._open(clusters, participants))
 
@@ -46,7 +46,7 @@ class HistoryClient:
         await asyncio.gather(*(channel.close() for channel in (self._queue, *self._others.values())))
 
     async def _story(self, order_id: str) -> OrderHistory:
-        # The queue comes first. The other services then know at least everything that led to its answer.
+        # Query the queue first, so that the later responses include every event that happened before the queue's.
         answer = await self._ask(self._queue, order_id)
         if isinstance(answer, NotFound):
             raise OrderNotFound("There is no order with this id.")
@@ -60,7 +60,7 @@ class HistoryClient:
         return _joined(story, dict(zip(self._others, answers, strict=True)))
 
     async def _ask(self, channel: Channel | ClusterChannel, order_id: str) -> Any:
-        """Returns the answer, or the ServiceError."""
+        """Returns the GetStory response, or the ServiceError instead of raising it."""
         stub = story_pb2_grpc.StoryServiceStub(channel)  # type: ignore[arg-type]
         try:
             return await stub.GetStory(story_pb2.GetStoryRequest(order_id=order_id), timeout=_TIMEOUT_S)
@@ -76,7 +76,7 @@ def _joined(story: OrderHistory, answers: dict[str, Any]) -> OrderHistory:
     under_way = executor.under_way if executor is not None and executor.HasField("under_way") else None
     return msgspec.structs.replace(
         story,
-        # The executors also return the events that the participants have acknowledged, so some events come twice.
+        # Deduplicate, because the executors also return the participants' events that they got in acknowledgements.
         events=tuple({(event.host, event.clock[event.host]): event for event in events}.values()),
         under_way=None if under_way is None else (under_way.epoch, under_way.number),
         missing=missing,

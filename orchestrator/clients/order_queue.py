@@ -1,4 +1,4 @@
-"""The order queue's cluster."""
+"""A blocking client for the order queue cluster."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -17,7 +17,7 @@ from utils.rpc.cluster import ClusterChannel
 class BlockingOrderQueue:
     """All calls block for at most `timeout_s` and raise `utils.rpc.errors.ServiceError`.
 
-    A call may reach the cluster more than once, because all are idempotent.
+    All calls are idempotent, so it is safe if one reaches the cluster more than once.
     """
 
     def __init__(self, runtime: BlockingRuntime, addresses: Sequence[str]) -> None:
@@ -38,9 +38,9 @@ class BlockingOrderQueue:
         wait_s: float,
         timeout_s: float,
     ) -> OrderRecord:
-        """`delivery` is sealed. Returns the record of this order, or of an earlier request with the same id.
+        """Returns the record of this order, or of an earlier request with the same id.
 
-        Waits up to `wait_s` for the order to end.
+        Waits up to `wait_s` for the order to complete. `delivery` must already be encrypted.
         """
         request = pb.EnqueueRequest(
             order=queued_order_to_proto(order),
@@ -72,9 +72,9 @@ class BlockingOrderQueue:
         return order_record_from_proto(self._runtime.run(self._stub.RecordRejection(request, timeout=timeout_s)).record)
 
     def get_order(self, order_id: str, *, wait_s: float, timeout_s: float, may_be_stale: bool = False) -> OrderRecord:
-        """Returns the order as soon as it has ended, or as it is after `wait_s`. Raises NotFound.
+        """Returns the order, waiting up to `wait_s` for it to complete. Raises NotFound.
 
-        An answer that may be stale is cheaper. It can miss what happened a moment ago.
+        A read with `may_be_stale` is cheaper, but can miss the latest changes.
         """
         request = pb.GetOrderRequest(order_id=order_id, wait_ms=int(wait_s * 1_000), may_be_stale=may_be_stale)
         response = self._runtime.run(self._stub.GetOrder(request, timeout=timeout_s))

@@ -1,4 +1,4 @@
-"""Asks every node and service whether it is ready."""
+"""Probes the readiness of every node and service."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
@@ -19,7 +19,7 @@ class ReadinessProber:
     def __init__(
         self, runtime: BlockingRuntime, clusters: Mapping[str, Sequence[str]], services: Mapping[str, str]
     ) -> None:
-        """`clusters` are the addresses of the nodes by cluster, and `services` the addresses by service."""
+        """`clusters` maps each cluster to its nodes' addresses, and `services` each service to its address."""
         self._runtime = runtime
         runtime.run(self._open(clusters, services))
 
@@ -28,7 +28,7 @@ class ReadinessProber:
         self._services = {name: Channel(address) for name, address in services.items()}
 
     def __call__(self) -> dict[str, Component]:
-        """Asks all nodes and services at the same time. Blocks for a limited time, and never raises."""
+        """Probes all nodes and services concurrently. Blocks for a bounded time and never raises."""
         return self._runtime.run(self._probe())
 
     def close(self) -> None:

@@ -1,4 +1,4 @@
-"""The three services that verify an order."""
+"""The client for the three verification services."""
 
 import asyncio
 import contextlib
@@ -35,14 +35,14 @@ from utils.verification import wire
 log = get_logger()
 
 SUGGESTIONS_MAX: Final = 5
-# For Stop and Forget. If a service misses them, its run expires by itself.
+# The timeout of the Stop and Forget RPCs. If a service misses them, its run expires anyway.
 _NOTICE_TIMEOUT_S: Final = 2.0
-# Runs that are over wait so long for the next order, which takes the news along. Then they get calls of their own.
+# Forget requests are piggybacked on the next order. If none arrives within this time, they are sent as separate RPCs.
 FORGET_AFTER_S: Final = 0.2
 
 
 class Service(enum.StrEnum):
-    """The three services that verify an order, by their names in clocks and logs."""
+    """The verification services. The values are their names in vector clocks and logs."""
 
     TRANSACTION_VERIFICATION = "transaction_verification"
     FRAUD_DETECTION = "fraud_detection"
@@ -53,46 +53,46 @@ class VerificationRun(msgspec.Struct, frozen=True):
     """One attempt to verify an order."""
 
     order_id: str
-    # 16 random hexadecimal digits. They tell this attempt from a retry through another orchestrator.
+    # 16 random hex digits that distinguish this attempt from a retry through another orchestrator.
     run: str
     clock: VectorClock
     timeout_s: float
 
 
 class ServiceResult(msgspec.Struct, frozen=True):
-    """How a service ended its part of a run. `reasons` are those of all its events."""
+    """The result of one service's part of a run. `reasons` holds the rejection reasons of all its events."""
 
     clock: VectorClock
     reasons: tuple[Reason, ...] = ()
-    # Whether the service ended before all its events had happened. Without reasons, another service stopped the run.
+    # Whether the service stopped before its last event. If `reasons` is empty, another service stopped the run.
     stopped: bool = False
     # The events that happened at the service, in order.
     events: tuple[HistoryEvent, ...] = ()
 
 
 class Finding(msgspec.Struct, frozen=True):
-    """The answer of one service about an order."""
+    """One service's response about an order."""
 
     outcome: ServiceResult
-    # Only transaction verification sets it, once event C has happened.
+    # Set only by transaction verification, after it has checked the payment details (event C).
     instrument: PaymentInstrument | None = None
-    # Only fraud detection sets it.
+    # Set only by fraud detection.
     risk_score: int = 0
-    # Only suggestions sets it.
+    # Set only by the suggestions service.
     books: tuple[Book, ...] = ()
 
 
 class VerificationClient:
-    """Calls the three services.
+    """Calls the three verification services.
 
-    The services also call each other. Each request names their `addresses`, so that one order stays with the same
-    replicas.
+    The services also call each other. Each request carries `addresses`, so that one order uses the same replicas
+    throughout.
     """
 
     def __init__(self, runtime: BlockingRuntime, addresses: Mapping[Service, str]) -> None:
         self._runtime = runtime
         self._addresses = dict(addresses)
-        # What each service is to forget. Every thread may add and take.
+        # The Forget requests that have not been sent yet, by service. Any thread may append and pop.
         self._over: dict[Service, deque[verification_pb2.ForgetRequest]] = {service: deque() for service in Service}
         self._is_forgetting = False
         self._forgetting: Future[None] | None = None
@@ -111,9 +111,9 @@ class VerificationClient:
         self._suggestions = suggestions_pb2_grpc.SuggestionsServiceStub(channels[Service.SUGGESTIONS])
 
     def begin(self, service: Service, order: PricedCheckout, run: VerificationRun) -> "Future[Finding]":
-        """Starts one service's part. Cancelling the future cancels the call at the service.
+        """Starts one service's part of a run. Cancelling the future cancels the RPC.
 
-        The future ends with the finding or with a `utils.rpc.errors.ServiceError`, within the run's timeout.
+        The future completes with a Finding or a `utils.rpc.errors.ServiceError` within the run's timeout.
         """
         calls = {
             Service.TRANSACTION_VERIFICATION: self._verify_transaction,
@@ -123,17 +123,17 @@ class VerificationClient:
         return self._runtime.submit(calls[service](order, run))
 
     def stop(self, run: VerificationRun, cause: str) -> None:
-        """Tells all three services that an event has failed. Returns at once and never raises."""
+        """Tells all three services to stop the run after a failure. Returns immediately and never raises."""
         self._runtime.submit(self._stop(run, cause))
 
     def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[Service]) -> None:
-        """Tells all three services to forget the run. Returns at once and never raises.
+        """Tells all three services to evict the run's state. Returns immediately and never raises.
 
-        `services` are those whose results are part of the final clock. They compare their own clocks with it.
+        `services` are those whose results are merged into the final clock. They check their own clocks against it.
         """
         clock = convert.clock_to_proto(final_clock.entries)
         for service, over in self._over.items():
-            # Without its outcome, the final clock may lack events of a service that the service itself has counted.
+            # A service whose result was not merged gets no final clock, because that clock may lack its events.
             over.append(
                 verification_pb2.ForgetRequest(run_id=_run_id(run), final_clock=clock if service in services else None)
             )
@@ -162,7 +162,7 @@ class VerificationClient:
         await self._forget_rest()
 
     async def _forget_rest(self) -> None:
-        """Tells the services what no order has taken along."""
+        """Sends the Forget requests that were not piggybacked on an order."""
         while rest := [(service, request) for service in Service for request in self._take_over(service)]:
             await asyncio.gather(
                 *(
@@ -239,7 +239,7 @@ class VerificationClient:
         return verification_pb2.RunStart(
             run_id=_run_id(run),
             clock=convert.clock_to_proto(run.clock.entries),
-            # Shorter than our own timeout, so that a late service can still answer.
+            # 90% of the RPC timeout, so that a service that runs out of time can still respond.
             deadline_ms=max(1, int(run.timeout_s * 900)),
             peers={str(name): address for name, address in self._addresses.items()},
             over=self._take_over(service),

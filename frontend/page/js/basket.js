@@ -1,10 +1,10 @@
-// The basket: titles and quantities. All tabs share it, and the browser keeps it between visits.
+// The basket's titles and quantities. They are kept in localStorage, so all tabs share them and they survive a restart.
 
 import { read, write } from "./storage.js";
 
 const STORAGE_KEY = "bookstore.basket";
-// The basket remembers this many orders whose books it has given up. A tab that hears of one late must not take them out
-// again.
+// How many ids of approved orders the basket keeps, so that a tab that learns of an order late does not remove its
+// books a second time.
 const BOUGHT_MAX = 100;
 export const QUANTITY_MAX = 10_000;
 const FIRST_VISIT = [
@@ -16,7 +16,7 @@ export class Basket extends EventTarget {
   constructor() {
     super();
     addEventListener("storage", ({ key }) => {
-      // The key is null if the browser has deleted everything.
+      // The key is null if the storage was cleared.
       if (key === STORAGE_KEY || key === null) {
         this.dispatchEvent(new Event("change"));
       }
@@ -31,7 +31,7 @@ export class Basket extends EventTarget {
     return this.lines.reduce((sum, line) => sum + line.quantity, 0);
   }
 
-  // Nobody has chosen the books of a first visit: those that this shop does not sell leave the basket.
+  // A first visit starts with a sample basket. This removes the sample books that the shop does not sell.
   forgetUnsold(isSold) {
     if (read(STORAGE_KEY) === null && !FIRST_VISIT.every(({ title }) => isSold(title))) {
       this.#change((basket) => (basket.lines = basket.lines.filter(({ title }) => isSold(title))));
@@ -42,7 +42,7 @@ export class Basket extends EventTarget {
     return this.lines.find((line) => line.title === title)?.quantity ?? 0;
   }
 
-  // A quantity of zero takes the book out.
+  // A quantity of zero removes the book.
   set(title, quantity) {
     this.#change((basket) => setQuantity(basket, title, quantity));
   }
@@ -51,7 +51,7 @@ export class Basket extends EventTarget {
     this.set(title, this.quantityOf(title) + 1);
   }
 
-  // Takes out what an order has bought, and keeps what was added since. Every tab may call it: only the first call counts.
+  // Removes an approved order's books and keeps those added since. It is idempotent, so every tab may call it.
   takeOut(orderId, items) {
     this.#change((basket) => {
       if (!basket.bought.includes(orderId)) {

@@ -26,7 +26,7 @@ export class BasketView {
     for (const choice of document.getElementsByName("shipping-method")) {
       choice.addEventListener("change", () => this.#showTotals());
     }
-    // A browser that goes back to the page restores an earlier choice after the scripts have run.
+    // On back navigation, the browser restores the selected radio button after the scripts have run.
     addEventListener("pageshow", () => this.#showTotals());
   }
 
@@ -35,13 +35,13 @@ export class BasketView {
     return this.#totalCents;
   }
 
-  // Call this once the shop has sent its books. A title that is not among them is no longer sold.
+  // Call this once the catalogue has loaded. From then on, a title that is not in it is shown as no longer available.
   showPrices() {
     this.#pricesTold = true;
     this.show();
   }
 
-  // Keeps the row of each book that stays in the basket, so that it does not lose the focus.
+  // Reuses the existing rows, so that a focused row keeps the focus.
   show() {
     const rows = new Map(Array.from(list.children, (row) => [row.dataset.title, row]));
     this.#basket.lines.forEach((line, position) => {
@@ -74,7 +74,7 @@ export class BasketView {
     error.id = `${input.id}-error`;
     input.setAttribute("aria-label", `Copies of ${title}`);
     input.addEventListener("change", () => {
-      // If the field holds no number, the old quantity returns.
+      // If the field does not contain a number, the previous quantity is restored.
       if (/^\s*\d+\s*$/.test(input.value)) {
         this.#basket.set(title, Number(input.value));
       }
@@ -104,7 +104,7 @@ export class BasketView {
     const note = row.querySelector(".line-note");
     note.textContent = problem || (book ? `${money(book.priceCents)} each` : "");
     note.classList.toggle("warning", Boolean(problem));
-    // form_errors.js finds the field by this pointer.
+    // form_errors.js uses this JSON pointer to show a server error at the right field.
     input.dataset.pointer = `/items/${position}`;
   }
 

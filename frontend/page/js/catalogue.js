@@ -1,6 +1,5 @@
-// The shelf shows the books with their present prices and stock. During a search it shows those that fit, best first. If
-// the shop is large, the page loads only the first books, and more when the customer asks for them. It also loads the
-// books that are in the basket or that a search has found.
+// The book list, with current prices and stock. During a search it shows the matches, best first. A large catalogue is
+// loaded one page at a time, plus the books that are in the basket or in the search results.
 
 import { drawCover } from "./covers.js";
 import { searchable } from "./search.js";
@@ -41,7 +40,7 @@ export class Catalogue extends EventTarget {
     basket.addEventListener("change", () => this.#fetchOthers());
     search.addEventListener("leave", () => shelf.querySelector("li:not([hidden]) .add-button:enabled")?.focus());
     showAll.addEventListener("click", async () => {
-      // Moves the focus to the first book that was not there before.
+      // Remember how many books are visible, to move the focus to the first new one.
       const shown = shelf.querySelectorAll("li:not([hidden])").length;
       if (this.#all) {
         this.#parts += 1;
@@ -105,7 +104,7 @@ export class Catalogue extends EventTarget {
     this.dispatchEvent(new Event("change"));
   }
 
-  // Returns the titles in the basket and in the search that are not among `books`.
+  // Returns the titles in the basket or in the search results that are not in `books`.
   #others(books) {
     const wanted = [...this.#basket.lines.map((line) => line.title), ...this.#search.found];
     return [...new Set(wanted)].filter((title) => !books.has(title));
@@ -116,7 +115,7 @@ export class Catalogue extends EventTarget {
     if (this.#search.isWhole || !titles.length) {
       return;
     }
-    // If this fails, the next refresh asks again.
+    // If this request fails, the next refresh retries it.
     const books = await booksCalled(titles).catch(() => []);
     for (const book of books) {
       this.#books.set(book.title, book);
@@ -161,7 +160,7 @@ export class Catalogue extends EventTarget {
     return card;
   }
 
-  // A button that searches for the subject, and ends that search when it is pressed again.
+  // Returns a toggle button that starts or clears a search for the subject.
   #subject(subject) {
     const button = document.createElement("button");
     button.type = "button";
@@ -188,11 +187,11 @@ export class Catalogue extends EventTarget {
         shelf.insertBefore(card.element, shelf.children[place] ?? null);
       }
     });
-    // An element that is moved loses the focus.
+    // Moving an element in the DOM drops its focus, so restore it.
     if (shelf.contains(focused)) {
       focused.focus();
     }
-    // A search has found all that fits. Without one, there may be more books to load.
+    // Search results are already complete. Without a search, there may be more pages to load.
     const hasMore = !wanted.length && this.#parts * PART < this.#total;
     showAll.hidden = (this.#all || shown.length <= SHOWN_AT_FIRST) && !hasMore;
     showAll.textContent = hasMore ? `Show more of ${this.#total.toLocaleString("en")} books` : `Show all ${shown.length} books`;
@@ -207,7 +206,7 @@ export class Catalogue extends EventTarget {
   }
 }
 
-// Leaves the same text alone. Otherwise a screen reader would read it out again.
+// Skips the update if the text is unchanged, because a screen reader would announce it again.
 function write(element, text) {
   if (element.textContent !== text) {
     element.textContent = text;
@@ -218,7 +217,7 @@ function titlesText(count) {
   return count === 0 ? "There are no books at the moment." : `${count.toLocaleString("en")} titles`;
 }
 
-// The shop finds the books that are closest in meaning. Even these may have little to do with the words.
+// Semantic search returns the nearest books even if they are barely related, so the text says which matches are exact.
 function foundText({ text, state }, named, about) {
   if (state === "asking" && !named) {
     return "Searching…";
@@ -239,7 +238,7 @@ function stockText(stock) {
   return stock === 0 ? "Sold out" : stock <= FEW_COPIES ? `Only ${stock} left` : `${stock} in stock`;
 }
 
-// Returns "" for the year 0, which means that it is not known.
+// Returns "" for year 0, which means unknown.
 function year(value) {
   return value < 0 ? `${-value} BC` : value ? String(value) : "";
 }

@@ -1,4 +1,4 @@
-// The checkout form. One press of the button places one order, and it costs no more than the page shows.
+// The checkout form. One click places at most one order, which never costs more than the displayed total.
 
 import { describeDevice } from "./device.js";
 import { clearErrors, forgetErrorsOnInput, showError } from "./form_errors.js";
@@ -7,7 +7,7 @@ import { follow, forget, keepShown, keptOrders, shownOrder, stateOf, submit } fr
 import { ShopError } from "./shop.js";
 import { expiryAhead, money, withoutSeparators, withSlash } from "./text.js";
 
-// After an order has ended, the basket and the recommendations may change the page's height for this long.
+// After an order completes, the basket and the recommendations may change the page's height for this long.
 const AT_REST_AFTER_MS = 2_000;
 
 const $ = (id) => document.getElementById(id);
@@ -20,14 +20,14 @@ export class Checkout {
   #onEnd;
   #inFlight = false;
 
-  // `totalCents()` returns the total that the page shows. `onEnd(order, state)` is called when an order has ended.
+  // `totalCents()` returns the displayed total. `onComplete(order, state)` is called when an order completes.
   constructor(basket, totalCents, earlierOrders, onEnd) {
     this.#basket = basket;
     this.#totalCents = totalCents;
     this.#earlierOrders = earlierOrders;
     this.#onEnd = onEnd;
     $("card-expiry").value = expiryAhead(new Date());
-    // A telephone's keypad has no slash.
+    // A phone's numeric keypad has no slash.
     $("card-expiry").addEventListener("change", ({ target }) => (target.value = withSlash(target.value)));
     $("checkout-form").addEventListener("submit", (event) => {
       event.preventDefault();
@@ -37,11 +37,11 @@ export class Checkout {
       choice.addEventListener("change", () => this.#showPaymentFields());
     }
     forgetErrorsOnInput();
-    // A browser that goes back to the page restores an earlier choice after the scripts have run.
+    // On back navigation, the browser restores the selected radio button after the scripts have run.
     addEventListener("pageshow", () => this.#showPaymentFields());
   }
 
-  // Follows the orders that had not ended when the page was left or reloaded.
+  // Resumes polling the orders that were still pending when the page was closed or reloaded.
   async resume() {
     const kept = keptOrders();
     const shown = shownOrder();
@@ -56,8 +56,8 @@ export class Checkout {
     }
   }
 
-  // `again` is true if the customer wants the books although an earlier order of them has not ended. `agreedCents` is a
-  // total that the customer has agreed to. It may differ from the one that the page shows.
+  // `again` is true if the customer confirmed a second order of books that a pending order contains. `agreedCents` is a
+  // new total that the customer confirmed, which may differ from the displayed one.
   async #press({ again = false, agreedCents = null } = {}) {
     clearErrors();
     if (this.#inFlight) {
@@ -75,7 +75,7 @@ export class Checkout {
 
   async #order(shownTotalCents, again) {
     await this.#whileBusy(async () => {
-      // Read the form now. The customer agreed to what it showed when he pressed the button.
+      // Read the form before any await, because the customer agreed to what it showed at the click.
       const body = this.#body(shownTotalCents);
       const pending = await this.#settleEarlier();
       if (pending === "bought") {
@@ -106,8 +106,8 @@ export class Checkout {
     });
   }
 
-  // Asks for the outcome of every earlier order before a new one is sent. Resolves with "bought" if one was approved,
-  // with an order that has not ended and has a book from the basket, or with undefined.
+  // Checks the outcome of every earlier order before a new one is sent. Resolves with "bought" if one was approved,
+  // with a pending order that contains a book from the basket, or with undefined.
   async #settleEarlier() {
     let pending;
     for (const order of keptOrders().filter(({ ended }) => !ended)) {
@@ -143,8 +143,8 @@ export class Checkout {
     }
   }
 
-  // Resolves when the order has ended, or when it takes so long that the customer may want to do something else.
-  // `isPressed` is true if the customer has just pressed the button, `isShown` if this tab has shown the order before.
+  // Resolves when the order completes, or when it is so slow that the form should be usable again. `isPressed` is true
+  // if the customer has just clicked the button, and `isShown` if this tab has shown the order before.
   async #follow(order, { isPressed = true, isShown = true } = {}) {
     const box = element("div", "alert success");
     box.dataset.cy = "alert-success";
@@ -164,7 +164,7 @@ export class Checkout {
       showBox();
     }
     if (isPressed) {
-      // Scrolling lays out the page. Waiting for the next frame lets the request leave first.
+      // Scrolling forces a layout, so wait for the next frame to let the request go out first.
       requestAnimationFrame(() => box.scrollIntoView({ block: "nearest" }));
     }
     await new Promise((resolve, reject) => {
@@ -184,7 +184,7 @@ export class Checkout {
   }
 
   #tellEnd(order, state, box, isPressed) {
-    // The box is gone: the customer has moved on, or has just opened the page.
+    // The progress box is not on the page if the customer has started another order or has just opened the page.
     if (!box.isConnected) {
       this.#earlierOrders.tell(order, state);
       return;
@@ -192,7 +192,7 @@ export class Checkout {
     if (!state) {
       throw new ShopError("withdrawn", "The order did not arrive.");
     }
-    // Forget the order only after its books have left the basket. Otherwise another tab could order them again.
+    // Delete the stored order only after removing its books from the basket. Otherwise another tab could reorder them.
     if (state.status === "Order Approved") {
       box.replaceChildren(...approvedParts(state));
       this.#onEnd(order, state);
@@ -289,7 +289,7 @@ function showBusy(busy) {
   }
 }
 
-// Keeps the box in sight while the basket above it shrinks and recommendations appear.
+// Keeps the box in view while the basket above it shrinks and recommendations appear.
 function keepInSight(box) {
   const observer = new ResizeObserver(() => box.scrollIntoView({ block: "nearest" }));
   observer.observe(document.body);

@@ -1,10 +1,10 @@
-// Draws book covers. A book's subject chooses the motif, and its title the colours and all other details.
+// Draws book covers. A book's subject selects the motif, and its title seeds the colours and all other details.
 
 const SVG = "http://www.w3.org/2000/svg";
 const WIDTH = 120;
 const HEIGHT = 180;
 
-// Each palette has a background and three inks.
+// Each palette has a background colour and three foreground colours (inks).
 const PALETTES = [
   ["#1f3a4d", "#e8b04b", "#d9583b", "#f3e9d2"],
   ["#7a2e3a", "#f0c9a0", "#e27d60", "#f8eedd"],
@@ -50,7 +50,7 @@ export function coverOf(title) {
   return drawn.get(title)?.cloneNode(true) ?? "";
 }
 
-// Each motif returns its layers from back to front. A layer is the number of an ink and a path.
+// Each motif function returns its layers from back to front. A layer is a palette index and an SVG path.
 
 function orbits(dice) {
   const [x, y, size] = [35 + dice(50), 55 + dice(70), 20 + dice(14)];
@@ -133,7 +133,7 @@ function bars(dice) {
   return layers.map((d, ink) => [ink, d]);
 }
 
-// Left and right mirror each other, as on embroidery.
+// Draws a cross-stitch pattern with left-right symmetry.
 function stitches(dice) {
   const layers = ["", "", "", ""];
   const stitch = (x, y) => `M${x + 5} ${y + 0.5}l4.5 4.5l-4.5 4.5l-4.5 -4.5z`;
@@ -161,8 +161,8 @@ function box(x, y, width, height) {
   return `M${x} ${y}h${width}v${height}h${-width}z`;
 }
 
-// Returns a function that gives random integers below a limit, always the same ones for a title. It is a linear
-// congruential generator, and its seed is the title's FNV-1a hash.
+// Returns a function that yields pseudo-random integers below a limit. It is a linear congruential generator seeded
+// with the title's FNV-1a hash, so a title always gets the same cover.
 function diceOf(title) {
   let state = 2_166_136_261;
   for (const character of title) {

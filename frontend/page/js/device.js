@@ -1,4 +1,4 @@
-// Describes the browser and its device for the order.
+// Builds the device and browser fields of a checkout request.
 
 const APP_VERSION = "1.0.0";
 

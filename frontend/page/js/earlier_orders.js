@@ -1,15 +1,15 @@
-// Shows the state of earlier orders from this browser, and of the order that a link names.
+// Shows the status of this browser's earlier orders, and of the order in an #order= link.
 
 import { approvedParts, button, element, NOT_CHARGED, orderLine, WAITING } from "./messages.js";
 import { follow, forget, keepAsEnded } from "./order.js";
 import { copies } from "./text.js";
 
-// A link that was copied only in part gets an answer too.
+// Matches any id, so that a truncated link shows "order not found".
 const LINK = /^#order=(.+)$/;
 const WHEN = new Intl.DateTimeFormat("en-IE", { dateStyle: "medium", timeStyle: "short" });
 
 const section = document.getElementById("earlier-orders");
-// On a small screen, the checkout comes after the shelf. Customers who come back for an order should see it first.
+// On a small screen the checkout is below the catalogue. Move earlier orders to the top, so that they are seen first.
 if (matchMedia("(max-width: 64rem)").matches) {
   document.getElementById("catalogue").before(section);
 }
@@ -17,13 +17,13 @@ if (matchMedia("(max-width: 64rem)").matches) {
 export class EarlierOrders {
   #onEnd;
 
-  // `onEnd` is called with an order of this browser and its state, once it has ended.
+  // `onComplete(order, state)` is called when an order placed from this browser completes.
   constructor(onEnd) {
     this.#onEnd = onEnd;
     addEventListener("hashchange", () => this.showLinked());
   }
 
-  // Shows the order that the page's address names. The link shows how the order ended, but nothing about the customer.
+  // Shows the order in the URL's fragment. The link reveals the order's outcome, but nothing about the customer.
   showLinked() {
     const orderId = location.hash.match(LINK)?.[1];
     if (orderId) {
@@ -47,7 +47,7 @@ export class EarlierOrders {
     }
   }
 
-  // Shows how an order ended until the customer presses OK.
+  // Shows an order's outcome until the customer presses OK.
   tell(order, state) {
     const isOwn = Boolean(order.key);
     const box = this.#box(order);
@@ -98,7 +98,8 @@ function ending(order, state) {
     const sent = state.sentAt ? [element("p", "", `Sent on ${WHEN.format(new Date(state.sentAt))}`)] : [];
     return [...approvedParts(state), ...sent];
   }
-  // The reasons of verification may quote the customer. An order with an amount has passed verification.
+  // Verification's rejection reasons may quote customer data, so a shared link hides them. An order with an amount
+  // passed verification, so its reasons are safe to show.
   const reasons = order.key || state.amountCents !== undefined ? state.reasons : [];
   const list = element("ul", "", ...reasons.map(({ message }) => element("li", "", message)));
   return [element("strong", "", "Order Rejected"), orderLine(state.orderId), list, element("p", "", NOT_CHARGED)];

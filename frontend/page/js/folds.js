@@ -1,5 +1,5 @@
-// Folds the parts of the checkout that are filled in to one line each. A part opens when one of its fields gets the focus
-// or an error, and when the browser's search finds text in it.
+// Collapses each section of the checkout form to a one-line summary. A section expands when one of its fields gets the
+// focus or an error, or when find-in-page matches text in it.
 
 const form = document.getElementById("checkout-form");
 const value = (id) => document.getElementById(id).value.trim();
@@ -27,20 +27,20 @@ function reveal({ target }) {
   const fold = target.closest(".fold:not([open]) > .fold-body")?.parentElement;
   if (fold) {
     fold.open = true;
-    // The opened part has moved the field down, perhaps behind the total.
+    // Expanding the section moves the field down, possibly behind the sticky total.
     target.scrollIntoView({ block: "nearest" });
   }
 }
 
 summarise();
-// A browser that goes back to the page restores the fields after the scripts have run.
+// On back navigation, the browser restores the field values after the scripts have run.
 addEventListener("pageshow", summarise);
 form.addEventListener("input", summarise);
 form.addEventListener("focusin", reveal);
-// A folded part has no height, so it scrolls only when the browser wants to show something in it.
+// A collapsed section has no height, so a scroll event in it means that the browser is trying to reveal its content.
 form.addEventListener("scroll", reveal, { capture: true });
 new MutationObserver((changes) => {
   changes.filter(({ target }) => target.matches("[aria-invalid]")).forEach(reveal);
-  // The list of errors has the focus, and the opened parts have moved it down.
+  // The error list has the focus, and the expanded sections may have pushed it out of view.
   document.activeElement.scrollIntoView({ block: "nearest" });
 }).observe(form, { attributeFilter: ["aria-invalid"], subtree: true });

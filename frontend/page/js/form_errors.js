@@ -1,4 +1,4 @@
-// Shows the shop's reasons at the fields that caused them. A reason names its field by a JSON pointer (RFC 6901).
+// Shows the server's rejection reasons next to the form fields. A reason names its field by a JSON pointer (RFC 6901).
 
 const form = document.getElementById("checkout-form");
 
@@ -20,7 +20,7 @@ export function showError({ message, field }) {
   return input;
 }
 
-// Removes a field's error as soon as somebody changes the field.
+// Clears a field's error as soon as the customer edits the field.
 export function forgetErrorsOnInput() {
   document.addEventListener("input", ({ target }) => {
     if (target.hasAttribute?.("aria-invalid")) {
@@ -29,7 +29,7 @@ export function forgetErrorsOnInput() {
   });
 }
 
-// A pointer without a field of its own belongs to its parent: "/items/0/quantity" to "/items/0".
+// A pointer that matches no input falls back to its parent, such as "/items/0/quantity" to "/items/0".
 function inputAt(pointer) {
   for (let path = pointer; path; path = path.slice(0, path.lastIndexOf("/"))) {
     const input = document.querySelector(`[data-pointer="${CSS.escape(path)}"]`);

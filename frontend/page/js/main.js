@@ -1,4 +1,4 @@
-// Connects the parts of the page.
+// The storefront's entry point: creates the components and connects them.
 
 import { Basket } from "./basket.js";
 import { BasketView } from "./basket_view.js";
@@ -17,7 +17,7 @@ const basket = new Basket();
 const catalogue = new Catalogue(new Search(), basket);
 const basketView = new BasketView(basket, catalogue);
 const recommendations = new Recommendations(basket);
-// An approved order takes its books out of the basket, and changes the stock.
+// After an order completes, remove its books from the basket if it was approved, and reload the stock.
 const onEnd = (order, state) => {
   if (state.status === "Order Approved") {
     basket.takeOut(order.orderId, order.items);
@@ -30,7 +30,7 @@ const checkout = new Checkout(basket, () => basketView.totalCents, earlierOrders
   recommendations.showSuggested(state.suggestedBooks);
 });
 
-// The shop has answered. Now the prices are known, and a recommendation that failed before may work.
+// The catalogue has loaded, so the prices are known and a failed recommendation request is worth retrying.
 catalogue.addEventListener("change", () => {
   notice.hidden = true;
   basket.forgetUnsold((title) => catalogue.get(title));
@@ -45,6 +45,6 @@ catalogue.start().then(async () => {
 checkout.resume();
 earlierOrders.showLinked();
 
-// On a phone, the bar at the bottom leads to the checkout. It hides once the checkout is in sight.
+// On a phone, the bottom bar links to the checkout. It is hidden while the checkout is in view.
 const bar = document.querySelector(".checkout-bar");
 new IntersectionObserver(([{ isIntersecting }]) => (bar.hidden = isIntersecting)).observe(document.getElementById("checkout"));

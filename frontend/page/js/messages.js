@@ -1,4 +1,4 @@
-// The boxes and sentences that tell a customer about an order.
+// The status messages that a customer sees about an order.
 
 import { showError } from "./form_errors.js";
 import { money } from "./text.js";
@@ -11,7 +11,7 @@ export const WAITING = {
 };
 export const NOT_CHARGED = "You have not been charged.";
 
-// `children` are texts and elements.
+// `children` may be strings or elements.
 export function element(name, className = "", ...children) {
   const created = document.createElement(name);
   created.className = className;
@@ -26,7 +26,7 @@ export function button(text, onClick) {
   return created;
 }
 
-// Returns the order's id as a link that shows the order in any browser. Browsers send no server what follows the #.
+// Returns a link that shows the order in any browser. The id is in the URL fragment, which is never sent to a server.
 export function orderLine(orderId) {
   const link = element("a", "", element("code", "", orderId));
   link.href = `#order=${orderId}`;

@@ -1,21 +1,21 @@
-// Remembers the orders of this browser until the customer has seen how each of them ended.
+// Stores this browser's orders until the customer has seen their outcomes.
 //
-// The page stores an order with its key before it sends it. If the answer is lost, the page asks for the order by that
-// key. It stores titles and quantities, and nothing about the customer or the card. Each order has an entry of its own,
-// so that tabs do not overwrite each other's orders.
+// An order is stored with its idempotency key before it is sent. If the response is lost, the page looks the order up
+// by that key. Only titles and quantities are stored, never customer or card data. Each order has its own storage
+// entry, so that tabs do not overwrite each other's orders.
 
 import { askOutcome, getOrder, placeOrder, ShopError } from "./shop.js";
 import { keysBeginningWith, read, remove, write } from "./storage.js";
 
 const PREFIX = "bookstore.order.";
-// Each tab has its own, in sessionStorage.
+// This key is in sessionStorage, so each tab has its own value.
 const SHOWN_KEY = "bookstore.shown-order";
 const WAIT_S = 10;
-// The pause before the page asks again. The shop itself waits up to WAIT_S for the order's end, but it may be away.
+// The delay between polls. The server normally holds each poll for up to WAIT_S, but fails fast when it is down.
 const PAUSE_MS = 500;
 const SLOW_AFTER_MS = 30_000;
 
-// Returns the oldest order first. An order has no `orderId` until the shop has answered.
+// Returns the stored orders, oldest first. An order has no `orderId` until the server has responded.
 export function keptOrders() {
   return keysBeginningWith(PREFIX)
     .map((key) => read(key))
@@ -27,7 +27,7 @@ function keep(order) {
   write(PREFIX + order.key, order);
 }
 
-// The page shows how the order ended until the customer has confirmed that, perhaps in another tab.
+// Marks the order as completed (the stored field is `ended`), unless another tab has already dismissed it.
 export function keepAsEnded(order) {
   if (read(PREFIX + order.key)) {
     keep({ ...order, ended: true });
@@ -38,7 +38,7 @@ export function forget(order) {
   remove(PREFIX + order.key);
 }
 
-// Returns the order that this tab has sent and shows, or null. It is still known after a reload.
+// Returns the order that this tab is showing, or null. The value survives a reload.
 export function shownOrder() {
   return read(SHOWN_KEY, "sessionStorage");
 }
@@ -47,8 +47,8 @@ export function keepShown(order) {
   write(SHOWN_KEY, order, "sessionStorage");
 }
 
-// Sends an order, and resolves once it is accepted. Every call uses a new key. So find out first how earlier orders
-// ended, or the customer may buy the same books twice.
+// Sends an order, and resolves once it is accepted. Every call uses a new idempotency key, so the caller must first
+// check the outcome of earlier orders, or the customer may buy the same books twice.
 export async function submit(body) {
   const order = { key: randomKey(), items: body.items, placedAt: Date.now() };
   keep(order);
@@ -72,8 +72,8 @@ export async function submit(body) {
   }
 }
 
-// Resolves with the order's present state, or with null if it was never accepted and never will be. With `waitS`, the
-// shop waits up to so many seconds for the order's end.
+// Resolves with the order's current state, or with null if it was never accepted and never will be. The server waits up
+// to `waitS` seconds for the order to complete.
 export async function stateOf(order, waitS = 0) {
   try {
     if (order.orderId) {
@@ -94,12 +94,12 @@ export async function stateOf(order, waitS = 0) {
   return null;
 }
 
-// Resolves with the order's last state when it has ended and the page is visible. Until then it calls `onWaiting` with
-// "processing", "slow", "away" (the shop does not answer) or "unknown" (the order may not have been accepted).
+// Polls until the order has completed and the tab is visible, and resolves with its final state. Meanwhile it calls
+// `onWaiting` with "processing", "slow", "unavailable" or "unknown" (the order may not have been accepted).
 export async function follow(order, onWaiting) {
   const startedAt = performance.now();
   for (;;) {
-    // A browser opens only a few connections to the shop, and leaves them to the visible tab.
+    // Browsers limit the connections per host, so hidden tabs do not poll.
     await visible();
     try {
       const state = await stateOf(order, WAIT_S);
@@ -124,7 +124,7 @@ async function visible() {
   }
 }
 
-// crypto.randomUUID exists only on pages from https or localhost.
+// crypto.randomUUID is available only over HTTPS or on localhost.
 function randomKey() {
   return Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
 }

@@ -1,4 +1,4 @@
-// Recommends books: first for the basket, and after an order those that came with its answer.
+// Shows recommendations for the basket and, after a checkout, the suggestions in the order's response.
 
 import { coverOf } from "./covers.js";
 import { button, element } from "./messages.js";
@@ -18,7 +18,7 @@ export class Recommendations {
     basket.addEventListener("change", () => this.refresh());
   }
 
-  // Asks the shop, unless it has already answered for these titles.
+  // Requests recommendations, unless the basket's titles are unchanged since the last request.
   async refresh() {
     const titles = this.#basket.lines.map((line) => line.title);
     const asked = JSON.stringify(titles);
@@ -33,7 +33,7 @@ export class Recommendations {
       books = titles.length ? (await recommendBooks(titles, LIMIT, asking.signal)).books : [];
     } catch {
       if (!asking.signal.aborted) {
-        // The next refresh asks again.
+        // Make the next refresh retry.
         this.#asked = null;
       }
     }
@@ -43,7 +43,7 @@ export class Recommendations {
     this.#show($("recommended"), books, $("recommendations"));
   }
 
-  // Shows the books that came with the answer to an order.
+  // Shows the books suggested in an order's response.
   showSuggested(books) {
     this.#show($("recommendations"), books, $("recommended"));
   }

@@ -1,14 +1,14 @@
-// The search field, and the books that the shop finds for its text. The shelf itself finds titles by their words while
-// the customer types. When the typing pauses, the page also asks the shop for books about the text.
+// The search field and its server-side results. The catalogue filters by words locally while the customer types. When
+// the typing pauses, this module also queries the server, which searches by meaning.
 
 import { searchBooks } from "./shop.js";
 
 const PAUSE_MS = 200;
 const FOUND_MAX = 20;
-// For a shelf that has loaded only a part of the books. Only the shop can find the others.
+// The limit if only part of the catalogue is loaded. It is higher because the local filter misses the other books.
 const FOUND_MAX_OF_PART = 50;
 
-// Unicode does not split these letters into a plain letter and a mark.
+// Unicode normalization does not decompose these letters into a base letter and a diacritic.
 const PLAIN = { ł: "l", ø: "o", đ: "d", ð: "d", ħ: "h", ŧ: "t", ı: "i", æ: "ae", œ: "oe", ß: "ss", þ: "th" };
 
 const input = document.getElementById("search");
@@ -17,7 +17,7 @@ export class Search extends EventTarget {
   #found = [];
   #state = "idle";
   #asking = null;
-  // Whether the shelf has loaded all books.
+  // Whether the whole catalogue is loaded.
   isWhole = true;
 
   constructor() {
@@ -35,12 +35,12 @@ export class Search extends EventTarget {
     return input.value.trim();
   }
 
-  // The titles that the shop has found for the text, best first.
+  // The titles that the server found for the text, best first.
   get found() {
     return this.#found;
   }
 
-  // "idle", "asking", "semantic", "full-text" or "away".
+  // "idle", "searching", "semantic", "full-text" or "unavailable".
   get state() {
     return this.#state;
   }
@@ -54,7 +54,7 @@ export class Search extends EventTarget {
     this.#asking?.abort();
     this.#asking = null;
     const text = this.text;
-    // The books that were found for the previous text stay on the shelf until the new answer comes.
+    // Keep showing the previous results until the new response arrives.
     this.#tell(text ? "asking" : "idle", text ? this.#found : []);
     if (!text) {
       return;
@@ -70,7 +70,7 @@ export class Search extends EventTarget {
     } catch {
       answer = { books: [], ranking: "away" };
     }
-    // Ignores the answer if the text has changed in the meantime.
+    // Ignore the response if the text has changed in the meantime.
     if (!asking.signal.aborted) {
       this.#tell(answer.ranking, answer.books.map((book) => book.title));
     }
@@ -83,8 +83,8 @@ export class Search extends EventTarget {
   }
 }
 
-// Returns the text in plain lower case, so that "stanislaw" finds "Stanisław". The marks between words become spaces:
-// people write "J.K." or "J. K.", and a telephone writes its own apostrophe.
+// Lower-cases the text and strips diacritics, so that "stanislaw" finds "Stanisław". Punctuation becomes spaces,
+// because people write "J.K." or "J. K.", and phones insert typographic apostrophes.
 export function searchable(text) {
   const plain = text.toLowerCase().normalize("NFD").replace(/\p{Diacritic}/gu, "");
   return plain.replace(/[\s.,:;'‘’-]+/g, " ").replace(/[^\x00-\x7f]/g, (letter) => PLAIN[letter] ?? letter);

@@ -1,7 +1,7 @@
 // Calls the orchestrator's REST interface, which utils/api/bookstore.yaml describes.
 
 const TIMEOUT_MS = 15_000;
-// For finding the orchestrator. A firewall may drop such a request without an answer.
+// The timeout of a probe for the orchestrator's address. A firewall may silently drop the request.
 const CONTACT_MS = 5_000;
 const QUERY_LENGTH_MAX = 200;
 const TITLES_MAX = 100;
@@ -9,7 +9,7 @@ const TITLES_MAX = 100;
 let origin = "";
 let finding = null;
 
-// Says why a request failed. `code` is from the shop's answer, or "away" if there was no answer.
+// A failed request. `code` is the error code in the response, or "unreachable" if there was no response.
 export class ShopError extends Error {
   constructor(code, message, { status = 0, reasons = [], orderId = null, totalCents = null } = {}) {
     super(message);
@@ -20,12 +20,12 @@ export class ShopError extends Error {
     this.totalCents = totalCents;
   }
 
-  // Whether the shop would refuse the same request again. It would not if it was busy, or if a price had changed.
+  // Whether a retry would be refused again. That excludes timeouts (408), price changes (409) and rate limits (429).
   get isFinal() {
     return this.status >= 400 && this.status < 500 && ![408, 409, 429].includes(this.status);
   }
 
-  // Whether the request may have succeeded all the same.
+  // Whether the request may have succeeded despite the error.
   get isUnknown() {
     return ["away", "internal", "order_unconfirmed", "unknown"].includes(this.code);
   }
@@ -43,12 +43,12 @@ export async function booksCalled(titles) {
   return titles.length ? (await ask(`/books?${query}`)).books : [];
 }
 
-// Resolves with the books that fit the text, best first, and with how they were found: "semantic" or "full-text".
+// Resolves with the matching books, best first, and the ranking that was used: "semantic" or "full-text".
 export function searchBooks(text, limit, signal) {
   return ask(`/books/search?${new URLSearchParams({ q: text.slice(0, QUERY_LENGTH_MAX), limit })}`, { signal });
 }
 
-// Resolves with books that go with the titles in a basket, best first.
+// Resolves with recommendations for the titles in a basket, best first.
 export function recommendBooks(titles, limit, signal) {
   const query = new URLSearchParams(titles.slice(0, TITLES_MAX).map((title) => ["title", title]));
   query.set("limit", limit);
@@ -65,12 +65,12 @@ export async function placeOrder(body, key) {
   return answer.orderId;
 }
 
-// Resolves with the state of the order that was sent with this key. If it has not arrived yet, the shop will refuse it.
+// Resolves with the state of the order that was sent with this key. An order that has not arrived yet is withdrawn.
 export function askOutcome(key) {
   return ask("/v2/checkout/outcome", { method: "POST", headers: { "Idempotency-Key": key } });
 }
 
-// With `waitS`, the shop answers when the order has ended, or after so many seconds.
+// The server waits up to `waitS` seconds for the order to complete.
 export function getOrder(orderId, waitS = 0) {
   return ask(`/v2/orders/${encodeURIComponent(orderId)}`, waitS ? { headers: { Prefer: `wait=${waitS}` } } : {});
 }
@@ -94,8 +94,8 @@ async function ask(path, { signal, ...options } = {}) {
   return answer;
 }
 
-// The orchestrator is on the page's host, at the port that config.json names. Behind a proxy with one address for
-// everything, it is at the page's own address.
+// The orchestrator is on the page's host, at the port in config.json. Behind a reverse proxy that serves both from one
+// address, it is at the page's own origin.
 async function findOrigin() {
   const beside = await besideThePage();
   if (await answers(`${beside}/healthz`)) {
@@ -112,7 +112,7 @@ async function besideThePage() {
   return `${location.protocol}//${location.hostname}:${orchestratorPort}`;
 }
 
-// Resolves with whether the URL answers with JSON that this page may read. With the mode "no-cors", any answer will do.
+// Resolves with true if the URL returns JSON that this page may read. In "no-cors" mode, any response counts.
 async function answers(url, options = {}) {
   try {
     const response = await fetch(url, { ...options, signal: AbortSignal.timeout(CONTACT_MS), cache: "no-store" });
@@ -122,16 +122,16 @@ async function answers(url, options = {}) {
   }
 }
 
-// Resolves with a sentence for the operator if the shop's settings keep this page from reaching it, else with "".
+// Resolves with a hint for the operator if a CORS or proxy setting keeps the page from the orchestrator, or else "".
 export async function obstacle() {
   const beside = await besideThePage().catch(() => "");
   if (origin || !beside) {
     return "";
   }
-  // The orchestrator answers, but this page may not read the answer.
+  // A response in no-cors mode means that the orchestrator is up, but CORS blocks this page.
   if (await answers(`${beside}/healthz`, { mode: "no-cors" })) {
     return `The shop takes no orders from ${location.origin}: add this address to CORS_ORIGINS of the orchestrator.`;
   }
-  // A page without a port in its address is behind a proxy.
+  // A page on the default port is assumed to be behind a reverse proxy.
   return location.port ? "" : `Nobody answers at ${beside}: let your proxy pass that on to the orchestrator, or /books, /v2 and /readyz of this address.`;
 }

@@ -1,4 +1,4 @@
-// Stores values for all tabs of the shop. If the browser refuses a value, this page remembers it until it is closed.
+// Wraps web storage. If the browser refuses to store a value, it is kept in memory until the page is closed.
 
 const refused = new Map();
 
@@ -28,7 +28,7 @@ export function remove(key) {
   try {
     localStorage.removeItem(key);
   } catch {
-    // The browser has stored nothing.
+    // localStorage is unavailable, so there is nothing to remove.
   }
 }
 
@@ -37,7 +37,7 @@ export function keysBeginningWith(prefix) {
   try {
     kept = Object.keys(localStorage);
   } catch {
-    // The browser has stored nothing.
+    // localStorage is unavailable, so only the in-memory values exist.
   }
   return [...new Set([...kept, ...refused.keys()])].filter((key) => key.startsWith(prefix));
 }

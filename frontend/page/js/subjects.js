@@ -1,16 +1,16 @@
-// Sorts the shelf by what the books are about, and finds the subjects that customers can choose.
+// Orders the catalogue by subject, and picks the subjects that are offered as filters.
 
 const SUBJECTS_SHOWN = 8;
 const TITLES_BEFORE_SAMPLERS = 18;
 
-// Well-known titles come first, and the samplers at the end of the part that is shown first.
+// Puts the books with the subject "sampler" (Book A and so on) after the first TITLES_BEFORE_SAMPLERS real titles.
 export function arranged(books) {
   const isSampler = (book) => book.subjects.includes("sampler");
   const titles = mixed(books.filter((book) => !isSampler(book)));
   return [...titles.splice(0, TITLES_BEFORE_SAMPLERS), ...books.filter(isSampler), ...titles];
 }
 
-// Puts books with different subjects next to each other as far as possible.
+// Interleaves the books so that neighbours have different subjects where possible.
 function mixed(books) {
   const waiting = [...books];
   const shelf = [];

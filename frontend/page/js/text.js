@@ -1,4 +1,4 @@
-// Formats and parses texts. Nothing here touches the page.
+// Formats and parses text, without touching the DOM.
 
 const EUROS = new Intl.NumberFormat("en-IE", { style: "currency", currency: "EUR" });
 
@@ -10,7 +10,7 @@ export function copies(count) {
   return count === 1 ? "1 book" : `${count} books`;
 }
 
-// Returns the month two years from now, as cards write it.
+// Returns the month two years from now as a card expiry date (MM/YY).
 export function expiryAhead(now) {
   const month = String(now.getMonth() + 1).padStart(2, "0");
   return `${month}/${String((now.getFullYear() + 2) % 100).padStart(2, "0")}`;

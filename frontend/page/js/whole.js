@@ -1,4 +1,4 @@
-// Reloads the page if one of its files did not arrive, for example because a telephone changed its network.
+// Reloads the page if a script or stylesheet fails to load, for example because a phone switched networks.
 
 const again = performance.getEntriesByType("navigation")[0]?.type === "reload";
 
