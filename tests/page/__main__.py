@@ -1,6 +1,6 @@
-"""Lets a customer play at random in a shop of his own, and counts: python -m tests.page --seconds 300 --seed N.
+"""Runs a random customer against a temporary shop and checks invariants: python -m tests.page --seconds 300 --seed N.
 
-With --planted, bugs are planted in the page, one at a time, and it says how soon each was noticed.
+With --planted, it runs mutation tests on the page's scripts and reports how soon each mutant is killed.
 """
 
 import argparse
@@ -21,7 +21,7 @@ from tests.page.customer import Customer
 from tests.page.visit import expect_approved, open_shop
 from tests.support.chromium import hook, launched_chromium
 
-# What a script of the page says, and what it says with the bug.
+# Each mutant is (script, original text, mutated text).
 PLANTED: Final = {
     "an order is forgotten when its answer is lost": (
         "order.js",
@@ -35,7 +35,7 @@ PLANTED: Final = {
     ),
     "the shop is not told which total was shown": ("checkout.js", "      shownTotalCents,\n", ""),
 }
-# A customer plays so long before everything is counted.
+# How long each customer runs before the invariants are checked.
 SLICE_S: Final = 20
 ORDERS_TIMED: Final = 15
 
@@ -88,12 +88,12 @@ def _plant(browser: Browser, system: RunningSystem, seed: int, seconds: float) -
 
 
 def _time(browser: Browser, system: RunningSystem) -> None:
-    """From the click to "Order completed" on the page, beside the same order without a page, one after the other."""
+    """Compares the latency of an order on the page, from click to confirmation, with that of a direct REST call."""
     on_page, by_rest = [], []
     with httpx.Client(base_url=system.orchestrator_url, trust_env=False, timeout=30) as http:
         for _ in range(ORDERS_TIMED):
             page = open_shop(browser, system, {"Harry Potter": 1})
-            # Covers and recommendations have come: a customer has looked at them.
+            # Let the page finish loading covers and recommendations, as it would while a customer browses.
             page.wait_for_load_state("networkidle")
             hook(page, "terms-accepted").check()
             page.evaluate(

@@ -1,4 +1,4 @@
-"""The browser that visits the shop."""
+"""Browser fixtures for the storefront tests."""
 
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -23,7 +23,7 @@ def browser() -> Iterator[Browser]:
 
 @pytest.fixture
 def page(browser: Browser, system: RunningSystem) -> Iterator[Page]:
-    """The shop as a new customer finds it; nothing may go wrong in its scripts."""
+    """Opens the storefront as a new customer, and fails the test on any script error."""
     page = open_shop(browser, system)
     defects = defects_of(page)
     yield page
@@ -33,7 +33,7 @@ def page(browser: Browser, system: RunningSystem) -> Iterator[Page]:
 
 @pytest.fixture
 def apart() -> Iterator[Callable[[Callable[[], _T]], _T]]:
-    """Runs a function in another thread: in the browser's, an event loop runs already."""
+    """Runs a function in another thread, because Playwright already runs an event loop in this one."""
     with ThreadPoolExecutor(1) as thread:
         yield lambda function: thread.submit(function).result()
 

@@ -1,10 +1,8 @@
-"""A customer who plays at random from a seed, while answers are lost and prices change; then everything is counted.
+"""A seeded random customer who uses the storefront while responses are lost and prices change.
 
-He adds books, orders, loads the page again, goes back, and uses several tabs. What must hold at the end:
-
-- each book that he added was bought once or is still in the basket: no order was placed twice, no book was lost;
-- each order that the payment service charged was told as completed, and each that was told was charged;
-- no charge is above the total that the page showed when he agreed to it.
+The customer adds books, orders, reloads, navigates back and uses several tabs. At the end, each added book must have
+been bought once or still be in the basket. The orders shown as completed must be exactly those that were charged, and
+no charge may exceed the total that the customer agreed to.
 """
 
 import os
@@ -30,7 +28,7 @@ from tests.support.waiting import eventually
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import price_key
 
-# None of them is sold out by one customer.
+# These books have enough stock that one customer cannot sell them out.
 TITLES: Final = ("Book A", "Book B", "Harry Potter", "The Great Gatsby", "To Kill a Mockingbird", "1984")
 TABS_MAX: Final = 3
 _ORDER_ID: Final = re.compile(r"\b[0-9a-f]{32}\b")
@@ -38,7 +36,7 @@ _COMPLETED: Final = "Order completed successfully!"
 
 
 class Customer:
-    """`patches` changes what a script of the page says: (file, text, other text)."""
+    """`patches` mutates the page's scripts. Each one is (file, old text, new text)."""
 
     def __init__(
         self, browser: Browser, system: RunningSystem, seed: int, patches: tuple[tuple[str, str, str], ...] = ()
@@ -50,7 +48,7 @@ class Customer:
         self._added: Counter[str] = Counter()
         self._told: set[str] = set()
         self._seen_cents = 0
-        # What the page showed for each order that the shop has accepted.
+        # The total that the page showed for each accepted order, by order id.
         self._shown_cents: dict[str, int] = {}
         self._late: list[Callable[[], object]] = []
         self.steps: Counter[str] = Counter()
@@ -83,7 +81,7 @@ class Customer:
             action()
 
     def count(self) -> list[str]:
-        """What is wrong, once every order has ended and was told; nothing if all is well."""
+        """Waits for all orders to complete, and returns the violated invariants."""
         self._deliver_late()
         self._context.unroute("**/v2/checkout")
         for tab in self._tabs:
@@ -121,7 +119,7 @@ class Customer:
         return wrong
 
     def _read(self, what: Callable[[RunningSystem], Any]) -> Any:
-        """In another thread: in the browser's, an event loop runs already."""
+        """Calls `what` in another thread, because Playwright already runs an event loop in this one."""
         return self._apart.submit(what, self._system).result()
 
     def _open(self) -> Page:
@@ -131,14 +129,14 @@ class Customer:
         return tab
 
     def _rest(self, tab: Page) -> None:
-        """Until the page has prices, and knows what became of every order."""
+        """Waits until the page has loaded the prices and the outcome of every order."""
         expect(tab.locator(".book").first).to_be_visible()
         expect(hook(tab, "submit-button")).not_to_have_class(re.compile(r"\bloading\b"))
         waiting = _told(tab).filter(has_text=re.compile("Processing|Looking|keep asking"))
         expect(waiting).to_have_count(0)
 
     def _note(self, tab: Page) -> None:
-        """Reads what the tab tells of orders."""
+        """Records the orders that the tab shows as completed."""
         self._rest(tab)
         for box in _told(tab).all():
             text = box.inner_text()
@@ -152,7 +150,7 @@ class Customer:
         title = self._random.choice(TITLES)
         tab = self._tab()
         card = tab.locator(".book", has=tab.get_by_role("heading", name=title, exact=True))
-        # A book beyond the first rows is clicked by its script, as "Show all" would let him.
+        # Dispatch the click directly, because the book may be hidden until "Show all" is pressed.
         card.locator(".add-button").dispatch_event("click")
         self._added[title] += 1
         return title
@@ -177,7 +175,7 @@ class Customer:
     def _reload(self) -> None:
         tab = self._tab()
         if self._random.random() < 0.5 and tab.locator("#basket-count").inner_text() != "0":
-            # In the middle of an order.
+            # Reload while an order is in flight.
             self._press(tab)
         tab.reload()
         self._note(tab)
@@ -198,7 +196,7 @@ class Customer:
             self._tabs.pop(self._random.randrange(len(self._tabs))).close()
 
     def _change_a_price(self) -> None:
-        """Of a book that he then orders. The shop knows the new price; the page looks only now and then."""
+        """Changes a book's price and orders it, probably before the page has refreshed the price."""
         title = self._add()
         cents = max(500, (self._price(title) or 1_000) + self._random.choice((-300, 200, 400)))
         self._read(lambda system: _set_price(system, title, cents))
@@ -206,7 +204,7 @@ class Customer:
         self._order()
 
     def _price(self, title: str) -> int | None:
-        """None while the orchestrator is away."""
+        """Returns None while the orchestrator is unavailable."""
         try:
             books = self._http.get(f"{self._system.orchestrator_url}/books").json().get("books", ())
         except httpx.TransportError:
@@ -217,15 +215,15 @@ class Customer:
         os.kill(self._system.pid(ORCHESTRATOR), signal.SIGKILL)
 
     def _deliver_late(self) -> None:
-        """Requests arrive that were held up on their way, whose senders have long given up."""
+        """Delivers the delayed requests, whose senders have already given up."""
         while self._late:
             self._late.pop()()
 
     def _carry(self, route: Route) -> None:
-        """The network between the page and the shop."""
+        """Simulates an unreliable network between the page and the orchestrator."""
         request = route.request
         headers = {name: request.headers[name] for name in ("content-type", "idempotency-key")}
-        # Prices may have been refreshed between his look and his click: then the page says what it showed.
+        # Prefer the total in the request, because the page may have refreshed its prices just before the click.
         shown_cents = (request.post_data_json or {}).get("shownTotalCents", self._seen_cents)
 
         def deliver() -> httpx.Response | None:
@@ -244,7 +242,7 @@ class Customer:
         answer = None if fate in {"late", "request lost"} else deliver()
         if fate == "doubled":
             deliver()
-        # The page that asked may be gone.
+        # The tab that sent the request may be closed by now.
         with suppress(Error):
             if fate == "answer lost" or answer is None:
                 route.abort("connectionreset")
@@ -254,7 +252,7 @@ class Customer:
 
 
 def _told(tab: Page) -> Locator:
-    """Everything that the page says of orders."""
+    """Locates all order status messages on the page."""
     return tab.locator("#progress .alert, .earlier-order")
 
 

@@ -1,4 +1,4 @@
-"""The orchestrator is away, or its answer is lost: the page says the truth, and what is repeated makes one order."""
+"""If the orchestrator is down or a response is lost, the page reports it correctly and a retry makes only one order."""
 
 import os
 import re
@@ -19,7 +19,7 @@ from tests.support.shop import captures
 
 pytestmark = [pytest.mark.system, needs_chromium]
 
-# Names that lead to this machine: one that only its own network knows, and one that anybody could own.
+# Both names resolve to this machine. One is a local-network name, and the other a public domain.
 OWN_NAME = "nuc"
 PUBLIC_NAME = "shop.example.org"
 
@@ -32,7 +32,7 @@ def browser() -> Iterator[Browser]:
 
 
 def press_until_approved(page: Page) -> str:
-    """Repeats as the page says, while the shop comes back."""
+    """Retries the order, as the page advises, until the orchestrator has recovered."""
     success, alert = hook(page, "alert-success"), hook(page, "alert-error")
     for _ in range(10):
         press(page)
@@ -48,7 +48,7 @@ def test_silent_orchestrator_is_told_and_the_repeated_order_is_one(
 ) -> None:
     before = apart(lambda: captures(system)).keys()
     alert = hook(page, "alert-error")
-    # Its workers are processes of the same group.
+    # Signal the whole process group, to stop any worker processes too.
     group = system.pid(ORCHESTRATOR)
     os.killpg(group, signal.SIGSTOP)
     try:
@@ -58,7 +58,7 @@ def test_silent_orchestrator_is_told_and_the_repeated_order_is_one(
         expect(alert).to_contain_text("it will not be placed twice")
         expect(alert).not_to_contain_text("Rejected")
         expect(page.locator("#catalogue-status")).to_contain_text("does not answer")
-        # What the customer has typed and chosen is still there.
+        # The basket and the form keep their contents.
         expect(page.locator("#basket-count")).to_have_text("3")
         expect(hook(page, "terms-accepted")).to_be_checked()
     finally:
@@ -100,13 +100,13 @@ def test_orchestrator_killed_under_a_pending_order_is_told_and_the_order_ends(
     posted = Posted(page)
     success = hook(page, "alert-success")
     payment = system.pid(PAYMENT)
-    # While payment stands still no order can end.
+    # No order can complete while the payment service is paused.
     os.kill(payment, signal.SIGSTOP)
     try:
         order(page)
         expect(success).to_contain_text("Order submitted!")
         expect(success).to_contain_text("Processing...")
-        # The orchestrator is soon there again: the page itself listens for what it says meanwhile.
+        # The orchestrator restarts quickly, so watch for the short-lived message from inside the page.
         page.evaluate(
             """() => {
                 const progress = document.getElementById("progress");
@@ -145,7 +145,7 @@ def test_page_sells_by_the_name_of_its_machine_and_says_what_to_set_for_another(
 
 @pytest.mark.parametrize("lost", ["covers.js", "main.js", "style.css"])
 def test_page_that_lost_a_file_on_its_way_is_whole_again(browser: Browser, system: RunningSystem, lost: str) -> None:
-    """As in a browser whose network changes while it loads the page."""
+    """Simulates a network change while the page is loading."""
     page = new_page(browser)
     page.route(f"**/{lost}", lambda route: route.abort("internetdisconnected"), times=1)
     page.goto(system.page_url)
@@ -173,7 +173,7 @@ def test_page_sells_behind_a_proxy_that_has_one_address_for_all(browser: Browser
 
 
 def test_customer_who_plays_at_random_gets_each_book_once(browser: Browser, system: RunningSystem) -> None:
-    """For longer, and with planted bugs: python -m tests.page."""
+    """For longer runs and mutation testing, use python -m tests.page."""
     customer = Customer(browser, system, seed=1)
     customer.play(seconds=20)
     assert customer.count() == []

@@ -1,4 +1,4 @@
-"""The course's template page works unchanged: from another origin, with text for JSON, and no preflight."""
+"""The course's template page works unchanged: it posts JSON as text/plain from another origin, with no preflight."""
 
 import threading
 from collections.abc import Iterator
@@ -21,7 +21,7 @@ TEMPLATE = Path(__file__).with_name("course_template.html")
 
 @pytest.fixture(scope="module")
 def template_address() -> Iterator[str]:
-    """A plain server of the one file."""
+    """Serves the template page over HTTP."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
@@ -31,7 +31,7 @@ def template_address() -> Iterator[str]:
             self.wfile.write(TEMPLATE.read_bytes())
 
         def log_message(self, format: str, *args: Any) -> None:  # noqa: A002 (the base class's name)
-            """Tests do not talk."""
+            """Suppresses the request log."""
 
     with ThreadingHTTPServer((HOST, 0), Handler) as server:
         thread = threading.Thread(target=server.serve_forever)
@@ -43,7 +43,7 @@ def template_address() -> Iterator[str]:
 
 @pytest.fixture(scope="module")
 def browser(system: RunningSystem, template_address: str) -> Iterator[Browser]:
-    """For it, this system's orchestrator is at localhost:8081, and the template is where the shop's page would be."""
+    """A browser that maps localhost:8081 to the test's orchestrator, and the storefront's address to the template."""
     page_port = system.state.process(PAGE).port
     rules = f"MAP localhost:{page_port} {template_address}, MAP localhost:8081 {system.address(ORCHESTRATOR)}"
     with launched_chromium(f"--host-resolver-rules={rules}") as browser:
@@ -60,9 +60,9 @@ def page(browser: Browser, system: RunningSystem) -> Iterator[Page]:
 
 @pytest.fixture
 def sent(page: Page) -> list[str]:
-    """The method of every request to the orchestrator, preflights (OPTIONS) included.
+    """Collects the method of every request to the orchestrator, including preflights (OPTIONS).
 
-    A browser asks the page's own origin for an icon whenever it likes.
+    Requests to the page's own origin are ignored, because the browser may fetch an icon at any time.
     """
     session = page.context.new_cdp_session(page)
     session.send("Network.enable")

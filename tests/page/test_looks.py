@@ -1,4 +1,5 @@
-"""The page on every screen, light and dark: nothing cut off, nothing that axe minds, and pictures to look at."""
+"""Checks the page at each screen size, light and dark, for clipped content and axe violations, and saves screenshots.
+"""
 
 import re
 from collections.abc import Callable, Iterator
@@ -18,7 +19,7 @@ SCREENS = {"desktop": (1440, 900), "phone": (390, 844)}
 
 
 def first_sight(page: Page) -> None:
-    """The shop as it opens."""
+    """Leaves the page in its initial state."""
 
 
 def whole_shelf(page: Page) -> None:
@@ -37,7 +38,7 @@ def empty_basket(page: Page) -> None:
 def search_in_vain(page: Page) -> None:
     expect(page.locator("#recommended")).to_be_visible()
     page.get_by_role("searchbox").fill("football results")
-    # By meaning there is always a closest book; by words, while the first vectors are computed, there is none.
+    # Semantic search always finds a closest book. Full-text search, used until the embeddings are ready, finds none.
     expect(page.locator("#catalogue-status")).to_have_text(
         re.compile("^No (book fits|exact match for) “football results”")
     )
@@ -98,7 +99,7 @@ def test_axe_would_have_minded(page: Page) -> None:
 
 
 def violations(page: Page) -> list[str]:
-    """What axe finds: rule and place."""
+    """Returns the rule and location of each accessibility violation that axe finds."""
     found = Axe().run(page).response["violations"]
     return [
         f"{violation['id']}: {', '.join(str(part) for node in violation['nodes'] for part in node['target'])}"

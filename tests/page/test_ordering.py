@@ -1,4 +1,4 @@
-"""A customer in the real shop: orders that are approved, and those that are rejected after they were accepted."""
+"""Orders placed in a browser against the real system: approved ones, and ones rejected after they were accepted."""
 
 import re
 from collections.abc import Callable
@@ -50,7 +50,7 @@ def test_order_beyond_the_stock_is_rejected_and_takes_nothing(
     order(page)
     expect_rejected(page, f"Only {before} of {before + 1} copies of “Book E” are left.")
     assert apart(lambda: stock(system))["Book E"] == before
-    # Another try with what there is: the basket is still there.
+    # The basket is kept, so the customer can retry with the quantity that is in stock.
     page.get_by_role("button", name="One copy fewer of Book E").click()
     order(page)
     expect_approved(page)
@@ -112,7 +112,7 @@ def test_keyboard_alone_is_enough_and_always_shows_where_it_is(page: Page) -> No
     page.keyboard.press("Space")
     tab_to("submit-button")
     page.keyboard.press("Enter")
-    # The problem has the focus; from there the reason leads to its field, and Enter places the corrected order.
+    # The error box has the focus. Its link leads to the field, and Enter submits the corrected order.
     expect_rejected(page, "This is not a valid card number.")
     expect(page.locator("#problem")).to_be_focused()
     page.keyboard.press("Tab")

@@ -1,4 +1,4 @@
-"""Every reason for which verification rejects an order is told to the customer at the field that it is about."""
+"""The page shows each rejection reason from verification next to the field that caused it."""
 
 import pytest
 from playwright.sync_api import Browser, Page, expect

@@ -1,4 +1,4 @@
-"""What a customer does in the shop, for tests of the page."""
+"""Customer actions and assertions for the storefront tests."""
 
 import json
 import re
@@ -10,14 +10,14 @@ from tests.support.chromium import hook, new_page, press
 
 
 class Shop(Protocol):
-    """A system that runs, as local processes or in containers."""
+    """A running system, as local processes or in containers."""
 
     @property
     def page_url(self) -> str: ...
 
 
 def open_shop(browser: Browser, system: Shop, basket: dict[str, int] | None = None, **options: Any) -> Page:
-    """A visit of its own, with `basket` (copies by title) left from the last one; the books are on the shelf."""
+    """Opens the storefront in a new browser context and waits for the books. `basket` maps titles to quantities."""
     page = new_page(browser, **options)
     if basket is not None:
         lines = json.dumps([{"title": title, "quantity": quantity} for title, quantity in basket.items()])
@@ -28,7 +28,7 @@ def open_shop(browser: Browser, system: Shop, basket: dict[str, int] | None = No
 
 
 def defects_of(page: Page) -> list[str]:
-    """Grows with every error of the page's scripts and with whatever its security policy stops."""
+    """Returns a list that collects the page's script errors and Content-Security-Policy violations."""
     defects: list[str] = []
     page.on("pageerror", lambda error: defects.append(str(error)))
     page.on("console", lambda message: defects.append(message.text) if "Content Security" in message.text else None)
@@ -42,7 +42,7 @@ def order(page: Page) -> None:
 
 
 def expect_approved(page: Page) -> str:
-    """The id of the order that the page tells to be approved."""
+    """Expects the page to show an approved order, and returns its id."""
     success = hook(page, "alert-success")
     expect(success).to_contain_text("Order completed successfully!")
     expect(hook(page, "alert-error")).to_have_count(0)
@@ -50,7 +50,7 @@ def expect_approved(page: Page) -> str:
 
 
 def expect_rejected(page: Page, reason: str | re.Pattern[str]) -> None:
-    """The page tells that the order is rejected, and why."""
+    """Expects the page to show a rejected order with this reason."""
     alert = hook(page, "alert-error")
     expect(alert).to_contain_text("Order Rejected")
     expect(alert).to_contain_text(reason)
@@ -60,7 +60,7 @@ def expect_rejected(page: Page, reason: str | re.Pattern[str]) -> None:
 
 
 def copies_on_shelf(page: Page, title: str) -> int:
-    """As the page shows it: of a book with many."""
+    """Returns the stock that the page shows for a book. The book must not be sold out."""
     book = page.locator(".book", has=page.get_by_role("heading", name=title, exact=True))
     stock = book.locator(".stock")
     expect(stock).to_have_text(re.compile(r"\d+ (in stock|left)"))
@@ -68,7 +68,7 @@ def copies_on_shelf(page: Page, title: str) -> int:
 
 
 class Posted:
-    """Every checkout that a page sends: its key and its body."""
+    """Records the idempotency key and body of every checkout that a page sends."""
 
     def __init__(self, page: Page) -> None:
         self.orders: list[tuple[str, str]] = []

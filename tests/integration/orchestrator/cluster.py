@@ -1,4 +1,4 @@
-"""Every service that the orchestrator talks to, served over real gRPC from one port, with answers that a test sets."""
+"""Scriptable fakes of all services that the orchestrator calls, served over real gRPC on one port."""
 
 import asyncio
 import threading
@@ -50,9 +50,9 @@ def outcome(*, stopped: bool = False, reasons: tuple[str, ...] = (), **clock: in
 
 
 class Cluster:
-    """`requests` holds what each method was asked, by its name; `hooks` may answer in place of what is usual.
+    """Records the `requests` of each method by name. An entry in `hooks` overrides a method's default response.
 
-    One serves all tests: `reset` before each.
+    All tests share one instance, so call `reset` before each.
     """
 
     def __init__(self) -> None:
@@ -82,7 +82,7 @@ class Cluster:
         return self._server.port
 
     def reset(self) -> None:
-        """Forgets every request, hook and order. What an earlier test has caused may still come."""
+        """Clears all requests, hooks and orders. Late requests from an earlier test may still arrive."""
         with self._changed:
             self.requests.clear()
         self.hooks.clear()
@@ -94,7 +94,7 @@ class Cluster:
 
     async def _stop(self) -> None:
         await self._server.stop(grace_s=0)
-        # What the server has cancelled ends in its own time.
+        # Wait for the handlers that the server cancelled, which finish asynchronously.
         if others := asyncio.all_tasks() - {asyncio.current_task()}:
             await asyncio.wait(others, timeout=5)
 
@@ -105,7 +105,7 @@ class Cluster:
         return await self.hooks.get(method, usual)(request)
 
     def wait_for(self, method: str, count: int = 1, *, order_id: str | None = None) -> list[Any]:
-        """The requests, once there are `count`; with `order_id` only those about the verification of that order."""
+        """Waits for `count` requests and returns them. With `order_id`, only that order's verification counts."""
 
         def found() -> list[Any]:
             sent = self.requests.get(method, [])
@@ -117,7 +117,7 @@ class Cluster:
 
 
 class _Servicer:
-    """Hands each call to the cluster: `usual_Method` is how the method answers where no hook does."""
+    """Routes each RPC through the Cluster. `default_<Method>` responds unless a hook overrides it."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -228,12 +228,12 @@ class _Raft(_Servicer):
 
 
 async def gone(_request: Any) -> Any:
-    """A hook: the service is not there."""
+    """A hook that simulates an unavailable service."""
     raise Unavailable("gone")
 
 
 class Held:
-    """A hook that holds a call until the test lets it go; tells when it has begun and whether it was cancelled."""
+    """A hook that blocks a call until `release`, and signals when the call has begun and when it is cancelled."""
 
     def __init__(self, answer: Any) -> None:
         self._answer = answer

@@ -34,7 +34,7 @@ def cluster(shared_cluster: Cluster) -> Cluster:
 
 @dataclass
 class Orchestrator:
-    """The real process."""
+    """A running orchestrator process."""
 
     process: "subprocess.Popen[bytes]"
     port: int
@@ -48,11 +48,11 @@ class Orchestrator:
         return socket.create_connection(("127.0.0.1", self.port), timeout=60)
 
     def logs(self, text: str) -> bool:
-        """Waits until the log holds `text`."""
+        """Waits until the log contains `text`."""
         return eventually(lambda: text in self.log.read_text(), f"the log holds {text!r}")
 
     def stopped_listening(self) -> bool:
-        """Waits until nobody listens on the port any more."""
+        """Waits until the port refuses connections."""
         return eventually(self._refuses_connections, "the port is closed")
 
     def is_ready(self) -> bool:
@@ -81,7 +81,7 @@ def environment(cluster: Cluster, port: int, **settings: str) -> dict[str, str]:
         "BIND_HOST": "127.0.0.1",
         "PORT": str(port),
         "ORDER_ID_KEY": "a secret of some length",
-        # Longer than any test: what waits, waits for an event.
+        # Long enough that no test hits this timeout while it holds a call.
         "VERIFICATION_TIMEOUT_S": "30",
     }
     return {**os.environ, **addresses, **own, **settings}
@@ -89,8 +89,7 @@ def environment(cluster: Cluster, port: int, **settings: str) -> dict[str, str]:
 
 @contextlib.contextmanager
 def running_orchestrator(cluster: Cluster, directory: Path, **settings: str) -> Iterator[Orchestrator]:
-    """The process, ready, with `settings` in its environment. At the end it is stopped as a container is, without a
-    request in progress, and so at once."""
+    """Starts an orchestrator with `settings` in its environment and waits until it is ready. Stops it by SIGTERM."""
     [port] = reserve_ports(1)
     log = directory / "orchestrator.log"
     with log.open("wb") as output:
@@ -114,7 +113,7 @@ def running_orchestrator(cluster: Cluster, directory: Path, **settings: str) -> 
 
 @pytest.fixture(scope="session")
 def orchestrator(shared_cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Orchestrator]:
-    """One for all tests that leave it running."""
+    """An orchestrator shared by all tests that do not stop it."""
     with running_orchestrator(shared_cluster, tmp_path_factory.mktemp("orchestrator")) as running:
         yield running
 

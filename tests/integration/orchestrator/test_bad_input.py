@@ -1,4 +1,4 @@
-"""Whatever arrives at the real server, the answer is a JSON error that fits, and the server goes on."""
+"""The real server responds to any bad input with the right JSON error, and keeps running."""
 
 import contextlib
 import json
@@ -14,7 +14,7 @@ from tests.unit.orchestrator.test_json_body import NOT_A_BODY
 
 
 def post(content: bytes | object, *headers: str, path: str = "/checkout") -> bytes:
-    """A request as it is on the wire."""
+    """Returns the raw bytes of a POST request."""
     if not isinstance(content, bytes):
         content = json.dumps(content).encode()
     if not any(header.startswith(("Content-Length", "Transfer-Encoding")) for header in headers):
@@ -58,9 +58,9 @@ CASES: dict[str, tuple[bytes, int, str]] = {
 
 
 def exchange(server: Orchestrator, request: bytes) -> tuple[int, str, bytes]:
-    """Status, headers and body of the answer, after which the server closes the connection."""
+    """Sends a raw request, and returns the status, headers and body of the response."""
     with server.connect() as connection:
-        # It may answer, and close, before it was told everything.
+        # The server may respond and close the connection before the whole request is sent.
         with contextlib.suppress(ConnectionError):
             connection.sendall(request)
         reader = connection.makefile("rb")
@@ -110,7 +110,7 @@ def test_a_body_of_the_largest_size_is_read(orchestrator: Orchestrator) -> None:
 def test_a_client_that_writes_its_whole_body_before_it_reads_gets_the_413(
     orchestrator: Orchestrator, is_chunked: bool
 ) -> None:
-    """Python's own client works like this. The body is larger than the buffers of both sockets."""
+    """Python's http.client writes the whole body first. This body is larger than both sockets' buffers."""
     parts = [b" " * 1_000_000] * 15
     with contextlib.closing(HTTPConnection(orchestrator.url.removeprefix("http://"), timeout=30)) as client:
         client.request("POST", "/checkout", iter(parts) if is_chunked else b"".join(parts))

@@ -1,7 +1,7 @@
-"""A client that means harm, at the real server: random requests from a grammar, and known ways to pass for another.
+"""Fuzzes the real server with generated requests, request smuggling and spoofed headers.
 
-Whatever it sends, it gets an answer below 500 that is an error as all are, or its connection is closed; it never makes
-an order that it did not write down in one well-formed request; and the next customer is served.
+Every bad request must get a well-formed error with a status below 500, or have its connection closed. Only a single
+well-formed request may create an order, and the server must go on serving other customers.
 """
 
 import contextlib
@@ -19,7 +19,7 @@ from tests.integration.orchestrator.cluster import Cluster
 from tests.integration.orchestrator.conftest import Orchestrator, running_orchestrator
 from tests.unit.orchestrator.fakes import body
 
-# More for an attack of hours: HOSTILE_EXAMPLES=20000 pytest tests/integration/orchestrator/test_hostile.py
+# For a long fuzzing run: HOSTILE_EXAMPLES=20000 pytest tests/integration/orchestrator/test_hostile.py
 EXAMPLES = int(os.environ.get("HOSTILE_EXAMPLES", "100"))
 hostile = settings(
     max_examples=EXAMPLES, deadline=None, suppress_health_check=[HealthCheck.too_slow, HealthCheck.filter_too_much]
@@ -37,7 +37,7 @@ def cluster(shared_cluster: Cluster) -> Cluster:
 
 @pytest.fixture(scope="module")
 def server(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Orchestrator]:
-    # A body that is promised and does not come is waited for: not for long.
+    # Many generated requests declare a body that never arrives, so keep the body timeout short.
     directory = tmp_path_factory.mktemp("orchestrator")
     with running_orchestrator(cluster, directory, BODY_TIMEOUT_S="0.3") as running:
         yield running
@@ -52,7 +52,7 @@ def http(server: Orchestrator) -> Iterator[httpx.Client]:
 
 
 def answers_to(server: Orchestrator, sent: bytes) -> list[tuple[int, bytes]]:
-    """Status and body of each answer until the server closes: after the last request, whatever it takes for that."""
+    """Sends raw bytes and then a request that closes the connection. Returns the status and body of each response."""
     with server.connect() as connection:
         connection.settimeout(TIMEOUT_S)
         with contextlib.suppress(ConnectionError):
@@ -101,7 +101,7 @@ _JSON = st.recursive(
 
 @st.composite
 def orders(draw: st.DrawFn) -> Any:
-    """An order of which some parts are something else."""
+    """Generates an order with up to three fields replaced by arbitrary JSON."""
     order: Any = body()
     for _ in range(draw(st.integers(1, 3))):
         part, name = order, draw(st.sampled_from(sorted(order)))
@@ -114,7 +114,7 @@ def orders(draw: st.DrawFn) -> Any:
 
 @st.composite
 def texts(draw: st.DrawFn) -> bytes:
-    """The text of an order, in which some bytes are others, doubled or missing."""
+    """Generates an order's JSON text with some bytes replaced, duplicated or deleted."""
     text = bytearray(json.dumps(draw(orders() | st.just(body()))).encode("utf-8", "surrogatepass"))
     for _ in range(draw(st.integers(0, 3))):
         start = draw(st.integers(0, len(text)))
@@ -162,7 +162,7 @@ _HEADERS = st.sampled_from(
 
 @st.composite
 def requests(draw: st.DrawFn) -> bytes:
-    """One whose framing can be read in several ways; what one reading leaves over is a request of its own."""
+    """Generates a request with ambiguous framing, whose body contains a smuggled second request."""
     method = draw(st.sampled_from(["POST", "GET", "OPTIONS", "TRACE", "CONNECT", "PRI"]) | _TOKEN)
     paths = [
         "/checkout",
@@ -207,7 +207,7 @@ def test_no_framing_brings_the_server_down(server: Orchestrator, http: httpx.Cli
     ],
 )
 def test_a_request_of_two_lengths_is_one_request_at_most(server: Orchestrator, cluster: Cluster, framing: str) -> None:
-    """RFC 9112, section 6.3: what another server between us would read as one request must never be two here."""
+    """RFC 9112, section 6.3: bytes that a proxy would read as one request must never be read as two."""
     inner = json.dumps(body()).encode()
     hidden = b"POST /v2/checkout HTTP/1.1\r\nHost: shop\r\nContent-Length: %d\r\n\r\n%s" % (len(inner), inner)
     content = b"0\r\n\r\n" + hidden
@@ -216,7 +216,7 @@ def test_a_request_of_two_lengths_is_one_request_at_most(server: Orchestrator, c
     answers = answers_to(server, f"POST /checkout HTTP/1.1\r\nHost: shop\r\n{lengths}\r\n\r\n".encode() + content)
     assert_harmless(answers)
     assert len(cluster.records) == before
-    # Refused, and the connection closed; or read by one length alone, and nothing is left but the last request.
+    # The server either refuses and closes the connection, or uses one length and then sees only the closing request.
     assert [status for status, _ in answers] in ([400], [400, 200], [413], [408])
 
 
@@ -229,7 +229,7 @@ def test_pipelined_requests_are_answered_in_their_order(server: Orchestrator) ->
     assert [status for status, _ in told] == [200, 404, 404] * 20 + [200]
 
 
-# Whose request it is
+# Origins, spoofed headers and other clients' keys
 
 
 @pytest.mark.parametrize("origin", ["http://evil.example", "http://localhost:8080@evil.example", "null"])

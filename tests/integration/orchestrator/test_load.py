@@ -1,4 +1,4 @@
-"""The real server under clients that are too slow, too many or too greedy: others do not notice."""
+"""Slow, numerous or greedy clients must not affect the real server's other clients."""
 
 import asyncio
 import contextlib
@@ -30,7 +30,7 @@ HEAD = (
 
 @contextlib.contextmanager
 def client(server: Orchestrator, address: str) -> Iterator[httpx.Client]:
-    """One that comes from `address`, for many requests at once."""
+    """Yields a client with the source IP `address` and no connection limit."""
     transport = httpx.HTTPTransport(local_address=address, limits=httpx.Limits(max_connections=None))
     with httpx.Client(base_url=server.url, transport=transport, timeout=TIMEOUT_S) as http:
         yield http
@@ -39,13 +39,13 @@ def client(server: Orchestrator, address: str) -> Iterator[httpx.Client]:
 def orders(
     http: httpx.Client, threads: ThreadPoolExecutor, count: int, path: str = "/v2/checkout"
 ) -> "list[Future[httpx.Response]]":
-    """In progress at once."""
+    """Sends `count` orders concurrently."""
     return [threads.submit(http.post, path, json=body()) for _ in range(count)]
 
 
 @pytest.mark.slow
 def test_connections_without_a_request_are_closed_and_make_room(cluster: Cluster, tmp_path: Path) -> None:
-    """They are all that there are: some never say anything, some stop in their header, some after an answer."""
+    """Idle clients hold every connection: some send nothing, some stop mid-header, and some after a response."""
     with (
         running_orchestrator(cluster, tmp_path, HTTP_CONNECTIONS="18") as server,
         contextlib.ExitStack() as connections,
@@ -63,7 +63,7 @@ def test_connections_without_a_request_are_closed_and_make_room(cluster: Cluster
 
 @needs_linux("TCP_USER_TIMEOUT")
 def test_clients_that_take_no_answer_are_cut_off(cluster: Cluster, tmp_path: Path) -> None:
-    """They ask for more than fits on the way to them, on all the connections that there are."""
+    """The clients hold every connection, and request more data than the socket buffers can hold."""
     with (
         running_orchestrator(cluster, tmp_path, HTTP_CONNECTIONS="16", ANSWER_TIMEOUT_S="1") as server,
         contextlib.ExitStack() as connections,
@@ -76,7 +76,7 @@ def test_clients_that_take_no_answer_are_cut_off(cluster: Cluster, tmp_path: Pat
 
 
 def refusal(connection: socket.socket) -> tuple[int, str]:
-    """Status and code of the error that is all that still comes."""
+    """Reads until the connection closes, and returns the status and code of the error response."""
     head, _, content = connection.makefile("rb").read().partition(b"\r\n\r\n")
     return int(head.split()[1]), json.loads(content)["error"]["code"]
 
@@ -85,7 +85,7 @@ def refusal(connection: socket.socket) -> tuple[int, str]:
 def test_a_greedy_address_gets_429_and_all_together_503_while_others_are_served(
     cluster: Cluster, tmp_path: Path
 ) -> None:
-    """Eight places, four for each address; clients whose bodies do not come take none of them."""
+    """The server has eight threads, at most four per address. Clients that stall in the body use none of them."""
     usual = fraud.DetectFraudResponse(outcome=outcome(transaction_verification=3, fraud_detection=2))
     cluster.hooks["DetectFraud"] = held = Held(usual)
     limits = {"HTTP_THREADS": "8", "HTTP_THREADS_PER_ADDRESS": "4"}
@@ -122,7 +122,7 @@ def test_a_greedy_address_gets_429_and_all_together_503_while_others_are_served(
 
 
 def test_sigterm_gives_every_request_its_answer(cluster: Cluster, tmp_path: Path) -> None:
-    """One ends in time; one order does not, and is told as pending; one body does not come."""
+    """At SIGTERM, one request finishes in time, one order is still pending, and one body never arrives."""
 
     async def pending(request: queue.GetOrderRequest) -> queue.GetOrderResponse:
         await asyncio.sleep(request.wait_ms / 1_000)

@@ -1,4 +1,4 @@
-"""The orchestrator as people run it: its own process and server, real sockets, and the rest of the system over gRPC."""
+"""Tests the orchestrator as a real process, with real sockets and fake gRPC services."""
 
 import asyncio
 import json
@@ -181,7 +181,7 @@ def test_a_second_process_does_not_share_the_port(orchestrator: Orchestrator, cl
 
 
 def _start(variables: dict[str, str]) -> "subprocess.CompletedProcess[str]":
-    """Runs a process that ends by itself."""
+    """Runs an orchestrator that is expected to exit by itself."""
     return subprocess.run(
         [sys.executable, "-m", "orchestrator"],
         cwd=ROOT,

@@ -1,4 +1,4 @@
-"""The page in a real browser, against an orchestrator whose answers are chosen."""
+"""Fixtures that open the storefront in a real browser, against a fake orchestrator."""
 
 from collections.abc import Iterator
 

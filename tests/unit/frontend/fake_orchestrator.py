@@ -1,4 +1,4 @@
-"""An orchestrator whose answers a test chooses, over real HTTP with CORS, as utils/api/bookstore.yaml describes it."""
+"""A fake orchestrator with scripted responses. It serves utils/api/bookstore.yaml over real HTTP, with CORS."""
 
 import contextlib
 import json
@@ -11,7 +11,7 @@ from urllib.parse import parse_qs, urlsplit
 
 from utils.catalogue import CatalogueBook, load_catalogue
 
-# A shelf that does not grow with the shop's.
+# A fixed number of books, so that adding sample books does not affect these tests.
 BOOKS = load_catalogue()[:40]
 ORDER_ID = "4f1d2c3b4a5968778695a4b3c2d1e0f1"
 PENDING = {"orderId": ORDER_ID, "status": "PENDING", "suggestedBooks": [], "reasons": [], "riskScore": 3}
@@ -28,12 +28,12 @@ APPROVED = {
 
 
 def rejected(*reasons: tuple[str, str, str]) -> dict[str, Any]:
-    """An order's state after a rejection for `(code, message, field)`."""
+    """Returns the state of a rejected order. Each reason is `(code, message, field)`."""
     return {**PENDING, "status": "Order Rejected", "reasons": reason_objects(*reasons)}
 
 
 def refusal(code: str, message: str, *reasons: tuple[str, str, str]) -> dict[str, Any]:
-    """The body of an error."""
+    """Returns the body of an error response."""
     error: dict[str, Any] = {"code": code, "message": message}
     if reasons:
         error["reasons"] = reason_objects(*reasons)
@@ -46,7 +46,7 @@ def reason_objects(*reasons: tuple[str, str, str]) -> list[dict[str, str]]:
 
 @dataclass
 class Posted:
-    """A checkout as it arrived."""
+    """A checkout request that the fake received."""
 
     key: str
     body: dict[str, Any]
@@ -54,28 +54,28 @@ class Posted:
 
 @dataclass
 class FakeOrchestrator:
-    """What it answers, and what it was asked. `order_states` ends with the state that stays."""
+    """Holds the scripted responses and records the requests. The last of `order_states` repeats."""
 
     checkout_answers: list[tuple[int, dict[str, Any]]] = field(default_factory=list)
     order_states: list[dict[str, Any]] = field(default_factory=lambda: [PENDING, APPROVED])
     stock: dict[str, int] = field(default_factory=dict)
     posted: list[Posted] = field(default_factory=list)
-    # Titles that are found for a query, and how; what is not here finds nothing.
+    # The titles found for each query. Any other query finds nothing.
     found: dict[str, list[str]] = field(default_factory=dict)
     ranking: str = "semantic"
-    # Titles that are recommended for any basket, less its own.
+    # The titles recommended for any basket, except those that are in the basket.
     recommended: list[str] = field(default_factory=list)
     searches: list[str] = field(default_factory=list)
     baskets: list[list[str]] = field(default_factory=list)
-    # Search and recommendations answer 503.
+    # If True, search and recommendations respond with 503.
     guide_away: bool = False
-    # Queries whose answers wait until the test lets them go.
+    # The response to each of these queries is held until its event is set.
     held: dict[str, threading.Event] = field(default_factory=dict)
-    # Hang up in place of an answer to a checkout: after it was read.
+    # The number of checkouts to accept and then disconnect without a response.
     hang_up: int = 0
-    # Keys of checkouts that were accepted without an answer.
+    # The idempotency keys of the checkouts that were accepted without a response.
     arrived: set[str] = field(default_factory=set)
-    # What became of those cannot be asked.
+    # If True, POST /v2/checkout/outcome responds with 503.
     outcome_away: bool = False
     # Orders stay pending until this is set.
     may_end: threading.Event = field(default_factory=threading.Event)
@@ -83,7 +83,7 @@ class FakeOrchestrator:
     shelf: Sequence[CatalogueBook] = BOOKS
 
     def start(self) -> None:
-        """On a port of its own, or on the one that it had before."""
+        """Listens on a free port the first time, and on the same port after a restart."""
         fake = self
 
         class Handler(_Handler):
@@ -146,7 +146,7 @@ class FakeOrchestrator:
         return 200, self.order() if key in self.arrived else rejected(("withdrawn", "It did not arrive.", ""))
 
     def order(self) -> dict[str, Any]:
-        """The next state; the last one stays."""
+        """Returns the next of `order_states`. The last one repeats."""
         if not self.may_end.is_set():
             return PENDING
         return self.order_states.pop(0) if len(self.order_states) > 1 else self.order_states[0]
@@ -161,7 +161,7 @@ def _named(titles: list[str]) -> list[dict[str, str]]:
 
 class _Handler(BaseHTTPRequestHandler):
     orchestrator: FakeOrchestrator
-    # One request to a connection: a stopped orchestrator has none left open.
+    # HTTP/1.0 closes each connection after one request, so none stays open after `stop`.
     protocol_version = "HTTP/1.0"
 
     def do_OPTIONS(self) -> None:
@@ -206,7 +206,7 @@ class _Handler(BaseHTTPRequestHandler):
         super().end_headers()
 
     def _answer(self, status: int, body: dict[str, Any]) -> None:
-        # A browser that cancels its request does not read the answer.
+        # The browser may have cancelled the request.
         with contextlib.suppress(ConnectionError):
             self._send(status, body)
 
@@ -219,4 +219,4 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(encoded)
 
     def log_message(self, format: str, *args: Any) -> None:  # noqa: A002 (the base class's name)
-        """Tests do not talk."""
+        """Suppresses the request log."""

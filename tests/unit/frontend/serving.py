@@ -1,4 +1,4 @@
-"""The page's server in a thread of its own."""
+"""Runs the storefront's server in a background thread."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

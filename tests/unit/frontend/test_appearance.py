@@ -1,4 +1,4 @@
-"""How the page looks on each screen, in a real browser."""
+"""Tests the storefront's layout at each screen size, in a real browser."""
 
 import re
 from typing import Any
@@ -35,13 +35,13 @@ def test_total_never_covers_the_field_that_has_the_focus(
     page.context.close()
 
 
-# Keeps what the browser moved after it was visible.
+# A script that records layout shifts.
 WATCH_MOVES = """window.moved = [];
 new PerformanceObserver((list) => moved.push(...list.getEntries().flatMap(({ sources }) =>
     sources.map(({ node }) => node?.id || node?.className || node?.nodeName))))
     .observe({ type: "layout-shift", buffered: true });
 """
-# A move is told with the next frame.
+# The browser reports a layout shift in the next frame.
 MOVES = "new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => done(moved))))"
 
 
@@ -108,7 +108,7 @@ def test_larger_text_is_larger_everywhere_and_fits(browser: Browser, url: str) -
         .filter((element) => element.checkVisibility())
         .map((element) => parseFloat(getComputedStyle(element).fontSize))"""
     before = page.evaluate(sizes)
-    # As the browser's own setting does.
+    # Simulate the browser's font size setting.
     page.evaluate("document.documentElement.style.fontSize = '150%'")
     after = page.evaluate(sizes)
     assert after == pytest.approx([1.5 * size for size in before])
@@ -138,7 +138,7 @@ def test_number_of_copies_can_be_read(page: Page) -> None:
 
 
 def contrast_of_texts(page: Page) -> float:
-    """The least contrast (WCAG 2.2, 1.4.3) of the plain texts with what is behind them."""
+    """Returns the lowest contrast ratio (WCAG 2.2, 1.4.3) between any plain text and its background."""
     least: float = page.evaluate(
         """() => {
             const parse = (color) => color.match(/[\\d.]+/g).map(Number);

@@ -1,4 +1,4 @@
-"""Search as one types, and what is recommended for a basket: the latest question counts, and nothing breaks alone."""
+"""Tests search-as-you-type and basket recommendations, including stale responses and an unavailable service."""
 
 import re
 import threading
@@ -62,7 +62,7 @@ def test_a_book_is_found_by_its_isbn(page: Page, shop: FakeOrchestrator) -> None
 
 
 def type_without_a_pause(page: Page, text: str) -> None:
-    """Key after key within the page: from outside a busy machine puts pauses between them."""
+    """Types from inside the page, because on a busy machine Playwright's keystrokes would have pauses between them."""
     search(page).evaluate(
         """(field, text) => {
             for (const letter of text) {
@@ -135,7 +135,7 @@ def test_recommendations_change_with_the_basket_and_never_hold_a_book_of_it(page
     # The focus stays among the recommendations.
     expect(recommended(page).get_by_role("button").first).to_be_focused()
     expect(page.locator(".line-title")).to_have_text(["Book B", "Foundation"])
-    # Another copy is no other book.
+    # Changing a quantity does not change the titles, so no new recommendations are requested.
     page.get_by_role("button", name="One more copy of Foundation").click()
     for title in ("Book B", "Foundation"):
         page.get_by_role("button", name=f"Remove {title}").click()

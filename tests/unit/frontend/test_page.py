@@ -1,4 +1,4 @@
-"""The page in a real browser, against an orchestrator whose answers are chosen."""
+"""Tests the storefront in a real browser, against a fake orchestrator."""
 
 import re
 from datetime import UTC, datetime
@@ -21,7 +21,7 @@ def test_terms_are_for_the_customer_to_accept(browser: Browser, url: str, shop: 
     press(page)
     expect(terms).to_have_accessible_description("Accept the terms and conditions to order.")
     expect(terms).to_be_focused()
-    # Once, beside the box, and by the page itself.
+    # The message appears once, next to the checkbox, without a request to the server.
     expect(page.get_by_text("Accept the terms and conditions to order.")).to_have_count(1)
     assert shop.posted == []
     terms.check()
@@ -154,7 +154,7 @@ def test_order_that_ends_rejected_says_why(page: Page, shop: FakeOrchestrator) -
     expect(alert).to_contain_text("Your bank declined the payment.")
     expect(hook(page, "alert-success")).to_have_count(0)
     expect(hook(page, "suggested-books")).to_be_hidden()
-    # The basket is still there for another try.
+    # The basket is kept, so that the customer can retry.
     expect(page.locator("#basket-count")).to_have_text("3")
 
 
@@ -222,7 +222,7 @@ def test_all_tabs_have_one_basket_and_a_second_order_of_it_needs_another_yes(
     press(other)
     expect(hook(other, "alert-error")).to_contain_text("You have ordered these books already")
     assert len(shop.posted) == 1
-    # What is added while the order is on its way stays in every basket.
+    # A book added while the order is pending stays in the basket of every tab.
     other.get_by_role("button", name="One more copy of Book B").click()
     shop.may_end.set()
     expect(hook(page, "alert-success")).to_contain_text("Order completed successfully!")
@@ -287,7 +287,7 @@ def test_order_is_followed_after_the_page_is_loaded_again(page: Page, shop: Fake
     shop.order_states = [APPROVED]
     shop.may_end.set()
     expect(hook(page, "alert-success")).to_contain_text("Order completed successfully!")
-    # A reload does not take the confirmation away.
+    # The confirmation survives a reload.
     page.reload()
     expect(hook(page, "alert-success")).to_contain_text("Order completed successfully!")
     assert len(shop.posted) == 1

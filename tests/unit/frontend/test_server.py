@@ -1,4 +1,4 @@
-"""The page's server: the page's files and nothing else, with headers that keep the page to itself."""
+"""The storefront's server serves only the page's files, with security headers."""
 
 import contextlib
 import json
@@ -90,7 +90,7 @@ def test_page_is_told_where_the_orchestrator_is(http: httpx.Client) -> None:
 def test_container_serves_the_same_page_with_the_same_guards() -> None:
     assert json.loads((PAGE / "config.json").read_text()) == {"orchestratorPort": 8081}
     sent = dict(re.findall(r'add_header (\S+) "(.*)" always;', NGINX.read_text()))
-    # Whom the page may call is told as the request names this host.
+    # nginx derives connect-src from the request's Host header, in the variable $talks_to.
     assert sent == {**security_headers("$talks_to"), "Cache-Control": "no-cache"}
 
 
@@ -116,7 +116,7 @@ def test_head_has_the_headers_alone(http: httpx.Client) -> None:
     "path", ["/nothing", "/js/", "/../server.py", "/js/..%2f..%2fserver.py", "/%2e%2e/config.py", "//etc/passwd"]
 )
 def test_nothing_else_is_served(server: PageServer, path: str) -> None:
-    # A plain socket: clients tidy paths up.
+    # Use a raw socket, because HTTP clients normalize paths.
     with socket.create_connection(("127.0.0.1", server.port), timeout=TIMEOUT_S) as connection:
         connection.sendall(f"GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n".encode())
         answer = connection.makefile("rb").read()

@@ -1,4 +1,4 @@
-"""A visit to the page whose orchestrator is fake."""
+"""Opens the storefront for tests that use a fake orchestrator."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ from tests.support.chromium import new_page
 
 
 def opened(browser: Browser, url: str, **options: Any) -> Page:
-    """The page with its books on the shelf."""
+    """Opens the storefront and waits until the books are shown."""
     page = new_page(browser, **options)
     page.goto(url)
     expect(page.locator(".book").first).to_be_visible()

@@ -1,4 +1,4 @@
-"""utils/api/bookstore.yaml as tests use it: which answers an operation may give, and whether one is such an answer."""
+"""Validates responses against the OpenAPI description, utils/api/bookstore.yaml."""
 
 from pathlib import Path
 from typing import Any, cast
@@ -17,12 +17,12 @@ _REGISTRY: Registry[Any] = Registry().with_resource(_URI, DRAFT202012.create_res
 
 
 def operations() -> set[tuple[str, str]]:
-    """(method, path), for example ("get", "/v2/orders/{orderId}")."""
+    """Returns (method, path) pairs, such as ("get", "/v2/orders/{orderId}")."""
     return {(method, path) for path, item in API["paths"].items() for method in item if method in METHODS}
 
 
 def resolve(value: dict[str, Any]) -> dict[str, Any]:
-    """What a $ref points at, or the value itself."""
+    """Returns the target of a $ref, or the value itself if it is not a reference."""
     while "$ref" in value:
         target: Any = API
         for part in value["$ref"].removeprefix("#/").split("/"):
@@ -32,12 +32,12 @@ def resolve(value: dict[str, Any]) -> dict[str, Any]:
 
 
 def schema(pointer: str) -> Draft202012Validator:
-    """A validator for what is at a JSON pointer of the file."""
+    """Returns a validator for the schema at a JSON pointer into the OpenAPI file."""
     return Draft202012Validator({"$ref": f"{_URI}#{pointer}"}, registry=_REGISTRY)
 
 
 def check_answer(method: str, path: str, response: Response) -> None:
-    """Raises AssertionError or ValidationError for an answer that the file does not describe."""
+    """Raises AssertionError or ValidationError if the response does not match the OpenAPI file."""
     answers = API["paths"][path][method]["responses"]
     status = str(response.status_code)
     assert status in answers, f"{method} {path} does not describe {status}: {response.get_data(as_text=True)}"
@@ -51,7 +51,7 @@ def check_answer(method: str, path: str, response: Response) -> None:
 
 
 def _absolute(value: object) -> object:
-    """With references that can be followed from outside the file."""
+    """Makes every $ref absolute, so that it can be resolved from outside the OpenAPI file."""
     if isinstance(value, dict):
         return {name: f"{_URI}{member}" if name == "$ref" else _absolute(member) for name, member in value.items()}
     return [_absolute(element) for element in value] if isinstance(value, list) else value

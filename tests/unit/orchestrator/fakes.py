@@ -1,4 +1,4 @@
-"""The rest of the system, in memory: for tests of the orchestrator's flow."""
+"""In-memory fakes of the services that the orchestrator calls."""
 
 import threading
 from collections.abc import Callable, Collection, Sequence
@@ -26,14 +26,14 @@ from utils.sealing import Sealer
 
 SEALER = Sealer(["a key of the shop"])
 CARD_NUMBER = "4111111111111111"
-# Such as no id, clock or duration in a log holds by chance.
+# A value that cannot appear by chance in an id, clock or duration in a log.
 CVV = "cvv-737"
 BOOK = Book("book-c", "Book C", "C. Author")
 INSTRUMENT = PaymentInstrument(PaymentMethod.CARD, "visa", "1111")
 
 
 def body(**changes: Any) -> dict[str, Any]:
-    """What the best-known page posts, with `changes`."""
+    """Returns the checkout body that the course's template page posts, with `changes` applied."""
     return {
         "user": {"name": "Ada Lovelace", "contact": "ada@example.com"},
         "creditCard": {"number": CARD_NUMBER, "expirationDate": "12/34", "cvv": CVV},
@@ -47,7 +47,7 @@ def body(**changes: Any) -> dict[str, Any]:
 
 
 def passed(service: Service) -> Finding:
-    """What a service says of an order with which all is well."""
+    """Returns the service's response for a valid order."""
     clocks = {
         Service.TRANSACTION_VERIFICATION: {"transaction_verification": 3, "fraud_detection": 1},
         Service.FRAUD_DETECTION: {"transaction_verification": 3, "fraud_detection": 2},
@@ -62,25 +62,25 @@ def passed(service: Service) -> Finding:
 
 
 def rejected(service: Service, *codes: str) -> Finding:
-    """What a service says of an order that it rejects; without codes, that another service stopped it."""
+    """Returns the service's response for a rejected order. Without `codes`, another service stopped the run."""
     reasons = tuple(Reason(code, f"{code} in words.", "/items") for code in codes)
     return Finding(ServiceResult(VectorClock({str(service): 1}), reasons, stopped=True))
 
 
 class Script:
-    """How one service of the fake trio behaves in one run."""
+    """The behaviour of one fake verification service in one run."""
 
     def __init__(self, answer: Finding | Exception | None = None, *, after_stop: Finding | None = None) -> None:
-        # None: it never answers by itself.
+        # None means that the call hangs.
         self.answer = answer
-        # What it answers once it is told to stop.
+        # The response once the service is told to stop.
         self.after_stop = after_stop
 
 
 class FakeTrio(VerificationClient):
-    """Records what it is told; by default all is well with every order.
+    """Records its calls. By default, every order passes.
 
-    A call whose script has an answer gets it once `hanging_first` others hang.
+    A call with a scripted response completes only after `hanging_first` other calls are hanging.
     """
 
     def __init__(self, *, hanging_first: int = 0, **scripts: Script) -> None:
@@ -123,7 +123,7 @@ class FakeTrio(VerificationClient):
 
 
 class FakeStories(HistoryClient):
-    """What is told of orders, by their ids."""
+    """Serves the event histories in `known`, by order id."""
 
     def __init__(self) -> None:
         self.known: dict[str, OrderHistory] = {}
@@ -135,15 +135,15 @@ class FakeStories(HistoryClient):
 
 
 class FakeQueue(BlockingOrderQueue):
-    """The queue's log: the first of an order's records wins. `before` and `after` may fail a call, by its number."""
+    """Keeps the first record of each order, as the queue does. The hooks `before` and `after` inject failures."""
 
     def __init__(self) -> None:
         self.records: dict[str, OrderRecord] = {}
         self.stories: dict[str, EventHistory] = {}
         self.calls: list[str] = []
-        # Answers that may be stale miss every order.
+        # If True, stale reads find no order.
         self.is_behind = False
-        # Called with the method and how often it was called: raises what the call should fail with.
+        # Hooks that get the method's name and its call count, and may raise to fail the call.
         self.before: Callable[[str, int], None] = lambda _method, _number: None
         self.after: Callable[[str, int], None] = lambda _method, _number: None
 
@@ -201,12 +201,11 @@ class FakeQueue(BlockingOrderQueue):
         return self._call("get_order", find)
 
     def on_wait(self, record: OrderRecord) -> None:
-        """While somebody waits, the order is approved."""
+        """Approves a pending order as soon as a request waits for it."""
         if record.state is OrderState.PENDING:
             self.end(record.order_id, OrderState.APPROVED, confirmation_code="OK-1")
 
     def end(self, order_id: str, state: OrderState, **fields: Any) -> None:
-        """The order's result."""
         self.records[order_id] = msgspec.structs.replace(self.records[order_id], state=state, **fields)
 
     def _call(self, method: str, act: Callable[[], OrderRecord]) -> OrderRecord:
@@ -219,7 +218,7 @@ class FakeQueue(BlockingOrderQueue):
 
 
 def fail_first(count: int, method: str, error: ServiceError) -> Callable[[str, int], None]:
-    """For FakeQueue.before and .after: the first `count` calls of `method` fail."""
+    """Returns a hook for FakeQueue.before or .after that fails the first `count` calls of `method`."""
 
     def fail(called: str, number: int) -> None:
         if called == method and number <= count:
@@ -229,12 +228,12 @@ def fail_first(count: int, method: str, error: ServiceError) -> Callable[[str, i
 
 
 class FakeGuide(BookGuideClient):
-    """Finds and recommends BOOK; `failure` is what every call fails with."""
+    """Always finds and recommends BOOK. If `failure` is set, every call raises it."""
 
     def __init__(self) -> None:
         self.asked: list[tuple[object, int]] = []
         self.failure: ServiceError | None = None
-        # Called while a question is being answered.
+        # Called while a query is in flight.
         self.meanwhile: Callable[[], object] = lambda: None
 
     def search(self, query: str, limit: int) -> FoundBooks:
@@ -261,7 +260,7 @@ class FakePrices:
 
 
 class FakeDatabase(BlockingDatabase):
-    """Books with prices and stock; `failure` is what every call fails with."""
+    """Holds prices and stock. If `failure` is set, every call raises it."""
 
     def __init__(self, prices_cents: dict[str, int], stock: dict[str, Stock], stale_ms: int | None = 5) -> None:
         self.prices_cents = prices_cents

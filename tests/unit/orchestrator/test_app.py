@@ -30,7 +30,7 @@ FRAUD = Verdict((Reason("fraud_domain", "We suspect fraud.", "/user/contact"),),
 
 
 class Shop:
-    """The application with everything behind it in memory."""
+    """The Flask application with in-memory fakes for all other services."""
 
     def __init__(self, **limits: Any) -> None:
         self.queue = FakeQueue()
@@ -64,7 +64,7 @@ class Shop:
 
     @staticmethod
     def checked(method: str, path: str, response: Any) -> Response:
-        """Every answer that a test sees is one that the description names."""
+        """Validates the response against the OpenAPI description and returns it."""
         check_answer(method, path, response)
         answer: Response = response
         return answer

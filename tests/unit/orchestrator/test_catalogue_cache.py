@@ -111,7 +111,7 @@ def test_what_is_no_title_reaches_nobody(shelf: Shelf, database: FakeDatabase, t
 
 @pytest.fixture
 def monitored(database: FakeDatabase, monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[Shelf, threading.Semaphore]]:
-    """A shelf that refreshes as fast as it can, and a count of its tries."""
+    """Yields a cache that refreshes continuously, and a semaphore that counts its refresh attempts."""
     monkeypatch.setattr("orchestrator.catalogue_cache.REFRESH_INTERVAL_S", 0.001)
     tried = threading.Semaphore(0)
     read = database.snapshot
@@ -139,7 +139,7 @@ def test_the_shelf_follows_the_database_through_its_absence(
     assert shelf.price_cents("Book A") == 1000
     database.prices_cents["Book A"] = 1100
     database.failure = None
-    # The third try from now began after the change, and the second ended.
+    # Once three more reads have returned, one that began after the change has also been stored.
     _tries(tried, 3)
     assert shelf.price_cents("Book A") == 1100
 

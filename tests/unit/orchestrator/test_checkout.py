@@ -44,13 +44,13 @@ GONE = Unavailable("gone")
 
 
 class FakeVerifier:
-    """Gives the same verdict of every order."""
+    """Returns the same verdict for every order."""
 
     def __init__(self, verdict: Verdict = PASSED) -> None:
         self.verdict = verdict
         self.orders: list[PricedCheckout] = []
         self.failure: Exception | None = None
-        # Called while an order is verified.
+        # Called while an order is being verified.
         self.meanwhile: Callable[[], object] = lambda: None
 
     def verify(self, order: PricedCheckout, *, timeout_s: float) -> Verdict:
@@ -62,7 +62,7 @@ class FakeVerifier:
 
 
 class Shop:
-    """A checkout with everything around it in memory, and without waiting between tries."""
+    """A Checkout with in-memory fakes and no delay between retries."""
 
     def __init__(self, verdict: Verdict = PASSED, **limits: Any) -> None:
         self.queue = FakeQueue()
@@ -79,14 +79,14 @@ class Shop:
         )
 
     def use_virtual_time(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        """Only the pauses between tries then count against a deadline, however slow the machine is."""
+        """Makes only retry delays count against deadlines, so that a slow machine does not affect the test."""
         monkeypatch.setattr("orchestrator.deadline.time", SimpleNamespace(monotonic=lambda: sum(self.pauses)))
 
     def order(self, key: str | None = None, **changes: Any) -> OrderRecord:
         return self.checkout.accept(self.checkout.begin(key), body(**changes))
 
     def order_and_wait(self, key: str | None = None, *, ends_late: bool = False) -> OrderRecord:
-        """An order that `ends_late` is still pending when the queue answers that it is accepted."""
+        """With `completes_late`, the order is still pending when Enqueue returns."""
         ticket = self.checkout.begin(key, waits=not ends_late)
         return self.checkout.end_of(self.checkout.accept(ticket, body()), ticket.wait_until)
 
@@ -190,7 +190,7 @@ def test_an_order_is_carried_over_the_restart_of_a_service_that_verifies() -> No
 
 
 def test_a_service_that_stays_away_is_waited_for_while_enough_is_left_for_the_queue() -> None:
-    # 3.5 s are kept: for a pause and a call to the queue.
+    # Checkout stops retrying 3.5 s before the deadline, to leave time for one delay and one call to the queue.
     shop = Shop(accept_s=3.6)
     shop.verifier.failure = ComponentUnavailable("fraud detection is away")
     with pytest.raises(ComponentUnavailable):
@@ -219,7 +219,7 @@ def test_an_enqueue_that_stays_unknown_is_told_as_that_with_the_order_s_id(monke
     assert told.value.retry_after_s
     assert list(shop.queue.records) == [told.value.order_id]
     assert "reject" not in told.value.message
-    # The client repeats the request, as it was told: the order was there, and is not verified again.
+    # The client retries as the error advised. The order is already in the queue, so it is not verified again.
     shop.queue.after = lambda _method, _number: None
     assert shop.order("key").order_id == told.value.order_id
     assert len(shop.verifier.orders) == 1
@@ -262,7 +262,7 @@ def test_the_same_key_and_body_give_the_same_order_without_a_second_verification
 
 
 def test_the_same_key_never_hears_that_nothing_was_ordered_if_something_was() -> None:
-    """The queue's new leader has not read its whole log yet, and meanwhile the book costs more."""
+    """The queue's new leader has not applied its whole log yet, and the book's price has risen meanwhile."""
     shop = Shop()
     first = shop.order("key", shownTotalCents=1999)
     shop.queue.is_behind = True
@@ -271,7 +271,7 @@ def test_the_same_key_never_hears_that_nothing_was_ordered_if_something_was() ->
 
 
 def test_the_same_key_never_hears_that_the_queue_is_full_if_it_has_the_order() -> None:
-    """The node that says so was deposed, and has not heard of it."""
+    """The node that reports a full queue is a deposed leader that has not noticed yet."""
     shop = Shop()
     first = shop.order("key")
     shop.queue.is_behind = True
@@ -293,7 +293,7 @@ def test_without_a_key_each_request_is_an_order() -> None:
 
 
 def test_with_a_key_nothing_is_verified_while_the_queue_is_away() -> None:
-    # 3.5 s are kept: for a pause and another call.
+    # Checkout stops retrying 3.5 s before the deadline, to leave time for one delay and one more call.
     shop = Shop(accept_s=3.6)
     shop.queue.before = fail_first(10**9, "get_order", GONE)
     with pytest.raises(ComponentUnavailable):
@@ -311,7 +311,7 @@ def test_with_a_key_a_queue_that_comes_back_in_time_is_waited_for() -> None:
 
 @pytest.mark.parametrize(("theirs", "ours"), [(REJECTED, PASSED), (PASSED, REJECTED)], ids=["rejected", "accepted"])
 def test_what_another_orchestrator_made_of_the_key_meanwhile_wins(theirs: Verdict, ours: Verdict) -> None:
-    """One key at two orchestrators that verify it to opposite ends: whichever is second, both tell the same."""
+    """Two orchestrators reach opposite verdicts for one key. Both must return the verdict that was recorded first."""
     shop, other = Shop(ours), Shop(theirs)
     other.checkout._queue = shop.queue
     told: list[OrderRecord] = []

@@ -1,4 +1,4 @@
-"""Search and recommendations over REST: bounded questions, one format of errors, and never more than some at a time."""
+"""Tests the search and recommendation routes: input limits, error format and the concurrency limit."""
 
 from urllib.parse import quote
 

@@ -1,4 +1,4 @@
-"""Tests the edge with an application that returns the request that it got."""
+"""Tests the edge with an application that echoes the request."""
 
 import asyncio
 import gc
@@ -25,7 +25,7 @@ def echo(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[by
 
 
 class Request:
-    """A request whose body arrives part by part, when the test sends one."""
+    """An ASGI request whose body the test sends in parts."""
 
     def __init__(
         self, *parts: bytes, path: bytes = b"/checkout", ends: bool = True, headers: Iterable[tuple[bytes, bytes]] = ()
@@ -95,11 +95,11 @@ async def test_a_body_that_does_not_come_is_408_and_the_connection_ends(edge: Ed
 
 
 async def test_nothing_refers_to_a_request_that_was_refused() -> None:
-    """Otherwise its connection stays open until the garbage collector runs, which can take minutes."""
+    """A lingering reference would keep the connection open until the garbage collector runs, perhaps for minutes."""
     kept: list[Exception] = []
 
     def raising(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
-        """As an application does whose framework keeps what was raised."""
+        """Keeps the raised exception alive, as Flask does."""
         try:
             raise environ[PROBLEM]
         except Problem as error:

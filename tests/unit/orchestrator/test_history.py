@@ -1,4 +1,4 @@
-"""The answers about an order's story, at each of its stages and when services are away."""
+"""Tests the responses about an order's event history, at each stage and with services unavailable."""
 
 from typing import Any
 

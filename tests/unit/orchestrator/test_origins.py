@@ -1,4 +1,4 @@
-"""A page may read answers if its origin is configured, or is an alias of a configured one."""
+"""A page may read responses if its origin is configured, or is an alias of a configured origin."""
 
 import socket
 
@@ -14,7 +14,7 @@ PUBLIC = ("https://shop.example.org",)
 
 
 def may_read(origin: str, host: str, origins: tuple[str, ...]) -> bool:
-    """Sends a preflight and then a request. Both answers have to agree."""
+    """Sends a preflight and then a request, and checks that both responses agree."""
     app = Flask(__name__)
     app.get("/")(lambda: "")
     CORS(app, origins=origin_patterns(origins), allow_headers=["Prefer"])
@@ -31,14 +31,14 @@ def may_read(origin: str, host: str, origins: tuple[str, ...]) -> bool:
     [
         ("http://localhost:8080", "localhost:8081", DEFAULT, True),
         ("http://127.0.0.1:8080", "localhost:8081", DEFAULT, True),
-        # By the machine's name or address.
+        # The page was opened by this machine's name or IP address.
         ("http://nuc:8080", "nuc:8081", DEFAULT, True),
         ("http://NUC:8080", "nuc:8081", DEFAULT, True),
         ("http://nuc.local:8080", "nuc.local:8081", DEFAULT, True),
         ("http://192.0.2.7:8080", "192.0.2.7:8081", DEFAULT, True),
         ("http://[2001:db8::7]:8080", "[2001:db8::7]:8081", DEFAULT, True),
         (f"http://{socket.gethostname().lower()}:8080", f"{socket.gethostname()}:8081", DEFAULT, True),
-        # A page of another machine, or another page of this one.
+        # The page is on another machine, or is a different site on this one.
         ("http://192.0.2.8:8080", "192.0.2.7:8081", DEFAULT, False),
         ("http://other:8080", "nuc:8081", DEFAULT, False),
         ("http://nuc:3000", "nuc:8081", DEFAULT, False),
@@ -47,15 +47,15 @@ def may_read(origin: str, host: str, origins: tuple[str, ...]) -> bool:
         ("null", "nuc:8081", DEFAULT, False),
         ("http://[nuc:8080", "nuc:8081", DEFAULT, False),
         ("http://nuc:x", "nuc:8081", DEFAULT, False),
-        # A stranger's name that he lets lead to this machine.
+        # An attacker's domain that resolves to this machine (DNS rebinding).
         ("http://rebound.example:8080", "rebound.example:8081", DEFAULT, False),
-        # Who configures other origins means those.
+        # Aliases apply only to configured loopback origins.
         ("http://nuc:8080", "nuc:8081", ("http://shop.example.org:8080",), False),
         ("https://shop.example.org", "api.example.org", PUBLIC, True),
         ("https://SHOP.example.org", "api.example.org", PUBLIC, True),
         ("https://shop-example.org", "api.example.org", PUBLIC, False),
         ("https://shop.example.org.evil.example", "api.example.org", PUBLIC, False),
-        # No entry is a regular expression; one asterisk alone is anybody.
+        # Origins are not patterns. Only "*" on its own matches any origin.
         ("https://a.example.org", "api.example.org", ("https://*.example.org",), False),
         ("https:/evil.example.org", "api.example.org", ("https://*.example.org",), False),
         ("https://shopXexample.org", "api.example.org", ("https://shop.example.org", "http://[::1]:8080"), False),

@@ -161,7 +161,7 @@ def test_what_people_type_is_read_as_they_meant_it(
 ) -> None:
     value = read(parse_checkout(body(**changes)))
     assert value == meant
-    # What is sent on and stored is a plain value.
+    # The value is forwarded and stored, so it must have exactly the plain type, not a subclass.
     assert type(value) is type(meant)
 
 

@@ -1,4 +1,4 @@
-"""ShiViz accepts the log of any story, and the log keeps which event happened before which."""
+"""The log of any event history is valid for ShiViz and preserves the happened-before relation."""
 
 from dataclasses import dataclass, field
 from random import Random
@@ -16,7 +16,7 @@ HOSTS = ("queue", "executor", "database")
 
 @dataclass
 class World:
-    """Random events on hosts that hear of each other. Some events are lost, and some clocks skip numbers."""
+    """Random events on hosts that exchange messages. Some events are lost, and some clocks skip numbers."""
 
     clocks: dict[str, VectorClock] = field(default_factory=lambda: dict.fromkeys(HOSTS, VectorClock()))
     recorded: list[HistoryEvent] = field(default_factory=list)

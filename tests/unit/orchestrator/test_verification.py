@@ -53,7 +53,7 @@ def verify(closing: list[Verification]) -> "type[_Verify]":
 
 
 class _Verify:
-    """One order, verified by a trio."""
+    """Verifies one order with fake verification services."""
 
     closing: list[Verification]
 
@@ -113,7 +113,7 @@ def test_services_that_do_not_stop_are_cut_off(verify: type[_Verify]) -> None:
     assert [reason.code for reason in verdict.reasons] == ["items_missing"]
     assert trio.calls[Service.FRAUD_DETECTION].cancelled()
     assert trio.calls[Service.SUGGESTIONS].cancelled()
-    # A service that did not answer may have counted events that the final clock does not know: it is not asked.
+    # A service that did not respond gets no final clock to check, because that clock may lack its events.
     assert trio.forgotten[0][1] == {Service.TRANSACTION_VERIFICATION}
 
 
