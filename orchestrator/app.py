@@ -9,8 +9,8 @@ from flask_cors import CORS
 from werkzeug.exceptions import HTTPException
 
 from orchestrator.edge import PROBLEM
+from orchestrator.model.problems import Problem
 from orchestrator.origins import origin_patterns
-from orchestrator.problems import Problem
 from orchestrator.responses import error_answer, json_response, problem_response
 from orchestrator.routes import Routes
 from utils.observe import metrics, tracing

@@ -8,10 +8,10 @@ from typing import Any, Final
 import msgspec
 
 from orchestrator.clients.database import BlockingDatabase, Snapshot, Stock
+from orchestrator.model.problems import BookNotFound, ComponentUnavailable
+from orchestrator.model.readiness import Component
+from orchestrator.model.titles import TITLES
 from orchestrator.part import Part
-from orchestrator.problems import BookNotFound, ComponentUnavailable
-from orchestrator.readiness import Component
-from orchestrator.titles import TITLES
 from utils.catalogue import CatalogueBook
 from utils.catalogue.details import BookDetails, catalogue_with
 from utils.domain.order import TITLE_LENGTH_MAX

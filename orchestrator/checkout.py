@@ -12,7 +12,7 @@ from typing import Any, Final, Protocol
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import Deadline, LatestEnd
 from orchestrator.identity import Identities
-from orchestrator.problems import (
+from orchestrator.model.problems import (
     ComponentUnavailable,
     KeyReused,
     OrderNotFound,
@@ -21,7 +21,7 @@ from orchestrator.problems import (
     RequestInvalid,
     TotalRaised,
 )
-from orchestrator.schemas import CheckoutRequest, PricedCheckout, parse_checkout
+from orchestrator.model.schemas import CheckoutRequest, PricedCheckout, parse_checkout
 from orchestrator.single_flight import SingleFlight
 from orchestrator.verification import Verdict
 from utils.clocks.history import EventHistory

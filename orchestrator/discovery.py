@@ -5,8 +5,8 @@ from collections.abc import Callable, Sequence
 from typing import Final, TypeVar
 
 from orchestrator.clients.book_guide import BookGuideClient, FoundBooks, RecommendedBooks
+from orchestrator.model.problems import ComponentUnavailable, QueryInvalid
 from orchestrator.part import number_of
-from orchestrator.problems import ComponentUnavailable, QueryInvalid
 from utils.domain.order import ITEMS_MAX, TITLE_LENGTH_MAX
 from utils.observe.logging import get_logger
 from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, Unavailable

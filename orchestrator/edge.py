@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 from typing import Any, Final
 from wsgiref.types import WSGIApplication, WSGIEnvironment
 
-from orchestrator.problems import BodyInvalid, BodyTooLarge, BodyTooSlow, Overloaded, Problem, TooManyRequests
+from orchestrator.model.problems import BodyInvalid, BodyTooLarge, BodyTooSlow, Overloaded, Problem, TooManyRequests
 from orchestrator.wsgi import WsgiResponse, environ, run_app
 from utils.observe import metrics
 from utils.observe.logging import get_logger

@@ -1,19 +1,15 @@
 """Builds the responses about an order's event history, whose schemas are in utils/api/bookstore.yaml."""
 
-from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
 
+from orchestrator.model.history import DECISIONS, VOTES, AttemptKey, OrderHistory, attempt_of
 from orchestrator.responses import STATUSES, refund_answer
 from orchestrator.shiviz import in_causal_order, shiviz_log
-from utils.clocks.history import DATABASE, ORDER_EXECUTOR, PAYMENT, HistoryEvent
-from utils.domain.order_record import OrderRecord, OrderState
+from utils.clocks.history import ORDER_EXECUTOR, HistoryEvent
+from utils.domain.order_record import OrderState
 
-# Maps a participant's event to its vote.
-_VOTES: Final = {"prepared": "commit", "declined": "abort", "busy": "busy"}
-# Maps the coordinator's decision event to the event that a participant records when it applies the decision.
-_DECISIONS: Final = {"commit decided": "committed", "reject decided": "aborted"}
 _TEXTS: Final = {
     "received": "checkout received",
     "A": "A: items checked",
@@ -23,42 +19,6 @@ _TEXTS: Final = {
     "E": "E: means of payment checked for fraud",
     "F": "F: books suggested",
 }
-
-# The epoch and the number of an attempt.
-AttemptKey = tuple[int, int]
-
-
-class Claim(msgspec.Struct, frozen=True):
-    executor: str
-    epoch: int
-
-
-class OrderHistory(msgspec.Struct, frozen=True):
-    record: OrderRecord
-    events: tuple[HistoryEvent, ...]
-    claim: Claim | None = None
-    # The current two-phase commit attempt, if an executor has the order and has not decided yet.
-    under_way: AttemptKey | None = None
-    # The error message of each service that did not respond. For a completed order, only the queue is queried.
-    missing: Mapping[str, str] = {}
-
-    @property
-    def decided(self) -> HistoryEvent | None:
-        return next((event for event in self.events if event.name in _DECISIONS), None)
-
-    @property
-    def participants(self) -> Sequence[str]:
-        # The database and payment always take part. Any other participants are found by their votes.
-        voted = (event.host for event in self.events if event.name in _VOTES)
-        return tuple(dict.fromkeys((DATABASE, PAYMENT, *voted)))
-
-    def delivered(self, participant: str) -> str:
-        """Returns "committed" or "aborted", or "" if the participant has not applied the decision yet."""
-        if (decided := self.decided) is None:
-            return ""
-        ends = [event for event in self.events if event.host == participant and event.name == _DECISIONS[decided.name]]
-        # An abort also covers all earlier attempts, so the abort of a later attempt counts too.
-        return ends[-1].name if ends and _attempt_of(ends[-1]) >= _attempt_of(decided) else ""
 
 
 def trace_answer(story: OrderHistory) -> dict[str, Any]:
@@ -120,31 +80,27 @@ def _number(attempt: AttemptKey) -> dict[str, int]:
     return {"epoch": epoch, "number": number}
 
 
-def _attempt_of(event: HistoryEvent) -> AttemptKey:
-    return event.epoch, event.number
-
-
 def _decision(story: OrderHistory) -> dict[str, Any] | None:
     if (decided := story.decided) is None:
         return None
-    return {"commit": _DECISIONS[decided.name] == "committed", "attempt": _number(_attempt_of(decided))}
+    return {"commit": DECISIONS[decided.name] == "committed", "attempt": _number(attempt_of(decided))}
 
 
 def _attempts(story: OrderHistory) -> list[AttemptKey]:
-    known = {_attempt_of(event) for event in story.events if event.number}
+    known = {attempt_of(event) for event in story.events if event.number}
     return sorted(known | ({story.under_way} if story.under_way else set()))
 
 
 def _attempt(story: OrderHistory, attempt: AttemptKey) -> dict[str, Any]:
-    events = [event for event in story.events if _attempt_of(event) == attempt]
-    if story.decided is not None and attempt == _attempt_of(story.decided):
-        state = _DECISIONS[story.decided.name]
+    events = [event for event in story.events if attempt_of(event) == attempt]
+    if story.decided is not None and attempt == attempt_of(story.decided):
+        state = DECISIONS[story.decided.name]
     else:
         state = "under way" if attempt == story.under_way else "given up"
     return {
         **_number(attempt),
         "state": state,
-        "votes": {event.host: _VOTES[event.name] for event in events if event.name in _VOTES},
+        "votes": {event.host: VOTES[event.name] for event in events if event.name in VOTES},
     }
 
 
@@ -168,7 +124,7 @@ def _pending(story: OrderHistory) -> list[str]:
 def _unrecorded(story: OrderHistory) -> list[str]:
     """Describes the events that must have happened but that no service has a record of."""
     unrecorded: list[str] = []
-    begun = {_attempt_of(event) for event in story.events if event.host == ORDER_EXECUTOR}
+    begun = {attempt_of(event) for event in story.events if event.host == ORDER_EXECUTOR}
     if ORDER_EXECUTOR not in story.missing:
         unrecorded += [
             f"the beginning of attempt {epoch}.{number}: only its leader knew of it"

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
-from orchestrator.problems import KeyInvalid
+from orchestrator.model.problems import KeyInvalid
 
 KEY_LENGTH_MAX: Final = 255
 _IDEMPOTENCY_KEY = re.compile(r"[!-~]+")

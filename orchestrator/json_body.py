@@ -10,7 +10,7 @@ import math
 import re
 from typing import Any, Final
 
-from orchestrator.problems import BodyInvalid
+from orchestrator.model.problems import BodyInvalid
 
 DEPTH_MAX: Final = 16
 # The length of the longest signed 64-bit integer, including its sign.

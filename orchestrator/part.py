@@ -6,7 +6,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from orchestrator.problems import QueryInvalid
+from orchestrator.model.problems import QueryInvalid
 from utils.domain.order import ITEMS_MAX, TITLE_LENGTH_MAX
 
 LIMIT_MAX: Final = 200

@@ -7,7 +7,7 @@ from typing import Any, Final
 import msgspec
 from flask import Response
 
-from orchestrator.problems import Problem, TotalRaised
+from orchestrator.model.problems import Problem, TotalRaised
 from utils.domain.order import Book, Reason
 from utils.domain.order_record import OrderRecord, OrderState, Refund
 from utils.observe import tracing

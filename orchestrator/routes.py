@@ -11,10 +11,10 @@ from orchestrator.catalogue_cache import Shelf
 from orchestrator.checkout import Checkout, Ticket
 from orchestrator.clients.history import HistoryClient
 from orchestrator.discovery import Discovery
-from orchestrator.history import OrderHistory, clock_answer, shiviz_answer, trace_answer
+from orchestrator.history import clock_answer, shiviz_answer, trace_answer
 from orchestrator.json_body import decode_object
-from orchestrator.part import part_of
-from orchestrator.problems import (
+from orchestrator.model.history import OrderHistory
+from orchestrator.model.problems import (
     ComponentUnavailable,
     KeyInvalid,
     OrderNotFound,
@@ -23,7 +23,8 @@ from orchestrator.problems import (
     RequestInvalid,
     UnsupportedMediaType,
 )
-from orchestrator.readiness import Component
+from orchestrator.model.readiness import Component
+from orchestrator.part import part_of
 from orchestrator.responses import STATUSES, book_answers, error_answer, json_response, order_answer, order_location
 from utils.domain.order import ORDER_ID
 from utils.domain.order_record import OrderRecord, OrderState

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from concurrent.futures import Future, TimeoutError as FutureTimeoutError, wait
 from dataclasses import dataclass, field
 
-from orchestrator.problems import ComponentUnavailable, KeyReused
+from orchestrator.model.problems import ComponentUnavailable, KeyReused
 from utils.domain.order_record import OrderRecord
 
 

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from orchestrator.clients.verification import Finding, Service, ServiceResult, VerificationClient, VerificationRun
-from orchestrator.problems import ComponentUnavailable
-from orchestrator.schemas import PricedCheckout
+from orchestrator.model.problems import ComponentUnavailable
+from orchestrator.model.schemas import PricedCheckout
 from utils.clocks.history import EventHistory, HistoryEvent, pack
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import REASONS_MAX, Book, PaymentInstrument, Reason

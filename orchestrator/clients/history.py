@@ -6,8 +6,8 @@ from typing import Any, Final
 
 import msgspec
 
-from orchestrator.history import Claim, OrderHistory
-from orchestrator.problems import ComponentUnavailable, OrderNotFound
+from orchestrator.model.history import Claim, OrderHistory
+from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
 from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE
 from utils.domain.order_record import OrderState
 from utils.pb import story_pb2, story_pb2_grpc

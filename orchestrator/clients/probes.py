@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
-from orchestrator.readiness import Component, cluster_component
+from orchestrator.model.readiness import Component, cluster_component
 from utils.node_status import NodeStatus, ask_status
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel

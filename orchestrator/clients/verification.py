@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import asdict
 
-from orchestrator.schemas import PricedCheckout
+from orchestrator.model.schemas import PricedCheckout
 from utils.clocks.history import HistoryEvent
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, Reason

@@ -12,9 +12,9 @@ from orchestrator.clients.database import BlockingDatabase, Snapshot, Stock
 from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.verification import Finding, Service, ServiceResult, VerificationClient, VerificationRun
-from orchestrator.history import OrderHistory
-from orchestrator.problems import OrderNotFound
-from orchestrator.schemas import PricedCheckout
+from orchestrator.model.history import OrderHistory
+from orchestrator.model.problems import OrderNotFound
+from orchestrator.model.schemas import PricedCheckout
 from tests.support.waiting import TIMEOUT_S
 from utils.catalogue.details import BookDetails
 from utils.clocks.history import EventHistory

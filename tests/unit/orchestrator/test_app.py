@@ -12,7 +12,7 @@ from orchestrator.checkout import Checkout, CheckoutLimits
 from orchestrator.clients.database import Stock
 from orchestrator.discovery import Discovery
 from orchestrator.identity import Identities
-from orchestrator.readiness import Component
+from orchestrator.model.readiness import Component
 from orchestrator.routes import Routes
 from orchestrator.verification import Verdict
 from tests.unit.orchestrator.api import FILE, check_answer

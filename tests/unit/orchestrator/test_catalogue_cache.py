@@ -5,9 +5,9 @@ import pytest
 
 from orchestrator.catalogue_cache import Shelf
 from orchestrator.clients.database import Snapshot, Stock
+from orchestrator.model.problems import BookNotFound, ComponentUnavailable, QueryInvalid
+from orchestrator.model.titles import Titles
 from orchestrator.part import part_of
-from orchestrator.problems import BookNotFound, ComponentUnavailable, QueryInvalid
-from orchestrator.titles import Titles
 from tests.support.waiting import TIMEOUT_S
 from tests.unit.orchestrator.fakes import FakeDatabase
 from utils.catalogue import CatalogueBook

@@ -9,7 +9,7 @@ import pytest
 
 from orchestrator.checkout import Checkout, CheckoutLimits, Ticket
 from orchestrator.identity import Identities
-from orchestrator.problems import (
+from orchestrator.model.problems import (
     ComponentUnavailable,
     KeyReused,
     OrderNotFound,
@@ -18,7 +18,7 @@ from orchestrator.problems import (
     RequestInvalid,
     TotalRaised,
 )
-from orchestrator.schemas import PricedCheckout
+from orchestrator.model.schemas import PricedCheckout
 from orchestrator.verification import Verdict
 from tests.support.waiting import TIMEOUT_S
 from tests.unit.orchestrator.fakes import (

@@ -6,7 +6,7 @@ import pytest
 
 from orchestrator import discovery as module
 from orchestrator.discovery import Discovery
-from orchestrator.problems import ComponentUnavailable
+from orchestrator.model.problems import ComponentUnavailable
 from tests.unit.orchestrator.fakes import FakeGuide
 from tests.unit.orchestrator.test_app import GONE, Shop
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ResourceExhausted, ServiceError

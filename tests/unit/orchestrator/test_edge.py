@@ -11,7 +11,7 @@ from wsgiref.types import StartResponse, WSGIEnvironment
 import pytest
 
 from orchestrator.edge import BODY_BYTES_MAX, PROBLEM, Edge
-from orchestrator.problems import Problem
+from orchestrator.model.problems import Problem
 
 LARGE = b" " * 32 * 1024
 

@@ -5,7 +5,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from orchestrator.history import Claim, OrderHistory
+from orchestrator.model.history import Claim, OrderHistory
 from tests.support.shiviz import parse
 from tests.unit.orchestrator.api import check_answer
 from tests.unit.orchestrator.fakes import INSTRUMENT

@@ -1,7 +1,7 @@
 import pytest
 
 from orchestrator.identity import Identities
-from orchestrator.problems import KeyInvalid
+from orchestrator.model.problems import KeyInvalid
 from tests.unit.orchestrator.fakes import CARD_NUMBER, body
 from utils.domain.order import ORDER_ID
 

@@ -3,7 +3,7 @@ import time
 import pytest
 
 from orchestrator.json_body import DEPTH_MAX, decode_object
-from orchestrator.problems import BodyInvalid
+from orchestrator.model.problems import BodyInvalid
 from tests.support.speed import PATIENCE
 
 NOT_A_BODY = {

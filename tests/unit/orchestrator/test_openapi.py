@@ -10,9 +10,9 @@ from orchestrator import discovery
 from orchestrator.app import create_app
 from orchestrator.edge import BODY_BYTES_MAX
 from orchestrator.json_body import decode_object
-from orchestrator.problems import Problem, RequestInvalid
+from orchestrator.model.problems import Problem, RequestInvalid
+from orchestrator.model.schemas import parse_checkout
 from orchestrator.routes import WAIT_S_MAX, Routes
-from orchestrator.schemas import parse_checkout
 from tests.unit.orchestrator.api import API, FILE, METHODS, operations, resolve, schema
 from tests.unit.orchestrator.fakes import body
 from utils.domain.money import SHIPPING_CENTS

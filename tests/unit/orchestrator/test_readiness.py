@@ -1,6 +1,6 @@
 import pytest
 
-from orchestrator.readiness import cluster_component
+from orchestrator.model.readiness import cluster_component
 from utils.node_status import NodeStatus
 
 

@@ -3,8 +3,8 @@ from typing import Any
 
 import pytest
 
-from orchestrator.problems import RequestInvalid
-from orchestrator.schemas import CheckoutRequest, parse_checkout
+from orchestrator.model.problems import RequestInvalid
+from orchestrator.model.schemas import CheckoutRequest, parse_checkout
 from tests.unit.orchestrator.fakes import CARD_NUMBER, CVV, body
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, OrderItem, PaymentMethod
 

@@ -7,8 +7,8 @@ import pytest
 from orchestrator.checkout import Checkout
 from orchestrator.clients.verification import Service
 from orchestrator.identity import Identities
-from orchestrator.problems import ComponentUnavailable
-from orchestrator.schemas import PricedCheckout, parse_checkout
+from orchestrator.model.problems import ComponentUnavailable
+from orchestrator.model.schemas import PricedCheckout, parse_checkout
 from orchestrator.verification import COLLECT_S, SUGGESTIONS_S, Verdict, Verification
 from tests.unit.orchestrator.fakes import (
     BOOK,

@@ -12,8 +12,8 @@ from typing import Any, Final
 
 import msgspec
 
-from orchestrator.problems import RequestInvalid
-from orchestrator.titles import TITLES
+from orchestrator.model.problems import RequestInvalid
+from orchestrator.model.titles import TITLES
 from utils.clocks.vector_clock import VectorClock
 from utils.domain import spelling
 from utils.domain.delivery import Delivery

@@ -1,0 +1,54 @@
+"""An order's event history, as collected from the services."""
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from utils.clocks.history import DATABASE, PAYMENT, HistoryEvent
+from utils.domain.order_record import OrderRecord
+
+# Maps a participant's event to its vote.
+VOTES: Final = {"prepared": "commit", "declined": "abort", "busy": "busy"}
+# Maps the coordinator's decision event to the event that a participant records when it applies the decision.
+DECISIONS: Final = {"commit decided": "committed", "reject decided": "aborted"}
+
+# The epoch and the number of an attempt.
+AttemptKey = tuple[int, int]
+
+
+class Claim(msgspec.Struct, frozen=True):
+    executor: str
+    epoch: int
+
+
+class OrderHistory(msgspec.Struct, frozen=True):
+    record: OrderRecord
+    events: tuple[HistoryEvent, ...]
+    claim: Claim | None = None
+    # The current two-phase commit attempt, if an executor has the order and has not decided yet.
+    under_way: AttemptKey | None = None
+    # The error message of each service that did not respond. For a completed order, only the queue is queried.
+    missing: Mapping[str, str] = {}
+
+    @property
+    def decided(self) -> HistoryEvent | None:
+        return next((event for event in self.events if event.name in DECISIONS), None)
+
+    @property
+    def participants(self) -> Sequence[str]:
+        # The database and payment always take part. Any other participants are found by their votes.
+        voted = (event.host for event in self.events if event.name in VOTES)
+        return tuple(dict.fromkeys((DATABASE, PAYMENT, *voted)))
+
+    def delivered(self, participant: str) -> str:
+        """Returns "committed" or "aborted", or "" if the participant has not applied the decision yet."""
+        if (decided := self.decided) is None:
+            return ""
+        ends = [event for event in self.events if event.host == participant and event.name == DECISIONS[decided.name]]
+        # An abort also covers all earlier attempts, so the abort of a later attempt counts too.
+        return ends[-1].name if ends and attempt_of(ends[-1]) >= attempt_of(decided) else ""
+
+
+def attempt_of(event: HistoryEvent) -> AttemptKey:
+    return event.epoch, event.number
