@@ -10,7 +10,7 @@ import msgspec
 from orchestrator.clients.database import BlockingDatabase, Snapshot, Stock
 from orchestrator.model.problems import BookNotFound, ComponentUnavailable
 from orchestrator.model.readiness import Component
-from orchestrator.model.titles import TITLES
+from orchestrator.model.titles import Titles
 from orchestrator.part import Part
 from utils.catalogue import CatalogueBook
 from utils.catalogue.details import BookDetails, catalogue_with
@@ -41,9 +41,11 @@ class _Seen(msgspec.Struct, frozen=True):
 class Shelf:
     """Thread-safe: one background thread reads the database and replaces `_cached` atomically."""
 
-    def __init__(self, database: BlockingDatabase, samples: tuple[CatalogueBook, ...]) -> None:
+    def __init__(self, database: BlockingDatabase, samples: tuple[CatalogueBook, ...], titles: Titles) -> None:
+        """The cache updates `titles` whenever the catalogue changes."""
         self._database = database
         self._samples = samples
+        self._titles = titles
         self._catalogue = samples
         self._details: Mapping[str, BookDetails] = {}
         self._seen: _Seen | None = None
@@ -65,7 +67,7 @@ class Shelf:
         if snapshot.details != self._details:
             self._details = snapshot.details
             self._catalogue = catalogue_with(self._samples, self._details)
-            TITLES.replace(self._catalogue)
+            self._titles.replace(self._catalogue)
         on_shelf = snapshot.prices_cents.keys() & snapshot.stock.keys()
         books = {book.title: book for book in self._catalogue if book.title in on_shelf}
         removed = frozenset(title for title, details in self._details.items() if details.removed)

@@ -22,6 +22,7 @@ from orchestrator.model.problems import (
     TotalRaised,
 )
 from orchestrator.model.schemas import CheckoutRequest, PricedCheckout, parse_checkout
+from orchestrator.model.titles import Titles
 from orchestrator.single_flight import SingleFlight
 from orchestrator.verification import Verdict
 from utils.clocks.history import EventHistory
@@ -94,6 +95,7 @@ class Checkout:
         self,
         *,
         identities: Identities,
+        titles: Titles,
         prices: Prices,
         verifier: Verifier,
         queue: BlockingOrderQueue,
@@ -103,6 +105,7 @@ class Checkout:
         sleep: Sleep | None = None,
     ) -> None:
         self._identities = identities
+        self._titles = titles
         self._prices = prices
         self._verifier = verifier
         self._queue = queue
@@ -129,7 +132,7 @@ class Checkout:
         Raises RequestInvalid, KeyReused, TotalRaised or QueueFull if nothing was ordered, ComponentUnavailable if this
         request ordered nothing, and OrderUnconfirmed if the outcome is unknown.
         """
-        request = parse_checkout(body)
+        request = parse_checkout(body, self._titles)
         fingerprint = self._identities.fingerprint(body)
         log.info("request received", order_id=ticket.order_id, items=len(request.items), keyed=ticket.keyed)
         if not ticket.keyed:

@@ -17,9 +17,10 @@ from orchestrator.config import OrchestratorConfig
 from orchestrator.deadline import LatestEnd
 from orchestrator.discovery import Discovery
 from orchestrator.identity import Identities
+from orchestrator.model.titles import Titles
 from orchestrator.routes import Routes
 from orchestrator.verification import Verification
-from utils.catalogue import sample_books
+from utils.catalogue import load_catalogue, sample_books
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.rpc.blocking import BlockingRuntime
 from utils.sealing import Sealer
@@ -50,13 +51,15 @@ def compose(config: OrchestratorConfig, latest: LatestEnd) -> tuple[Flask, conte
         runtime, clusters, {**{str(name): address for name, address in trio.items()}, **participants}
     )
     closing.callback(prober.close)
-    shelf = Shelf(database, sample_books())
+    titles = Titles(load_catalogue())
+    shelf = Shelf(database, sample_books(), titles)
     shelf.start()
     closing.callback(shelf.close)
     verification = Verification(trio_client, node_id=config.node_id, timeout_s=config.verification_timeout_s)
     closing.callback(verification.close)
     checkout = Checkout(
         identities=Identities(config.order_id_key),
+        titles=titles,
         prices=shelf,
         verifier=verification,
         queue=queue,

@@ -13,7 +13,7 @@ from typing import Any, Final
 import msgspec
 
 from orchestrator.model.problems import RequestInvalid
-from orchestrator.model.titles import TITLES
+from orchestrator.model.titles import Titles
 from utils.clocks.vector_clock import VectorClock
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
@@ -172,7 +172,7 @@ class _Object:
         return value
 
 
-def parse_checkout(body: Mapping[str, Any]) -> CheckoutRequest:
+def parse_checkout(body: Mapping[str, Any], titles: Titles | None = None) -> CheckoutRequest:
     """Parses a body from `decode_object`. Raises RequestInvalid, whose reason names the field.
 
     With `titles`, each item's name is resolved to its title in the catalogue.
@@ -198,7 +198,7 @@ def parse_checkout(body: Mapping[str, Any]) -> CheckoutRequest:
     return CheckoutRequest(
         customer=customer,
         billing_address=billing_address,
-        items=_items(checkout.array("items", ITEMS_MAX)),
+        items=_items(checkout.array("items", ITEMS_MAX), titles or Titles(())),
         payment_method=payment_method,
         card=payment_card if by_card else PaymentCard("", "", ""),
         bank_account=BankAccount("" if by_card else iban),
@@ -220,12 +220,12 @@ def parse_checkout(body: Mapping[str, Any]) -> CheckoutRequest:
     )
 
 
-def _items(items: _Object) -> tuple[OrderItem, ...]:
+def _items(items: _Object, titles: Titles) -> tuple[OrderItem, ...]:
     """Merges items that have the same title by adding their quantities."""
     quantities: dict[str, int] = {}
     for number in items.members:
         item = items.object(number)
-        title = item.line("name", _title, length_max=TITLE_LENGTH_MAX)
+        title = item.line("name", lambda text: titles.resolve(spelling.line(text)), length_max=TITLE_LENGTH_MAX)
         if not title:
             raise item.invalid("name", "should not be empty")
         quantities[title] = quantities.get(title, 0) + item.whole_number("quantity", 1, QUANTITY_MAX)
@@ -246,11 +246,6 @@ def _check_unused(checkout: _Object) -> None:
     ):
         for name in names:
             part.line(name)
-
-
-def _title(text: str) -> str:
-    """Returns the title in the catalogue if only one book can be meant."""
-    return TITLES.meant(spelling.line(text))
 
 
 def _contact(text: str) -> str:

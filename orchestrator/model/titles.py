@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
-from utils.catalogue import CatalogueBook, load_catalogue
+from utils.catalogue import CatalogueBook
 from utils.domain.spelling import key
 
 _ARTICLE: Final = re.compile(r"\A\s*(the|an?)\s+", re.IGNORECASE)
@@ -24,7 +24,7 @@ class Titles:
                 titles.setdefault(_key(name), set()).add(book.title)
         self._titles = titles
 
-    def meant(self, title: str) -> str:
+    def resolve(self, title: str) -> str:
         """Returns the title in the catalogue, or `title` itself unless exactly one book matches."""
         titles = self._titles.get(_key(title), {title})
         return next(iter(titles)) if len(titles) == 1 else title
@@ -32,7 +32,3 @@ class Titles:
 
 def _key(title: str) -> str:
     return key(_ARTICLE.sub("", title).replace("&", " and "))
-
-
-# Has the sample books until the shelf has read the others.
-TITLES: Final = Titles(load_catalogue())

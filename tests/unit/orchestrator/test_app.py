@@ -13,6 +13,7 @@ from orchestrator.clients.database import Stock
 from orchestrator.discovery import Discovery
 from orchestrator.identity import Identities
 from orchestrator.model.readiness import Component
+from orchestrator.model.titles import Titles
 from orchestrator.routes import Routes
 from orchestrator.verification import Verdict
 from tests.unit.orchestrator.api import FILE, check_answer
@@ -41,11 +42,13 @@ class Shop:
         self.stories = FakeStories()
         self.components = {"payment": Component(ready=True, detail="serving")}
         book = CatalogueBook("book-a", "Book A", "An Author", 1999, 1, 1, ("fiction",), "words " * 10)
-        self.shelf = Shelf(self.database, (book,))
+        titles = Titles((book,))
+        self.shelf = Shelf(self.database, (book,), titles)
         self.shelf.refresh()
         self.guide = FakeGuide()
         checkout = Checkout(
             identities=Identities("a secret of some length"),
+            titles=titles,
             prices=self.shelf,
             verifier=self.verifier,
             queue=self.queue,
@@ -317,6 +320,15 @@ def test_who_asks_for_it_waits_for_the_end(shop: Shop, prefer: str, ended: bool)
 def test_the_shelf_is_told(shop: Shop) -> None:
     (book,) = shop.get("/books").get_json()["books"]
     assert (book["title"], book["priceCents"], book["stock"]) == ("Book A", 1000, 9)
+
+
+def test_the_fingerprint_is_of_the_title_as_typed_and_not_as_resolved(shop: Shop) -> None:
+    key = {"Idempotency-Key": "one-key"}
+    order_id = shop.post(headers=key, items=[{"name": "book a", "quantity": 1}]).get_json()["orderId"]
+    order = shop.queue.records[order_id].order
+    assert order is not None
+    assert [item.title for item in order.items] == ["Book A"]
+    assert shop.post(headers=key, items=[{"name": "Book A", "quantity": 1}]).status_code == 422
 
 
 @pytest.mark.parametrize(("path", "title"), [("Book%20A", "Book A"), ("A%2FB%3F", "A/B?")])

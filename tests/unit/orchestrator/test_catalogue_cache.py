@@ -31,7 +31,7 @@ def database() -> FakeDatabase:
 
 @pytest.fixture
 def shelf(database: FakeDatabase) -> Shelf:
-    return Shelf(database, CATALOGUE)
+    return Shelf(database, CATALOGUE, Titles(CATALOGUE))
 
 
 def test_a_price_is_known_without_asking_again(shelf: Shelf, database: FakeDatabase) -> None:
@@ -123,7 +123,7 @@ def monitored(database: FakeDatabase, monkeypatch: pytest.MonkeyPatch) -> Iterat
             tried.release()
 
     monkeypatch.setattr(database, "snapshot", snapshot)
-    shelf = Shelf(database, CATALOGUE)
+    shelf = Shelf(database, CATALOGUE, Titles(CATALOGUE))
     shelf.start()
     yield shelf, tried
     shelf.close()
@@ -151,11 +151,9 @@ def _tries(tried: threading.Semaphore, count: int) -> None:
         assert tried.acquire(timeout=TIMEOUT_S)
 
 
-def test_the_shelf_follows_the_shopkeeper(
-    shelf: Shelf, database: FakeDatabase, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_the_shelf_follows_the_shopkeeper(database: FakeDatabase) -> None:
     titles = Titles(CATALOGUE)
-    monkeypatch.setattr("orchestrator.catalogue_cache.TITLES", titles)
+    shelf = Shelf(database, CATALOGUE, titles)
     database.prices_cents["Solaris"], database.stocks["Solaris"] = 1_250, Stock(5, 1, 0)
     removed = BookDetails(removed=True)
     database.details = {"Solaris": BookDetails("Stanisław Lem"), "Book A": removed, "Book C": removed}
@@ -164,7 +162,7 @@ def test_the_shelf_follows_the_shopkeeper(
     assert shelf.component().ready
     assert shelf.price_cents("Solaris") == 1_250
     assert shelf.price_cents("Book A") is None
-    assert titles.meant("the solaris") == "Solaris"
+    assert titles.resolve("the solaris") == "Solaris"
 
 
 def test_a_part_of_the_shelf_says_how_many_books_there_are(shelf: Shelf) -> None:

@@ -19,6 +19,7 @@ from orchestrator.model.problems import (
     TotalRaised,
 )
 from orchestrator.model.schemas import PricedCheckout
+from orchestrator.model.titles import Titles
 from orchestrator.verification import Verdict
 from tests.support.waiting import TIMEOUT_S
 from tests.unit.orchestrator.fakes import (
@@ -70,6 +71,7 @@ class Shop:
         self.pauses: list[float] = []
         self.checkout = Checkout(
             identities=Identities("a secret of some length"),
+            titles=Titles(()),
             prices=FakePrices(),
             verifier=self.verifier,
             queue=self.queue,

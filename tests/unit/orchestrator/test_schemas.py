@@ -5,7 +5,9 @@ import pytest
 
 from orchestrator.model.problems import RequestInvalid
 from orchestrator.model.schemas import CheckoutRequest, parse_checkout
+from orchestrator.model.titles import Titles
 from tests.unit.orchestrator.fakes import CARD_NUMBER, CVV, body
+from utils.catalogue import load_catalogue
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, OrderItem, PaymentMethod
 
 
@@ -159,7 +161,7 @@ AS_MEANT: dict[str, tuple[dict[str, Any], Callable[[CheckoutRequest], object], o
 def test_what_people_type_is_read_as_they_meant_it(
     changes: dict[str, Any], read: Callable[[CheckoutRequest], object], meant: object
 ) -> None:
-    value = read(parse_checkout(body(**changes)))
+    value = read(parse_checkout(body(**changes), Titles(load_catalogue())))
     assert value == meant
     # The value is forwarded and stored, so it must have exactly the plain type, not a subclass.
     assert type(value) is type(meant)

@@ -9,6 +9,7 @@ from orchestrator.clients.verification import Service
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.schemas import PricedCheckout, parse_checkout
+from orchestrator.model.titles import Titles
 from orchestrator.verification import COLLECT_S, SUGGESTIONS_S, Verdict, Verification
 from tests.unit.orchestrator.fakes import (
     BOOK,
@@ -177,7 +178,12 @@ def test_orders_in_parallel_do_not_mix(closing: list[Verification]) -> None:
     verification = Verification(trio, node_id="orchestrator", timeout_s=5.0)
     closing.append(verification)
     checkout = Checkout(
-        identities=Identities("s" * 16), prices=FakePrices(), verifier=verification, queue=FakeQueue(), sealer=SEALER
+        identities=Identities("s" * 16),
+        titles=Titles(()),
+        prices=FakePrices(),
+        verifier=verification,
+        queue=FakeQueue(),
+        sealer=SEALER,
     )
     with ThreadPoolExecutor(8) as clients:
         records = list(clients.map(lambda _: checkout.accept(checkout.begin(None), body()), range(40)))

@@ -1,0 +1,41 @@
+"""Tests orchestrators that `compose` builds inside the test's own process."""
+
+import contextlib
+from collections.abc import Iterator
+
+from flask.testing import FlaskClient
+
+from orchestrator.composition import compose
+from orchestrator.config import OrchestratorConfig
+from orchestrator.deadline import LatestEnd
+from tests.integration.orchestrator.cluster import Cluster
+from tests.integration.orchestrator.conftest import START_S_MAX, environment
+from tests.support.waiting import eventually
+from tests.unit.orchestrator.fakes import body
+from utils.catalogue.details import BookDetails, encode
+from utils.config import from_environment
+from utils.db_client.keys import DETAILS_PREFIX
+from utils.pb import database_pb2 as db
+
+
+@contextlib.contextmanager
+def composed(cluster: Cluster) -> Iterator[FlaskClient]:
+    app, closing = compose(from_environment(OrchestratorConfig, environment(cluster, port=1)), LatestEnd())
+    with closing:
+        client = app.test_client()
+        eventually(lambda: client.get("/books").status_code == 200, "the catalogue is cached", START_S_MAX)
+        yield client
+
+
+def test_two_orchestrators_in_one_process_do_not_share_titles(cluster: Cluster) -> None:
+    async def with_one_more_book(request: db.ReadAllRequest) -> db.ReadAllResponse:
+        details = db.Entry(key=f"{DETAILS_PREFIX}Zebra Atlas", value=db.Value(text=encode(BookDetails())), version=1)
+        return db.ReadAllResponse(entries=[details] if request.prefix == DETAILS_PREFIX else [])
+
+    with contextlib.closing(Cluster()) as other_cluster:
+        other_cluster.hooks["ReadAll"] = with_one_more_book
+        with composed(cluster) as first, composed(other_cluster) as second:
+            for client in (first, second):
+                client.post("/checkout", json=body(items=[{"name": "the zebra atlas", "quantity": 1}]))
+    assert cluster.requests["VerifyTransaction"][0].items[0].title == "the zebra atlas"
+    assert other_cluster.requests["VerifyTransaction"][0].items[0].title == "Zebra Atlas"
