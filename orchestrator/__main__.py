@@ -11,7 +11,7 @@ from granian.server.embed import Server
 
 from orchestrator.composition import compose
 from orchestrator.config import OrchestratorConfig
-from orchestrator.deadline import LatestEnd
+from orchestrator.deadline import ShutdownDeadline
 from orchestrator.edge import Edge
 from orchestrator.origins import accept_host_aliases
 from utils import portability
@@ -26,7 +26,7 @@ log = get_logger()
 DRAIN_S = 7.0
 STOP_S_MAX = 9.0
 # How long to wait for the drained server to exit. It can hang on a connection that is already closed.
-SERVER_END_S = 0.5
+SERVER_EXIT_S = 0.5
 HEADER_TIMEOUT_MS = 10_000
 HEADER_BYTES_MAX = 16 * 1024
 BACKLOG = 1024
@@ -47,8 +47,8 @@ async def main(stopping: asyncio.Event) -> None:
     configure_logging("orchestrator", config.node_id)
     _check_port(config.bind_host, config.port)
     portability.allow_open_files(config.http_connections + _OTHER_FILES)
-    latest = LatestEnd()
-    app, closing = compose(config, latest)
+    shutdown = ShutdownDeadline()
+    app, closing = compose(config, shutdown)
     edge = Edge(
         accept_host_aliases(app.wsgi_app, config.cors_origins),
         requests_max=config.http_threads,
@@ -70,19 +70,19 @@ async def main(stopping: asyncio.Event) -> None:
     )
     server.on_startup(lambda: log.info("serving", address=config.bind_host, port=config.port))
     serving = asyncio.create_task(server.serve())
-    limiting = asyncio.create_task(_time_out_stalled_clients(config.port, config.answer_timeout_s))
+    limiting = asyncio.create_task(_time_out_stalled_clients(config.port, config.response_timeout_s))
     stopped = asyncio.create_task(stopping.wait())
     await asyncio.wait((serving, stopped), return_when=asyncio.FIRST_COMPLETED)
     if serving.done():
         await serving
-        raise RuntimeError("the server ended by itself")
+        raise RuntimeError("the server exited unexpectedly")
     limiting.cancel()
-    _end_within(STOP_S_MAX)
-    latest.move_to(DRAIN_S)
+    _exit_within(STOP_S_MAX)
+    shutdown.set(DRAIN_S)
     # Stop accepting connections and close the idle ones. Requests in flight continue.
     server.stop()  # type: ignore[no-untyped-call]
     await edge.drained()
-    await asyncio.wait((serving,), timeout=SERVER_END_S)
+    await asyncio.wait((serving,), timeout=SERVER_EXIT_S)
     await edge.close()
     closing.close()
     log.info("stopped")
@@ -108,11 +108,11 @@ async def _time_out_stalled_clients(port: int, timeout_s: float) -> None:
         log.warning("ANSWER_TIMEOUT_S is not enforced on this system", why=str(error))
 
 
-def _end_within(timeout_s: float) -> None:
+def _exit_within(timeout_s: float) -> None:
     """Logs an error and exits if shutdown hangs. Otherwise the process would be killed with no reason in the log."""
 
     def end() -> None:
-        log.error("requests did not end in time and are cut off")
+        log.error("requests did not complete before the shutdown deadline; exiting")
         os._exit(1)
 
     timer = threading.Timer(timeout_s, end)

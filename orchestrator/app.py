@@ -11,7 +11,7 @@ from werkzeug.exceptions import HTTPException
 from orchestrator.edge import PROBLEM
 from orchestrator.model.problems import Problem
 from orchestrator.origins import origin_patterns
-from orchestrator.responses import error_answer, json_response, problem_response
+from orchestrator.responses import error_response, json_response, problem_response
 from orchestrator.routes import Routes
 from utils.observe import metrics, tracing
 from utils.observe.logging import get_logger
@@ -75,14 +75,14 @@ def _http_error(error: HTTPException) -> Response:
     status = error.code or 500
     code = _CODES.get(status, "bad_request" if status < 500 else "internal")
     headers = {name: value for name, value in error.get_headers() if name in {"Allow", "Retry-After"}}
-    return json_response(error_answer(code, error.description or error.name), status=status, headers=headers)
+    return json_response(error_response(code, error.description or error.name), status=status, headers=headers)
 
 
 def _defect(error: Exception) -> Response:
     # The traceback cannot leak card data: it omits local variables, and no exception contains request values.
     log.error("a request failed", exc_info=error, method=request.method, route=_route())
     return json_response(
-        error_answer("internal", "Something went wrong on our side; your request was not rejected."), status=500
+        error_response("internal", "Something went wrong on our side; your request was not rejected."), status=500
     )
 
 

@@ -28,7 +28,7 @@ PAUSE_S_MAX: Final = 5.0
 _UNAVAILABLE = "The database is not available; nothing was ordered. Please try again."
 
 
-class _Seen(msgspec.Struct, frozen=True):
+class _Cached(msgspec.Struct, frozen=True):
     """The result of one refresh."""
 
     snapshot: Snapshot
@@ -38,7 +38,7 @@ class _Seen(msgspec.Struct, frozen=True):
     removed: frozenset[str]
 
 
-class Shelf:
+class CatalogueCache:
     """Thread-safe: one background thread reads the database and replaces `_cached` atomically."""
 
     def __init__(self, database: BlockingDatabase, samples: tuple[CatalogueBook, ...], titles: Titles) -> None:
@@ -48,9 +48,9 @@ class Shelf:
         self._titles = titles
         self._catalogue = samples
         self._details: Mapping[str, BookDetails] = {}
-        self._seen: _Seen | None = None
+        self._cached: _Cached | None = None
         self._closing = threading.Event()
-        self._refresher = threading.Thread(target=self._keep_refreshing, name="shelf", daemon=True)
+        self._refresher = threading.Thread(target=self._keep_refreshing, name="catalogue-cache", daemon=True)
 
     def start(self) -> None:
         """Starts the background refresh."""
@@ -68,10 +68,10 @@ class Shelf:
             self._details = snapshot.details
             self._catalogue = catalogue_with(self._samples, self._details)
             self._titles.replace(self._catalogue)
-        on_shelf = snapshot.prices_cents.keys() & snapshot.stock.keys()
-        books = {book.title: book for book in self._catalogue if book.title in on_shelf}
+        for_sale = snapshot.prices_cents.keys() & snapshot.stock.keys()
+        books = {book.title: book for book in self._catalogue if book.title in for_sale}
         removed = frozenset(title for title, details in self._details.items() if details.removed)
-        self._seen = _Seen(snapshot, read_at, books, removed)
+        self._cached = _Cached(snapshot, read_at, books, removed)
 
     def price_cents(self, title: str) -> int | None:
         """Returns None if the book is not for sale. Raises ComponentUnavailable.
@@ -79,10 +79,10 @@ class Shelf:
         A cache miss falls back to a linearizable read. A sample book without a price means that the database has not
         been seeded yet.
         """
-        if self._seen is not None:
-            if title in self._seen.removed:
+        if self._cached is not None:
+            if title in self._cached.removed:
                 return None
-            if (price := self._seen.snapshot.prices_cents.get(title)) is not None:
+            if (price := self._cached.snapshot.prices_cents.get(title)) is not None:
                 return price
         try:
             price = self._database.price_cents(title)
@@ -96,7 +96,7 @@ class Shelf:
     def stock(self, title: str) -> Stock:
         """Bypasses the cache with a linearizable read. Raises BookNotFound, ComponentUnavailable."""
         if not title.isprintable() or not 0 < len(title) <= TITLE_LENGTH_MAX:
-            raise BookNotFound("No book has such a title.")
+            raise BookNotFound("This is not a valid title.")
         try:
             stock = self._database.stock(title)
         except ServiceError as error:
@@ -107,20 +107,20 @@ class Shelf:
 
     def component(self) -> Component:
         """The cache is ready once every sample book that is still for sale has a price and a stock entry."""
-        if self._seen is None:
-            return Component(ready=False, detail="prices and stock have not been read yet")
-        sold = {sample.title for sample in self._samples} - self._seen.removed
-        shelved = len(sold & self._seen.books.keys())
-        return Component(ready=shelved == len(sold), detail=f"{shelved} of {len(sold)} books have a price and a stock")
+        if self._cached is None:
+            return Component(ready=False, detail="prices and stock have not been loaded yet")
+        sold = {sample.title for sample in self._samples} - self._cached.removed
+        loaded = len(sold & self._cached.books.keys())
+        return Component(ready=loaded == len(sold), detail=f"{loaded} of {len(sold)} books have a price and a stock")
 
     def books(self, part: Part | None = None) -> dict[str, Any]:
         """Returns the response body of GET /books. Raises ComponentUnavailable before the first refresh."""
-        seen = self._seen
-        if seen is None:
-            raise ComponentUnavailable("Prices and stock have not been read yet. Please try again.")
-        snapshot, stale_ms = seen.snapshot, None
+        cached = self._cached
+        if cached is None:
+            raise ComponentUnavailable("Prices and stock have not been loaded yet. Please try again.")
+        snapshot, stale_ms = cached.snapshot, None
         if snapshot.stale_ms is not None:
-            stale_ms = snapshot.stale_ms + round((time.monotonic() - seen.read_at) * 1_000)
+            stale_ms = snapshot.stale_ms + round((time.monotonic() - cached.read_at) * 1_000)
         books = [
             {
                 "bookId": book.book_id,
@@ -133,10 +133,10 @@ class Shelf:
                 "stock": snapshot.stock[book.title].stock,
                 "version": snapshot.stock[book.title].version,
             }
-            for book in (seen.books.values() if part is None else part.of(seen.books))
+            for book in (cached.books.values() if part is None else part.of(cached.books))
         ]
-        answer = {"books": books, "staleMs": stale_ms}
-        return answer if part is None else {**answer, "total": len(seen.books)}
+        body = {"books": books, "staleMs": stale_ms}
+        return body if part is None else {**body, "total": len(cached.books)}
 
     def _keep_refreshing(self) -> None:
         failing = False
@@ -150,7 +150,7 @@ class Shelf:
                 failing = True
             else:
                 if failing:
-                    log.info("prices and stock are refreshed again")
+                    log.info("prices and stock are being refreshed again")
                 failing = False
             took_s = time.monotonic() - started_at
             self._closing.wait(max(REFRESH_INTERVAL_S, min(PAUSE_S_MAX, took_s * PAUSE_FACTOR)))

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
 from orchestrator.clients.order_queue import BlockingOrderQueue
-from orchestrator.deadline import Deadline, LatestEnd
+from orchestrator.deadline import Deadline, ShutdownDeadline
 from orchestrator.identity import Identities
 from orchestrator.model.problems import (
     ComponentUnavailable,
@@ -37,18 +37,20 @@ from utils.sealing import Sealer
 log = get_logger()
 
 # The timeout of one call to the queue. It is long enough to find a new leader, unless the machine is overloaded.
-_TRY_S: Final = 3.0
+_CALL_TIMEOUT_S: Final = 3.0
 # The delay before a call to an unavailable service is retried. The service may only be restarting.
-_AGAIN_S: Final = 0.5
+_RETRY_DELAY_S: Final = 0.5
 # The timeout for recording the rejection of a request without an idempotency key. Such a request cannot be retried, so
 # the client gets the rejection even if recording it fails.
-_COURTESY_S: Final = 1.0
+_BEST_EFFORT_TIMEOUT_S: Final = 1.0
 # How long Enqueue waits for the order to complete. Nearly all orders do so in this time, which saves a second call.
-_END_S: Final = 1.0
+_ENQUEUE_WAIT_S: Final = 1.0
 # The timeout of one long poll. It is shorter than the total wait, because the queue's leader may crash meanwhile.
 _POLL_S: Final = 5.0
 _TRANSIENT: Final = (Unavailable, DeadlineExceeded)
-_WITHDRAWN: Final = Reason("withdrawn", "This order was not accepted before somebody asked what became of it.")
+_WITHDRAWN: Final = Reason(
+    "withdrawn", "This order was cancelled because it had not arrived when its status was requested."
+)
 
 Sleep = Callable[[float], object]
 
@@ -101,7 +103,7 @@ class Checkout:
         queue: BlockingOrderQueue,
         sealer: Sealer,
         limits: CheckoutLimits | None = None,
-        latest: LatestEnd | None = None,
+        shutdown: ShutdownDeadline | None = None,
         sleep: Sleep | None = None,
     ) -> None:
         self._identities = identities
@@ -111,7 +113,7 @@ class Checkout:
         self._queue = queue
         self._sealer = sealer
         self._limits = limits or CheckoutLimits()
-        self._latest = latest or LatestEnd()
+        self._shutdown = shutdown or ShutdownDeadline()
         self._sleep = sleep or threading.Event().wait
         self._flights = SingleFlight()
         self._waiting = threading.BoundedSemaphore(self._limits.waiting_max)
@@ -122,8 +124,8 @@ class Checkout:
             order_id=self._identities.order_id(idempotency_key),
             keyed=idempotency_key is not None,
             waits=waits,
-            accept_by=Deadline(self._limits.accept_s, self._latest),
-            wait_until=Deadline(self._limits.wait_s, self._latest),
+            accept_by=Deadline(self._limits.accept_s, self._shutdown),
+            wait_until=Deadline(self._limits.wait_s, self._shutdown),
         )
 
     def accept(self, ticket: Ticket, body: Mapping[str, Any]) -> OrderRecord:
@@ -149,7 +151,7 @@ class Checkout:
                     earlier = self._earlier(ticket, may_be_stale=False)
                     if earlier is None:
                         raise
-            log.info("the order is known", order_id=ticket.order_id, state=earlier.state)
+            log.info("the order already exists", order_id=ticket.order_id, state=earlier.state)
             return _same_body(earlier, fingerprint)
 
         return self._flights.run(ticket.order_id, fingerprint, accept_once, timeout_s=ticket.accept_by.remaining_s())
@@ -162,21 +164,21 @@ class Checkout:
         """
         order_id = self._identities.order_id(idempotency_key)
         # Let a checkout that is still in flight in this process finish: the customer wants the order, not a withdrawal.
-        self._flights.wait_for(order_id, timeout_s=Deadline(_POLL_S, self._latest).remaining_s())
+        self._flights.wait_for(order_id, timeout_s=Deadline(_POLL_S, self._shutdown).remaining_s())
         try:
             record = self._queue.record_rejection(
-                order_id, self._identities.fingerprint({}), (_WITHDRAWN,), 0, (), timeout_s=_TRY_S
+                order_id, self._identities.fingerprint({}), (_WITHDRAWN,), 0, (), timeout_s=_CALL_TIMEOUT_S
             )
         except (*_TRANSIENT, ResourceExhausted) as error:
-            raise ComponentUnavailable("The order cannot be asked for just now. Please try again.") from error
-        log.info("the outcome was asked for", order_id=order_id, state=record.state)
+            raise ComponentUnavailable("The order's status is temporarily unavailable. Please try again.") from error
+        log.info("outcome requested", order_id=order_id, state=record.state)
         return record
 
-    def end_of(self, record: OrderRecord, deadline: Deadline) -> OrderRecord:
+    def wait_for_completion(self, record: OrderRecord, deadline: Deadline) -> OrderRecord:
         """Waits for the order to complete. Returns it still pending if the deadline passes or no slot is free."""
         if record.state is not OrderState.PENDING:
             return record
-        with self._place_to_wait() as may_wait:
+        with self._long_poll_slot() as may_wait:
             return self._poll(deadline, record) if may_wait else record
 
     def _poll(self, deadline: Deadline, record: OrderRecord) -> OrderRecord:
@@ -187,25 +189,25 @@ class Checkout:
                 record = self._queue.get_order(record.order_id, wait_s=wait_s, timeout_s=wait_s + 1.0)
                 attempt = 0
             except NotFound:
-                log.exception("the queue does not know an order that it has accepted", order_id=record.order_id)
+                log.exception("the queue cannot find an order that it accepted", order_id=record.order_id)
                 return record
             except _TRANSIENT as error:
                 attempt += 1
-                log.warning("an accepted order cannot be asked for", order_id=record.order_id, error=error.message)
+                log.warning("polling an accepted order failed", order_id=record.order_id, error=error.message)
                 self._sleep(min(backoff_s(attempt), deadline.remaining_s()))
         return record
 
     def order(self, order_id: str, *, wait_s: float) -> OrderRecord:
         """Returns the order, waiting up to `wait_s` for it to complete. Raises OrderNotFound, ComponentUnavailable."""
         if not ORDER_ID.fullmatch(order_id):
-            raise OrderNotFound("No order has such an id.")
+            raise OrderNotFound("This is not a valid order id.")
         try:
-            record = self._queue.get_order(order_id, wait_s=0, timeout_s=_TRY_S)
+            record = self._queue.get_order(order_id, wait_s=0, timeout_s=_CALL_TIMEOUT_S)
         except NotFound:
             raise OrderNotFound("There is no order with this id.") from None
         except _TRANSIENT as error:
-            raise ComponentUnavailable("The order cannot be asked for just now. Please try again.") from error
-        return self.end_of(record, Deadline(wait_s, self._latest)) if wait_s > 0 else record
+            raise ComponentUnavailable("The order's status is temporarily unavailable. Please try again.") from error
+        return self.wait_for_completion(record, Deadline(wait_s, self._shutdown)) if wait_s > 0 else record
 
     def _earlier(self, ticket: Ticket, *, may_be_stale: bool) -> OrderRecord | None:
         """Returns the order of an earlier request with the same key, so that a retry can skip verification.
@@ -214,22 +216,22 @@ class Checkout:
         again, and Enqueue returns the earlier record. Raises ComponentUnavailable.
         """
         while True:
-            timeout_s = ticket.accept_by.remaining_s(_TRY_S)
+            timeout_s = ticket.accept_by.remaining_s(_CALL_TIMEOUT_S)
             try:
                 return self._queue.get_order(ticket.order_id, wait_s=0, timeout_s=timeout_s, may_be_stale=may_be_stale)
             except NotFound:
                 return None
             except _TRANSIENT as error:
-                if ticket.accept_by.remaining_s() <= _AGAIN_S + _TRY_S:
-                    raise ComponentUnavailable("Orders cannot be taken just now. Please try again.") from error
-                self._sleep(_AGAIN_S)
+                if ticket.accept_by.remaining_s() <= _RETRY_DELAY_S + _CALL_TIMEOUT_S:
+                    raise ComponentUnavailable("Ordering is temporarily unavailable. Please try again.") from error
+                self._sleep(_RETRY_DELAY_S)
 
     def _run(self, ticket: Ticket, request: CheckoutRequest, fingerprint: bytes) -> OrderRecord:
         order_id = ticket.order_id
         priced = self._price(order_id, request)
         if request.shown_total_cents is not None and priced.amount_cents > request.shown_total_cents:
             raise TotalRaised(
-                "The order comes to more than was shown; nothing was ordered.", total_cents=priced.amount_cents
+                "The order total is higher than the one shown; nothing was ordered.", total_cents=priced.amount_cents
             )
         verdict = self._verify(ticket, priced)
         if verdict.reasons:
@@ -238,7 +240,7 @@ class Checkout:
         delivery = self._sealer.seal(request.delivery.encoded(), order_id)
         assert verdict.instrument is not None, "verification passed an order without a means of payment"
         order = priced.accepted(verdict.instrument, verdict.books, verdict.risk_score, verdict.clock)
-        record = self._enqueue(order, delivery, fingerprint, verdict.story, ticket)
+        record = self._enqueue(order, delivery, fingerprint, verdict.history, ticket)
         log.info("accepted", order_id=order_id, amount_cents=priced.amount_cents, clock=verdict.clock.entries)
         return _same_body(record, fingerprint)
 
@@ -249,9 +251,9 @@ class Checkout:
                 return self._verifier.verify(priced, timeout_s=ticket.accept_by.remaining_s())
             except ComponentUnavailable:
                 # Leave enough time for one call to the queue.
-                if ticket.accept_by.remaining_s() <= _AGAIN_S + _TRY_S:
+                if ticket.accept_by.remaining_s() <= _RETRY_DELAY_S + _CALL_TIMEOUT_S:
                     raise
-                self._sleep(_AGAIN_S)
+                self._sleep(_RETRY_DELAY_S)
 
     def _price(self, order_id: str, request: CheckoutRequest) -> PricedCheckout:
         prices = {item.title: self._prices.price_cents(item.title) for item in request.items}
@@ -263,7 +265,7 @@ class Checkout:
         shipping_cents = SHIPPING_CENTS[request.shipping_method]
         amount_cents = sum(item.quantity * item.unit_price_cents for item in items) + shipping_cents
         if amount_cents > AMOUNT_CENTS_MAX:
-            raise RequestInvalid("The order comes to more than can be paid at once.")
+            raise RequestInvalid("The order total exceeds the limit for a single payment.")
         return PricedCheckout(
             order_id=order_id,
             request=request,
@@ -275,57 +277,57 @@ class Checkout:
         )
 
     def _enqueue(
-        self, order: QueuedOrder, delivery: bytes, fingerprint: bytes, story: EventHistory, ticket: Ticket
+        self, order: QueuedOrder, delivery: bytes, fingerprint: bytes, history: EventHistory, ticket: Ticket
     ) -> OrderRecord:
         """Retries Enqueue until its outcome is known. The queue deduplicates by order id."""
         attempt = 0
-        with self._place_to_wait(ticket.waits) as may_wait:
-            while (timeout_s := ticket.accept_by.remaining_s(_TRY_S)) > 0:
-                wait_s = ticket.wait_until.remaining_s(_END_S) if may_wait else 0.0
+        with self._long_poll_slot(ticket.waits) as may_wait:
+            while (timeout_s := ticket.accept_by.remaining_s(_CALL_TIMEOUT_S)) > 0:
+                wait_s = ticket.wait_until.remaining_s(_ENQUEUE_WAIT_S) if may_wait else 0.0
                 try:
-                    return self._queue.enqueue(order, delivery, fingerprint, story, wait_s=wait_s, timeout_s=timeout_s)
+                    return self._queue.enqueue(
+                        order, delivery, fingerprint, history, wait_s=wait_s, timeout_s=timeout_s
+                    )
                 except ResourceExhausted as error:
                     # If an earlier attempt got no response, the order may be in the queue even though the queue is
                     # full.
                     if attempt == 0:
                         raise QueueFull(
-                            "There are more orders than we can take; this one was not. Please try again later."
+                            "We have too many orders right now; nothing was ordered. Please try again later."
                         ) from error
                     failure: ServiceError = error
                 except _TRANSIENT as error:
                     failure = error
                 attempt += 1
-                log.warning(
-                    "whether the order was accepted is not known", order_id=order.order_id, error=failure.message
-                )
+                log.warning("enqueue outcome is unknown", order_id=order.order_id, error=failure.message)
                 self._sleep(min(backoff_s(attempt), ticket.accept_by.remaining_s()))
         raise OrderUnconfirmed(
-            "We do not know yet whether your order was accepted. Please look at its state, or repeat the request with "
+            "We do not know yet whether your order was accepted. Please check its status, or repeat the request with "
             "the same Idempotency-Key, before you order again.",
             order_id=order.order_id,
         )
 
     @contextmanager
-    def _place_to_wait(self, is_wanted: bool = True) -> Iterator[bool]:
+    def _long_poll_slot(self, is_wanted: bool = True) -> Iterator[bool]:
         """Yields True if a long-poll slot was acquired."""
-        has_place = is_wanted and self._waiting.acquire(blocking=False)
+        acquired = is_wanted and self._waiting.acquire(blocking=False)
         try:
-            yield has_place
+            yield acquired
         finally:
-            if has_place:
+            if acquired:
                 self._waiting.release()
 
     def _reject(self, ticket: Ticket, fingerprint: bytes, verdict: Verdict) -> OrderRecord:
         """Records the rejection in the queue, so that a retry gets the same response."""
-        timeout_s = ticket.accept_by.remaining_s(_TRY_S if ticket.keyed else _COURTESY_S)
+        timeout_s = ticket.accept_by.remaining_s(_CALL_TIMEOUT_S if ticket.keyed else _BEST_EFFORT_TIMEOUT_S)
         try:
             record = self._queue.record_rejection(
-                ticket.order_id, fingerprint, verdict.reasons, verdict.risk_score, verdict.story, timeout_s=timeout_s
+                ticket.order_id, fingerprint, verdict.reasons, verdict.risk_score, verdict.history, timeout_s=timeout_s
             )
         except (*_TRANSIENT, ResourceExhausted) as error:
-            log.warning("a rejection could not be kept", order_id=ticket.order_id, error=error.message)
+            log.warning("a rejection could not be recorded", order_id=ticket.order_id, error=error.message)
             if ticket.keyed:
-                raise ComponentUnavailable("Orders cannot be taken just now. Please try again.") from error
+                raise ComponentUnavailable("Ordering is temporarily unavailable. Please try again.") from error
             return OrderRecord(
                 ticket.order_id,
                 OrderState.REJECTED,
@@ -339,5 +341,5 @@ class Checkout:
 
 def _same_body(record: OrderRecord, fingerprint: bytes) -> OrderRecord:
     if record.fingerprint != fingerprint:
-        raise KeyReused("This Idempotency-Key belongs to another order; take a new one.")
+        raise KeyReused("This Idempotency-Key was used for another order; use a new one.")
     return record

@@ -5,7 +5,7 @@ import contextlib
 from flask import Flask
 
 from orchestrator.app import create_app
-from orchestrator.catalogue_cache import Shelf
+from orchestrator.catalogue_cache import CatalogueCache
 from orchestrator.checkout import Checkout, CheckoutLimits
 from orchestrator.clients.book_guide import BookGuideClient
 from orchestrator.clients.database import BlockingDatabase
@@ -14,7 +14,7 @@ from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.probes import ReadinessProber
 from orchestrator.clients.verification import Service, VerificationClient
 from orchestrator.config import OrchestratorConfig
-from orchestrator.deadline import LatestEnd
+from orchestrator.deadline import ShutdownDeadline
 from orchestrator.discovery import Discovery
 from orchestrator.identity import Identities
 from orchestrator.model.titles import Titles
@@ -26,19 +26,19 @@ from utils.rpc.blocking import BlockingRuntime
 from utils.sealing import Sealer
 
 
-def compose(config: OrchestratorConfig, latest: LatestEnd) -> tuple[Flask, contextlib.ExitStack]:
+def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Flask, contextlib.ExitStack]:
     """Returns the application and an ExitStack to close after the last request has completed."""
     closing = contextlib.ExitStack()
     runtime = BlockingRuntime()
     closing.callback(runtime.close)
-    trio = {
+    verifiers = {
         Service.TRANSACTION_VERIFICATION: config.transaction_verification,
         Service.FRAUD_DETECTION: config.fraud_detection,
         Service.SUGGESTIONS: config.suggestions,
     }
     clusters = {ORDER_QUEUE: config.order_queue, ORDER_EXECUTOR: config.order_executor, DATABASE: config.db_nodes}
-    trio_client = VerificationClient(runtime, trio)
-    closing.callback(trio_client.close)
+    verification_client = VerificationClient(runtime, verifiers)
+    closing.callback(verification_client.close)
     guide = BookGuideClient(runtime, config.suggestions)
     closing.callback(guide.close)
     queue = BlockingOrderQueue(runtime, config.order_queue)
@@ -48,19 +48,19 @@ def compose(config: OrchestratorConfig, latest: LatestEnd) -> tuple[Flask, conte
     participants = {"payment": config.payment_service, **(config.participants or {})}
     # PostgreSQL needs no probe: the suggestions service is healthy only once PostgreSQL has the books.
     prober = ReadinessProber(
-        runtime, clusters, {**{str(name): address for name, address in trio.items()}, **participants}
+        runtime, clusters, {**{str(name): address for name, address in verifiers.items()}, **participants}
     )
     closing.callback(prober.close)
     titles = Titles(load_catalogue())
-    shelf = Shelf(database, sample_books(), titles)
-    shelf.start()
-    closing.callback(shelf.close)
-    verification = Verification(trio_client, node_id=config.node_id, timeout_s=config.verification_timeout_s)
+    catalogue = CatalogueCache(database, sample_books(), titles)
+    catalogue.start()
+    closing.callback(catalogue.close)
+    verification = Verification(verification_client, node_id=config.node_id, timeout_s=config.verification_timeout_s)
     closing.callback(verification.close)
     checkout = Checkout(
         identities=Identities(config.order_id_key),
         titles=titles,
-        prices=shelf,
+        prices=catalogue,
         verifier=verification,
         queue=queue,
         sealer=Sealer([*config.delivery_key.split(), config.order_id_key]),
@@ -69,9 +69,9 @@ def compose(config: OrchestratorConfig, latest: LatestEnd) -> tuple[Flask, conte
             # A quarter of the threads stay free for requests that do not long-poll.
             waiting_max=config.http_threads * 3 // 4,
         ),
-        latest=latest,
+        shutdown=shutdown,
     )
-    stories = HistoryClient(runtime, clusters, participants)
-    closing.callback(stories.close)
-    routes = Routes(checkout, shelf, Discovery(guide), stories, prober)
+    histories = HistoryClient(runtime, clusters, participants)
+    closing.callback(histories.close)
+    routes = Routes(checkout, catalogue, Discovery(guide), histories, prober)
     return create_app(routes, cors_origins=config.cors_origins), closing

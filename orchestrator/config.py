@@ -36,7 +36,7 @@ class OrchestratorConfig:
     # Must be shorter than the drain timeout at shutdown (DRAIN_S).
     body_timeout_s: float = variable("BODY_TIMEOUT_S", default=5.0, minimum=0.1, maximum=6)
     # The connection is closed if the client reads nothing of the response for this long.
-    answer_timeout_s: float = variable("ANSWER_TIMEOUT_S", default=30.0, minimum=1, maximum=600)
+    response_timeout_s: float = variable("ANSWER_TIMEOUT_S", default=30.0, minimum=1, maximum=600)
     verification_timeout_s: float = variable("VERIFICATION_TIMEOUT_S", default=5.0, minimum=0.1, maximum=60)
     # How long POST /checkout waits until the order is approved or rejected.
     checkout_wait_s: float = variable("CHECKOUT_WAIT_S", default=25.0, minimum=0.1, maximum=120)

@@ -2,13 +2,13 @@ import math
 import time
 
 
-class LatestEnd:
+class ShutdownDeadline:
     """The time by which all requests must complete. It is infinite until shutdown begins."""
 
     def __init__(self) -> None:
         self.at = math.inf
 
-    def move_to(self, timeout_s: float) -> None:
+    def set(self, timeout_s: float) -> None:
         """Sets the deadline to `timeout_s` from now, also for the requests in flight."""
         self.at = time.monotonic() + timeout_s
 
@@ -16,11 +16,11 @@ class LatestEnd:
 class Deadline:
     """A request's deadline: `timeout_s` from now, or the shutdown deadline if that is earlier."""
 
-    def __init__(self, timeout_s: float, latest: LatestEnd) -> None:
+    def __init__(self, timeout_s: float, shutdown: ShutdownDeadline) -> None:
         self._at = time.monotonic() + timeout_s
-        self._latest = latest
+        self._shutdown = shutdown
 
     def remaining_s(self, at_most: float | None = None) -> float:
         """Returns the seconds that are left, from zero to `at_most`."""
-        remaining = max(0.0, min(self._at, self._latest.at) - time.monotonic())
+        remaining = max(0.0, min(self._at, self._shutdown.at) - time.monotonic())
         return remaining if at_most is None else min(remaining, at_most)

@@ -19,7 +19,7 @@ FOUND_MAX: Final = 50
 RECOMMENDED_DEFAULT: Final = 5
 RECOMMENDED_MAX: Final = 20
 # Each concurrent query blocks a request thread. This limit leaves the other threads free for orders.
-QUESTIONS_MAX: Final = 32
+CONCURRENT_QUERIES_MAX: Final = 32
 
 _T = TypeVar("_T")
 
@@ -29,7 +29,7 @@ class Discovery:
 
     def __init__(self, guide: BookGuideClient) -> None:
         self._guide = guide
-        self._questions = threading.BoundedSemaphore(QUESTIONS_MAX)
+        self._slots = threading.BoundedSemaphore(CONCURRENT_QUERIES_MAX)
 
     def search(self, queries: Sequence[str], limits: Sequence[str]) -> FoundBooks:
         """Finds books for one query. Raises QueryInvalid, ComponentUnavailable."""
@@ -38,7 +38,7 @@ class Discovery:
                 f"q should be one text of 1 to {QUERY_LENGTH_MAX} characters, without control characters."
             )
         limit = number_of("limit", limits, FOUND_DEFAULT, 1, FOUND_MAX)
-        return self._ask(lambda: self._guide.search(query, limit))
+        return self._call(lambda: self._guide.search(query, limit))
 
     def recommend(self, titles: Sequence[str], limits: Sequence[str]) -> RecommendedBooks:
         """Recommends books for the titles in a basket. Raises QueryInvalid, ComponentUnavailable."""
@@ -47,18 +47,18 @@ class Discovery:
                 f"title should be given 1 to {ITEMS_MAX} times, each of 1 to {TITLE_LENGTH_MAX} characters."
             )
         limit = number_of("limit", limits, RECOMMENDED_DEFAULT, 1, RECOMMENDED_MAX)
-        return self._ask(lambda: self._guide.recommend(titles, limit))
+        return self._call(lambda: self._guide.recommend(titles, limit))
 
-    def _ask(self, question: Callable[[], _T]) -> _T:
-        if not self._questions.acquire(blocking=False):
-            raise ComponentUnavailable("Too many visitors search at the moment. Please try again.")
+    def _call(self, request: Callable[[], _T]) -> _T:
+        if not self._slots.acquire(blocking=False):
+            raise ComponentUnavailable("Search is busy right now. Please try again.")
         try:
-            return question()
+            return request()
         except (Unavailable, DeadlineExceeded, ResourceExhausted) as error:
-            log.warning("a visitor's question was not answered", error=error.message)
-            raise ComponentUnavailable("Books cannot be searched or recommended at the moment.") from error
+            log.warning("a search or recommendation request failed", error=error.message)
+            raise ComponentUnavailable("Search and recommendations are temporarily unavailable.") from error
         finally:
-            self._questions.release()
+            self._slots.release()
 
 
 def _is_line(text: str, length_max: int) -> bool:

@@ -80,14 +80,14 @@ class Edge:
                 body = await self._body(scope, receive)
             except Problem as problem:
                 is_still_sending = isinstance(problem, BodyTooLarge | Overloaded)
-                answer = await self._refusal(scope, problem)
+                response = await self._refusal(scope, problem)
                 # Otherwise the rest of the body would be read as the next request.
-                answer.headers.append(("Connection", "close"))
+                response.headers.append(("Connection", "close"))
             else:
-                answer = await self._answer(scope, body)
-            headers = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in answer.headers]
-            await send({"type": "http.response.start", "status": answer.status, "headers": headers})
-            await send({"type": "http.response.body", "body": answer.body, "more_body": False})
+                response = await self._respond(scope, body)
+            headers = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in response.headers]
+            await send({"type": "http.response.start", "status": response.status, "headers": headers})
+            await send({"type": "http.response.body", "body": response.body, "more_body": False})
         finally:
             self._open -= 1
             if not self._open:
@@ -106,12 +106,12 @@ class Edge:
                 while discarded <= DISCARDED_BYTES_MAX and (message := await receive()).get("more_body"):
                     discarded += len(message["body"])
 
-    async def _answer(self, scope: dict[str, Any], body: bytes) -> WsgiResponse:
+    async def _respond(self, scope: dict[str, Any], body: bytes) -> WsgiResponse:
         variables = environ(scope, body)
         if scope["path"] == _LIVENESS_PATH:
             return run_app(self._app, variables)
         try:
-            with self._place(scope["client"][0]):
+            with self._thread_slot(scope["client"][0]):
                 return await asyncio.get_running_loop().run_in_executor(self._threads, run_app, self._app, variables)
         except (TooManyRequests, Overloaded) as problem:
             await asyncio.sleep(_REFUSAL_PAUSE_S)
@@ -133,12 +133,12 @@ class Edge:
         self._refused.clear()
 
     @contextmanager
-    def _place(self, address: str) -> Iterator[None]:
+    def _thread_slot(self, address: str) -> Iterator[None]:
         """Raises TooManyRequests, Overloaded."""
         if self._running[address] >= self._requests_per_address_max:
             raise TooManyRequests("There are too many requests in progress from your address. Please try again.")
         if self._running.total() >= self._requests_max:
-            raise Overloaded("There are more requests than we can take; this one was not. Please try again.")
+            raise Overloaded("The shop is too busy to process this request. Please try again.")
         self._running[address] += 1
         try:
             yield
@@ -160,7 +160,7 @@ class Edge:
                 return await self._read(receive)
         except TimeoutError:
             raise BodyTooSlow(
-                f"The body did not come within {self._body_timeout_s:g} s; nothing was ordered."
+                f"The body did not arrive within {self._body_timeout_s:g} s; nothing was ordered."
             ) from None
 
     async def _read(self, receive: Receive) -> bytes:
@@ -169,7 +169,7 @@ class Edge:
             while True:
                 message = await receive()
                 if message["type"] != "http.request":
-                    raise BodyInvalid("The body ended too early, or was not framed as it should be.")
+                    raise BodyInvalid("The body is truncated, or its HTTP framing is invalid.")
                 body += message["body"]
                 if len(body) > BODY_BYTES_MAX:
                     raise _too_large()
@@ -177,7 +177,7 @@ class Edge:
                     return bytes(body)
                 if len(body) > _LARGE_BODY_BYTES and not is_large:
                     if self._large_bodies >= _LARGE_BODIES_MAX:
-                        raise Overloaded("There are too many large requests just now; this one was not read.")
+                        raise Overloaded("There are too many large requests right now; this one was not read.")
                     self._large_bodies += 1
                     is_large = True
         finally:

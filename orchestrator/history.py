@@ -5,7 +5,7 @@ from typing import Any, Final
 import msgspec
 
 from orchestrator.model.history import DECISIONS, VOTES, AttemptKey, OrderHistory, attempt_of
-from orchestrator.responses import STATUSES, refund_answer
+from orchestrator.responses import STATUSES, refund_response
 from orchestrator.shiviz import in_causal_order, shiviz_log
 from utils.clocks.history import ORDER_EXECUTOR, HistoryEvent
 from utils.domain.order_record import OrderState
@@ -21,53 +21,53 @@ _TEXTS: Final = {
 }
 
 
-def trace_answer(story: OrderHistory) -> dict[str, Any]:
-    record = story.record
-    answer: dict[str, Any] = {
+def trace_response(history: OrderHistory) -> dict[str, Any]:
+    record = history.record
+    body: dict[str, Any] = {
         "orderId": record.order_id,
         "status": STATUSES[record.state],
         "reasons": record.reasons,
         "queue": {
             "position": record.position,
-            "claim": msgspec.to_builtins(story.claim),
+            "claim": msgspec.to_builtins(history.claim),
             "ended": record.state is not OrderState.PENDING,
         },
-        "attempts": [_attempt(story, attempt) for attempt in _attempts(story)],
-        "decision": _decision(story),
-        "deliveries": {name: end for name in story.participants if (end := story.delivered(name))},
-        "pending": _pending(story),
-        "unrecorded": _unrecorded(story),
-        **_events(story),
+        "attempts": [_attempt(history, attempt) for attempt in _attempts(history)],
+        "decision": _decision(history),
+        "deliveries": {name: end for name in history.participants if (end := history.delivered(name))},
+        "pending": _pending(history),
+        "unrecorded": _unrecorded(history),
+        **_events(history),
     }
     if record.confirmation_code:
-        answer["confirmationCode"] = record.confirmation_code
+        body["confirmationCode"] = record.confirmation_code
     if record.refund is not None:
-        answer["refund"] = refund_answer(record.refund)
-    return answer
+        body["refund"] = refund_response(record.refund)
+    return body
 
 
-def clock_answer(story: OrderHistory) -> dict[str, Any]:
-    return {"orderId": story.record.order_id, **_events(story)}
+def clock_response(history: OrderHistory) -> dict[str, Any]:
+    return {"orderId": history.record.order_id, **_events(history)}
 
 
-def shiviz_answer(story: OrderHistory) -> str:
-    return shiviz_log(story.events, _text)
+def shiviz_response(history: OrderHistory) -> str:
+    return shiviz_log(history.events, _text)
 
 
-def _events(story: OrderHistory) -> dict[str, Any]:
+def _events(history: OrderHistory) -> dict[str, Any]:
     return {
-        "events": [_event(event) for event in in_causal_order(story.events)],
-        "missing": [{"part": part, "why": why} for part, why in story.missing.items()],
+        "events": [_event(event) for event in in_causal_order(history.events)],
+        "missing": [{"part": part, "why": why} for part, why in history.missing.items()],
     }
 
 
 def _event(event: HistoryEvent) -> dict[str, Any]:
-    answer: dict[str, Any] = {"host": event.host, "event": event.name, "clock": event.clock.entries}
+    body: dict[str, Any] = {"host": event.host, "event": event.name, "clock": event.clock.entries}
     if event.number:
-        answer["attempt"] = _number((event.epoch, event.number))
+        body["attempt"] = _number((event.epoch, event.number))
     elif event.epoch:
-        answer["epoch"] = event.epoch
-    return answer
+        body["epoch"] = event.epoch
+    return body
 
 
 def _text(event: HistoryEvent) -> str:
@@ -80,23 +80,23 @@ def _number(attempt: AttemptKey) -> dict[str, int]:
     return {"epoch": epoch, "number": number}
 
 
-def _decision(story: OrderHistory) -> dict[str, Any] | None:
-    if (decided := story.decided) is None:
+def _decision(history: OrderHistory) -> dict[str, Any] | None:
+    if (decided := history.decided) is None:
         return None
     return {"commit": DECISIONS[decided.name] == "committed", "attempt": _number(attempt_of(decided))}
 
 
-def _attempts(story: OrderHistory) -> list[AttemptKey]:
-    known = {attempt_of(event) for event in story.events if event.number}
-    return sorted(known | ({story.under_way} if story.under_way else set()))
+def _attempts(history: OrderHistory) -> list[AttemptKey]:
+    known = {attempt_of(event) for event in history.events if event.number}
+    return sorted(known | ({history.under_way} if history.under_way else set()))
 
 
-def _attempt(story: OrderHistory, attempt: AttemptKey) -> dict[str, Any]:
-    events = [event for event in story.events if attempt_of(event) == attempt]
-    if story.decided is not None and attempt == attempt_of(story.decided):
-        state = DECISIONS[story.decided.name]
+def _attempt(history: OrderHistory, attempt: AttemptKey) -> dict[str, Any]:
+    events = [event for event in history.events if attempt_of(event) == attempt]
+    if history.decided is not None and attempt == attempt_of(history.decided):
+        state = DECISIONS[history.decided.name]
     else:
-        state = "under way" if attempt == story.under_way else "given up"
+        state = "under way" if attempt == history.under_way else "given up"
     return {
         **_number(attempt),
         "state": state,
@@ -104,38 +104,38 @@ def _attempt(story: OrderHistory, attempt: AttemptKey) -> dict[str, Any]:
     }
 
 
-def _pending(story: OrderHistory) -> list[str]:
+def _pending(history: OrderHistory) -> list[str]:
     """Returns the remaining steps, according to the services that responded."""
-    if story.record.state is not OrderState.PENDING:
-        refund = story.record.refund
-        return ["an executor carries the refund out"] if refund is not None and not refund.refund_code else []
+    if history.record.state is not OrderState.PENDING:
+        refund = history.record.refund
+        return ["an executor processes the refund"] if refund is not None and not refund.refund_code else []
     pending: list[str] = []
-    if story.decided is not None:
-        waiting = [name for name in story.participants if not story.delivered(name) and name not in story.missing]
-        pending += [f"{name} carries the decision out" for name in waiting]
-    elif story.under_way is not None:
-        epoch, number = story.under_way
+    if history.decided is not None:
+        waiting = [name for name in history.participants if not history.delivered(name) and name not in history.missing]
+        pending += [f"{name} applies the decision" for name in waiting]
+    elif history.under_way is not None:
+        epoch, number = history.under_way
         pending.append(f"attempt {epoch}.{number} is decided")
-    elif ORDER_EXECUTOR not in story.missing:
-        pending.append("an executor takes the order")
-    return [*pending, "the queue hears the result"]
+    elif ORDER_EXECUTOR not in history.missing:
+        pending.append("an executor claims the order")
+    return [*pending, "the queue records the result"]
 
 
-def _unrecorded(story: OrderHistory) -> list[str]:
+def _unrecorded(history: OrderHistory) -> list[str]:
     """Describes the events that must have happened but that no service has a record of."""
     unrecorded: list[str] = []
-    begun = {attempt_of(event) for event in story.events if event.host == ORDER_EXECUTOR}
-    if ORDER_EXECUTOR not in story.missing:
+    begun = {attempt_of(event) for event in history.events if event.host == ORDER_EXECUTOR}
+    if ORDER_EXECUTOR not in history.missing:
         unrecorded += [
             f"the beginning of attempt {epoch}.{number}: only its leader knew of it"
-            for epoch, number in _attempts(story)
+            for epoch, number in _attempts(history)
             if (epoch, number) not in begun
         ]
-    for name in story.participants:
-        counts = [event.clock[name] for event in story.events if event.host == name]
+    for name in history.participants:
+        counts = [event.clock[name] for event in history.events if event.host == name]
         if counts and (lost := max(counts) - len(counts)):
             unrecorded.append(f"the first {lost} events of {name}: it keeps the latest")
     # The queue reports which executor claimed an order only while the order is pending.
-    if story.record.order is not None and story.record.state is not OrderState.PENDING:
+    if history.record.order is not None and history.record.state is not OrderState.PENDING:
         unrecorded.append("which executor claimed the order: only the queue's leader of that time knew")
     return unrecorded

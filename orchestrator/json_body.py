@@ -55,9 +55,9 @@ def _check_text(value: Any) -> None:
     """Refuses lone surrogates and NUL, which can only appear as escape sequences."""
     if isinstance(value, str):
         if "\0" in value:
-            raise BodyInvalid("the body holds a NUL character")
+            raise BodyInvalid("the body contains a NUL character")
         if any("\ud800" <= character <= "\udfff" for character in value):
-            raise BodyInvalid("the body holds a lone surrogate")
+            raise BodyInvalid("the body contains a lone surrogate")
     elif isinstance(value, dict):
         for name, member in value.items():
             _check_text(name)
@@ -70,20 +70,20 @@ def _check_text(value: Any) -> None:
 def _members(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     members = dict(pairs)
     if len(members) < len(pairs):
-        raise BodyInvalid("the body names a member of an object twice")
+        raise BodyInvalid("the body contains an object with a duplicate key")
     return {name: value for name, value in pairs if value is not None}
 
 
 def _integer(text: str) -> int:
     if len(text) > _INTEGER_LENGTH_MAX:
-        raise BodyInvalid("the body holds a number that is too long")
+        raise BodyInvalid("the body contains a number that is too long")
     return int(text)
 
 
 def _decimal(text: str) -> float:
     number = float(text)
     if not math.isfinite(number):
-        raise BodyInvalid("the body holds a number that is too large")
+        raise BodyInvalid("the body contains a number that is too large")
     return number
 
 

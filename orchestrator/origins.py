@@ -15,7 +15,7 @@ from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 _ANY: Final = "*"
 _LOOPBACK: Final = frozenset({"localhost", "127.0.0.1", "::1"})
 # These suffixes are used for local networks and cannot be registered publicly.
-_LOCAL_ENDINGS: Final = (".local", ".home.arpa", ".internal", ".lan")
+_LOCAL_SUFFIXES: Final = (".local", ".home.arpa", ".internal", ".lan")
 
 
 def origin_patterns(origins: Sequence[str]) -> list[str | re.Pattern[str]]:
@@ -36,8 +36,8 @@ def accept_host_aliases(app: WSGIApplication, origins: Sequence[str]) -> WSGIApp
             return app(environ, start_response)
 
         def start(status: str, headers: list[tuple[str, str]], *error: Any) -> Any:
-            answered = [(name, origin if name == "Access-Control-Allow-Origin" else value) for name, value in headers]
-            return start_response(status, answered, *error)
+            rewritten = [(name, origin if name == "Access-Control-Allow-Origin" else value) for name, value in headers]
+            return start_response(status, rewritten, *error)
 
         return app({**environ, "HTTP_ORIGIN": configured}, start)
 
@@ -70,7 +70,7 @@ def _is_local_name(name: str) -> bool:
     try:
         ipaddress.ip_address(name)
     except ValueError:
-        return "." not in name or name.endswith(_LOCAL_ENDINGS) or name == socket.gethostname().lower()
+        return "." not in name or name.endswith(_LOCAL_SUFFIXES) or name == socket.gethostname().lower()
     return True
 
 

@@ -28,48 +28,48 @@ def order_location(order_id: str) -> str:
     return f"/v2/orders/{order_id}"
 
 
-def order_answer(record: OrderRecord) -> dict[str, Any]:
+def order_response(record: OrderRecord) -> dict[str, Any]:
     """Follows the OpenAPI schema Order, and also EndedOrder if the order has completed."""
     order = record.order
-    answer: dict[str, Any] = {
+    body: dict[str, Any] = {
         "orderId": record.order_id,
         "status": STATUSES[record.state],
         "suggestedBooks": (
-            book_answers(order.suggested_books) if order and record.state is OrderState.APPROVED else []
+            books_response(order.suggested_books) if order and record.state is OrderState.APPROVED else []
         ),
         "reasons": record.reasons,
         "riskScore": record.risk_score,
     }
     if record.confirmation_code:
-        answer["confirmationCode"] = record.confirmation_code
+        body["confirmationCode"] = record.confirmation_code
     if record.orders_ahead is not None:
-        answer["ordersAhead"] = record.orders_ahead
+        body["ordersAhead"] = record.orders_ahead
     if order is not None:
-        answer["amountCents"] = order.amount_cents
-        answer["clock"] = tracing.without_entry(order.clock)
+        body["amountCents"] = order.amount_cents
+        body["clock"] = tracing.without_entry(order.clock)
     if record.refund is not None:
-        answer["refund"] = refund_answer(record.refund)
+        body["refund"] = refund_response(record.refund)
     if record.sent is not None:
-        answer["sentAt"] = _time(record.sent.sent_at_ms)
-    return answer
+        body["sentAt"] = _time(record.sent.sent_at_ms)
+    return body
 
 
-def refund_answer(refund: Refund) -> dict[str, str]:
-    answer = {
+def refund_response(refund: Refund) -> dict[str, str]:
+    body = {
         "status": "REFUNDED" if refund.refund_code else "REQUESTED",
         "reason": refund.reason,
         "requestedAt": _time(refund.requested_at_ms),
     }
     if refund.refund_code:
-        answer["refundCode"] = refund.refund_code
-    return answer
+        body["refundCode"] = refund.refund_code
+    return body
 
 
 def _time(unix_ms: int) -> str:
     return datetime.fromtimestamp(unix_ms / 1_000, UTC).isoformat()
 
 
-def book_answers(books: Sequence[Book]) -> list[dict[str, str]]:
+def books_response(books: Sequence[Book]) -> list[dict[str, str]]:
     return [{"bookId": book.book_id, "title": book.title, "author": book.author} for book in books]
 
 
@@ -80,13 +80,13 @@ def problem_response(problem: Problem) -> Response:
         headers["Retry-After"] = str(problem.retry_after_s)
     if problem.order_id:
         headers["Location"] = order_location(problem.order_id)
-    answer = error_answer(problem.code, problem.message, problem.reasons, problem.order_id)
+    body = error_response(problem.code, problem.message, problem.reasons, problem.order_id)
     if isinstance(problem, TotalRaised):
-        answer["totalCents"] = problem.total_cents
-    return json_response(answer, status=problem.status, headers=headers)
+        body["totalCents"] = problem.total_cents
+    return json_response(body, status=problem.status, headers=headers)
 
 
-def error_answer(code: str, message: str, reasons: tuple[Reason, ...] = (), order_id: str = "") -> dict[str, Any]:
+def error_response(code: str, message: str, reasons: tuple[Reason, ...] = (), order_id: str = "") -> dict[str, Any]:
     error: dict[str, Any] = {"code": code, "message": message}
     if reasons:
         error["reasons"] = reasons

@@ -7,11 +7,11 @@ from typing import Any, Final
 
 from flask import Blueprint, Request, Response, g, request
 
-from orchestrator.catalogue_cache import Shelf
+from orchestrator.catalogue_cache import CatalogueCache
 from orchestrator.checkout import Checkout, Ticket
 from orchestrator.clients.history import HistoryClient
 from orchestrator.discovery import Discovery
-from orchestrator.history import clock_answer, shiviz_answer, trace_answer
+from orchestrator.history import clock_response, shiviz_response, trace_response
 from orchestrator.json_body import decode_object
 from orchestrator.model.history import OrderHistory
 from orchestrator.model.problems import (
@@ -25,7 +25,14 @@ from orchestrator.model.problems import (
 )
 from orchestrator.model.readiness import Component
 from orchestrator.part import part_of
-from orchestrator.responses import STATUSES, book_answers, error_answer, json_response, order_answer, order_location
+from orchestrator.responses import (
+    STATUSES,
+    books_response,
+    error_response,
+    json_response,
+    order_location,
+    order_response,
+)
 from utils.domain.order import ORDER_ID
 from utils.domain.order_record import OrderRecord, OrderState
 
@@ -46,12 +53,17 @@ class Routes:
     """The Flask views. They set `g.order_id` for the request's log line and span."""
 
     def __init__(
-        self, checkout: Checkout, shelf: Shelf, discovery: Discovery, stories: HistoryClient, probe: Probe
+        self,
+        checkout: Checkout,
+        catalogue: CatalogueCache,
+        discovery: Discovery,
+        histories: HistoryClient,
+        probe: Probe,
     ) -> None:
         self._checkout = checkout
-        self._shelf = shelf
+        self._catalogue = catalogue
         self._discovery = discovery
-        self._stories = stories
+        self._histories = histories
         self._probe = probe
         self._api = API_FILE.read_bytes()
 
@@ -74,25 +86,25 @@ class Routes:
         return routes
 
     def get_index(self) -> Response:
-        answer = {
+        body = {
             "name": "Bookstore checkout",
-            "description": "The REST interface of a bookstore: order books, and ask what became of an order.",
+            "description": "The REST API of a bookstore: order books and track orders.",
             "openapi": _API_PATH,
         }
-        return json_response(answer, headers={"Link": f'<{_API_PATH}>; rel="service-desc"'})
+        return json_response(body, headers={"Link": f'<{_API_PATH}>; rel="service-desc"'})
 
     def get_api(self) -> Response:
         return Response(self._api, mimetype="application/yaml", headers={"Cache-Control": "no-cache"})
 
     def checkout(self) -> Response:
         ticket, record = self._accepted(waits=True)
-        record = self._checkout.end_of(record, ticket.wait_until)
+        record = self._checkout.wait_for_completion(record, ticket.wait_until)
         if record.state is OrderState.PENDING:
             raise OrderPending(
                 "Your order is accepted and still being processed; you do not need to order again.",
                 order_id=record.order_id,
             )
-        return json_response(order_answer(record))
+        return json_response(order_response(record))
 
     def checkout_async(self) -> Response:
         _, record = self._accepted(waits=False)
@@ -104,75 +116,76 @@ class Routes:
             status = 202
             headers["Preference-Applied"] = "respond-async"
         # A retry gets the same response, even if the order has completed since.
-        answer = {"orderId": record.order_id, "status": STATUSES[OrderState.PENDING]}
-        return json_response(answer, status=status, headers=headers)
+        body = {"orderId": record.order_id, "status": STATUSES[OrderState.PENDING]}
+        return json_response(body, status=status, headers=headers)
 
     def get_outcome(self) -> Response:
         """Serves a client whose checkout response was lost."""
         key = request.headers.get("Idempotency-Key")
         if key is None:
-            raise KeyInvalid("Idempotency-Key should name the checkout that is asked for.")
+            raise KeyInvalid("Idempotency-Key is required: send the key of the checkout to look up.")
         record = self._checkout.outcome(key)
         g.order_id = record.order_id
-        return json_response(order_answer(record))
+        return json_response(order_response(record))
 
     def get_order(self, order_id: str) -> Response:
-        return json_response(order_answer(self._checkout.order(order_id, wait_s=_wait_s(request))))
+        return json_response(order_response(self._checkout.order(order_id, wait_s=_wait_s(request))))
 
     def get_trace(self, order_id: str) -> Response:
-        return json_response(trace_answer(self._story(order_id)))
+        return json_response(trace_response(self._history(order_id)))
 
     def get_clock(self, order_id: str) -> Response:
         wanted = request.args.get("format", "json")
         if wanted not in _CLOCK_FORMATS:
             raise RequestInvalid(f"format should be one of {', '.join(_CLOCK_FORMATS)}.")
-        story = self._story(order_id)
+        history = self._history(order_id)
         if wanted == "json":
-            return json_response(clock_answer(story))
-        if story.missing:
+            return json_response(clock_response(history))
+        if history.missing:
             # The ShiViz format cannot mark a log as incomplete.
-            raise ComponentUnavailable(f"{', '.join(story.missing)} cannot be asked just now. Please try again.")
-        return Response(shiviz_answer(story), mimetype="text/plain")
+            raise ComponentUnavailable(f"Temporarily unavailable: {', '.join(history.missing)}. Please try again.")
+        return Response(shiviz_response(history), mimetype="text/plain")
 
     def list_books(self) -> Response:
         part = part_of(*(request.args.getlist(name) for name in ("offset", "limit", "title")))
-        return json_response(self._shelf.books(part))
+        return json_response(self._catalogue.books(part))
 
     def search_books(self) -> Response:
         found = self._discovery.search(request.args.getlist("q"), request.args.getlist("limit"))
-        return json_response({"books": book_answers(found.books), "ranking": found.ranking})
+        return json_response({"books": books_response(found.books), "ranking": found.ranking})
 
     def recommend_books(self) -> Response:
         recommended = self._discovery.recommend(request.args.getlist("title"), request.args.getlist("limit"))
-        return json_response({"books": book_answers(recommended.books), "source": recommended.source})
+        return json_response({"books": books_response(recommended.books), "source": recommended.source})
 
     def get_stock(self, book: str) -> Response:
-        stock = self._shelf.stock(book)
-        answer = {"book": book, "stock": stock.stock, "version": stock.version, "reserved": stock.reserved}
-        return json_response(answer)
+        stock = self._catalogue.stock(book)
+        body = {"book": book, "stock": stock.stock, "version": stock.version, "reserved": stock.reserved}
+        return json_response(body)
 
     def get_health(self) -> Response:
         return json_response({"status": "ok"})
 
     def get_readiness(self) -> Response:
-        components = {**self._probe(), "shelf": self._shelf.component()}
+        # "shelf" is the released name of the catalogue cache in this response.
+        components = {**self._probe(), "shelf": self._catalogue.component()}
         unready = [name for name, component in components.items() if not component.ready]
-        answer: dict[str, Any] = {"ready": not unready, "components": components}
+        body: dict[str, Any] = {"ready": not unready, "components": components}
         if not unready:
-            return json_response(answer)
-        answer |= error_answer("not_ready", f"not ready: {', '.join(unready)}")
-        return json_response(answer, status=503, headers={"Retry-After": "1"})
+            return json_response(body)
+        body |= error_response("not_ready", f"not ready: {', '.join(unready)}")
+        return json_response(body, status=503, headers={"Retry-After": "1"})
 
     def _accepted(self, *, waits: bool) -> tuple[Ticket, OrderRecord]:
         ticket = self._checkout.begin(request.headers.get("Idempotency-Key"), waits=waits)
         g.order_id = ticket.order_id
         return ticket, self._checkout.accept(ticket, _body(request))
 
-    def _story(self, order_id: str) -> OrderHistory:
+    def _history(self, order_id: str) -> OrderHistory:
         if not ORDER_ID.fullmatch(order_id):
-            raise OrderNotFound("No order has such an id.")
+            raise OrderNotFound("This is not a valid order id.")
         g.order_id = order_id
-        return self._stories.story(order_id)
+        return self._histories.history(order_id)
 
 
 def _body(http_request: Request) -> dict[str, Any]:

@@ -64,5 +64,5 @@ class SingleFlight:
             return flight.result.result(timeout_s)
         except FutureTimeoutError:
             raise ComponentUnavailable(
-                "The first request with this Idempotency-Key has no answer yet. Please repeat it."
+                "The first request with this Idempotency-Key is still in progress. Please try again."
             ) from None

@@ -27,7 +27,7 @@ log = get_logger()
 COLLECT_S: Final = 0.3
 # Suggestions are optional. A verified order waits only this long for them.
 SUGGESTIONS_S: Final = 0.5
-_NEEDED: Final = (Service.TRANSACTION_VERIFICATION, Service.FRAUD_DETECTION)
+_REQUIRED: Final = (Service.TRANSACTION_VERIFICATION, Service.FRAUD_DETECTION)
 
 
 @dataclass(frozen=True)
@@ -40,7 +40,7 @@ class Verdict:
     instrument: PaymentInstrument | None
     books: tuple[Book, ...]
     # The "received" event, followed by all events that the services reported.
-    story: EventHistory = ()
+    history: EventHistory = ()
 
 
 class _Collected:
@@ -54,7 +54,7 @@ class _Collected:
         error = call.exception() if not call.cancelled() else CancelledError()
         if error is not None:
             self.failures[service] = error
-            cause = "unavailable" if service in _NEEDED else None
+            cause = "unavailable" if service in _REQUIRED else None
         else:
             finding = self.findings[service] = call.result()
             reasons = finding.outcome.reasons
@@ -64,14 +64,14 @@ class _Collected:
     @property
     def verified(self) -> bool:
         """Whether all required services have approved the order."""
-        return self.first_failure is None and all(service in self.findings for service in _NEEDED)
+        return self.first_failure is None and all(service in self.findings for service in _REQUIRED)
 
     def reasons(self) -> tuple[Reason, ...]:
         """Returns the reasons of all services without duplicates, in the order of the events."""
         found = (self.findings[service].outcome.reasons for service in Service if service in self.findings)
         return tuple(dict.fromkeys(reason for reasons in found for reason in reasons))[:REASONS_MAX]
 
-    def story(self, start: HistoryEvent) -> EventHistory:
+    def history(self, start: HistoryEvent) -> EventHistory:
         """Returns `start` and the events that the services reported, in causal order."""
         events = [event for finding in self.findings.values() for event in finding.outcome.events]
         events.sort(key=lambda event: sum(event.clock.entries.values()))
@@ -86,8 +86,8 @@ class _Collected:
 class Verification:
     """Thread-safe."""
 
-    def __init__(self, trio: VerificationClient, *, node_id: str, timeout_s: float) -> None:
-        self._trio = trio
+    def __init__(self, client: VerificationClient, *, node_id: str, timeout_s: float) -> None:
+        self._client = client
         self._node_id = node_id
         self._timeout_s = timeout_s
         # Pool threads only start calls and never block on a response, so three are enough for all orders.
@@ -108,16 +108,17 @@ class Verification:
         if run.timeout_s <= 0:
             raise ComponentUnavailable("No time was left to verify the order; nothing was ordered. Please try again.")
         begun = {
-            service: self._pool.submit(copy_context().run, self._trio.begin, service, order, run) for service in Service
+            service: self._pool.submit(copy_context().run, self._client.begin, service, order, run)
+            for service in Service
         }
         log.info("work handed to threads", order_id=order.order_id, run=run.run, services=list(Service))
         collected = self._collect({future.result(): service for service, future in begun.items()}, run)
         duration_s = time.monotonic() - began_at
         metrics.record("bookstore.verification.duration", duration_s)
         log.info("verification ended", order_id=order.order_id, run=run.run, duration_ms=round(duration_s * 1_000, 1))
-        self._trio.forget(run, final_clock := collected.clock(run.clock), collected.findings.keys())
-        story = collected.story(HistoryEvent(self._node_id, "received", run.clock))
-        return _verdict(order.order_id, collected, final_clock, story)
+        self._client.forget(run, final_clock := collected.clock(run.clock), collected.findings.keys())
+        history = collected.history(HistoryEvent(self._node_id, "received", run.clock))
+        return _verdict(order.order_id, collected, final_clock, history)
 
     def _collect(self, running: dict[Future[Finding], Service], run: VerificationRun) -> _Collected:
         collected = _Collected()
@@ -135,20 +136,20 @@ class Verification:
                 break
             if collected.first_failure is not None and had_failed is None:
                 # Send Stop before cancelling, so that the other services can still return their own rejection reasons.
-                self._trio.stop(run, collected.first_failure)
+                self._client.stop(run, collected.first_failure)
                 ends_at = min(ends_at, time.monotonic() + COLLECT_S)
             elif collected.verified and not was_verified:
                 ends_at = min(ends_at, time.monotonic() + SUGGESTIONS_S)
         return collected
 
 
-def _verdict(order_id: str, collected: _Collected, final_clock: VectorClock, story: EventHistory) -> Verdict:
+def _verdict(order_id: str, collected: _Collected, final_clock: VectorClock, history: EventHistory) -> Verdict:
     for service, error in collected.failures.items():
-        log.warning("a service gave no answer", order_id=order_id, peer=service, error=_message(error))
+        log.warning("a verification service did not respond", order_id=order_id, peer=service, error=_message(error))
     reasons = collected.reasons()
     if not reasons and not collected.verified:
         _raise_defect(collected.failures)
-        missing = ", ".join(service.replace("_", " ") for service in _NEEDED if service not in collected.findings)
+        missing = ", ".join(service.replace("_", " ") for service in _REQUIRED if service not in collected.findings)
         raise ComponentUnavailable(
             f"The order could not be verified ({missing or 'verification'} is not available); "
             "nothing was ordered. Please try again."
@@ -161,13 +162,13 @@ def _verdict(order_id: str, collected: _Collected, final_clock: VectorClock, sto
         clock=final_clock,
         instrument=transaction.instrument,
         books=suggestions.books,
-        story=story,
+        history=history,
     )
 
 
 def _raise_defect(failures: Mapping[Service, BaseException]) -> None:
     """Re-raises a non-retryable error, such as InvalidArgument, which indicates a bug."""
-    for service in _NEEDED:
+    for service in _REQUIRED:
         error = failures.get(service)
         if error and not isinstance(error, Unavailable | DeadlineExceeded | ResourceExhausted | CancelledError):
             raise error

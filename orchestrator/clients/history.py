@@ -35,9 +35,9 @@ class HistoryClient:
         }
         self._queue = self._others.pop(ORDER_QUEUE)
 
-    def story(self, order_id: str) -> OrderHistory:
+    def history(self, order_id: str) -> OrderHistory:
         """Raises OrderNotFound and ComponentUnavailable."""
-        return self._runtime.run(self._story(order_id))
+        return self._runtime.run(self._history(order_id))
 
     def close(self) -> None:
         self._runtime.run(self._close())
@@ -45,21 +45,21 @@ class HistoryClient:
     async def _close(self) -> None:
         await asyncio.gather(*(channel.close() for channel in (self._queue, *self._others.values())))
 
-    async def _story(self, order_id: str) -> OrderHistory:
+    async def _history(self, order_id: str) -> OrderHistory:
         # Query the queue first, so that the later responses include every event that happened before the queue's.
-        answer = await self._ask(self._queue, order_id)
-        if isinstance(answer, NotFound):
+        response = await self._query(self._queue, order_id)
+        if isinstance(response, NotFound):
             raise OrderNotFound("There is no order with this id.")
-        if isinstance(answer, ServiceError):
-            raise ComponentUnavailable("The order cannot be asked for just now. Please try again.") from answer
-        claim = Claim(answer.claimed_by, answer.claimed_in_epoch) if answer.claimed_by else None
-        story = OrderHistory(order_record_from_proto(answer.record), history_from_proto(answer.events), claim)
-        if story.record.state is not OrderState.PENDING:
-            return story
-        answers = await asyncio.gather(*(self._ask(channel, order_id) for channel in self._others.values()))
-        return _joined(story, dict(zip(self._others, answers, strict=True)))
+        if isinstance(response, ServiceError):
+            raise ComponentUnavailable("The order's status is temporarily unavailable. Please try again.") from response
+        claim = Claim(response.claimed_by, response.claimed_in_epoch) if response.claimed_by else None
+        history = OrderHistory(order_record_from_proto(response.record), history_from_proto(response.events), claim)
+        if history.record.state is not OrderState.PENDING:
+            return history
+        responses = await asyncio.gather(*(self._query(channel, order_id) for channel in self._others.values()))
+        return _merged(history, dict(zip(self._others, responses, strict=True)))
 
-    async def _ask(self, channel: Channel | ClusterChannel, order_id: str) -> Any:
+    async def _query(self, channel: Channel | ClusterChannel, order_id: str) -> Any:
         """Returns the GetStory response, or the ServiceError instead of raising it."""
         stub = story_pb2_grpc.StoryServiceStub(channel)  # type: ignore[arg-type]
         try:
@@ -68,14 +68,14 @@ class HistoryClient:
             return error
 
 
-def _joined(story: OrderHistory, answers: dict[str, Any]) -> OrderHistory:
-    missing = {part: answer.message for part, answer in answers.items() if isinstance(answer, ServiceError)}
-    answers = {part: answer for part, answer in answers.items() if part not in missing}
-    events = (*story.events, *(event for answer in answers.values() for event in history_from_proto(answer.events)))
-    executor = answers.get(ORDER_EXECUTOR)
+def _merged(history: OrderHistory, responses: dict[str, Any]) -> OrderHistory:
+    missing = {part: response.message for part, response in responses.items() if isinstance(response, ServiceError)}
+    responses = {part: response for part, response in responses.items() if part not in missing}
+    events = (*history.events, *(event for part in responses.values() for event in history_from_proto(part.events)))
+    executor = responses.get(ORDER_EXECUTOR)
     under_way = executor.under_way if executor is not None and executor.HasField("under_way") else None
     return msgspec.structs.replace(
-        story,
+        history,
         # Deduplicate, because the executors also return the participants' events that they got in acknowledgements.
         events=tuple({(event.host, event.clock[event.host]): event for event in events}.values()),
         under_way=None if under_way is None else (under_way.epoch, under_way.number),

@@ -33,7 +33,7 @@ class BlockingOrderQueue:
         order: QueuedOrder,
         delivery: bytes,
         fingerprint: bytes,
-        story: EventHistory,
+        history: EventHistory,
         *,
         wait_s: float,
         timeout_s: float,
@@ -46,7 +46,7 @@ class BlockingOrderQueue:
             order=queued_order_to_proto(order),
             delivery=delivery,
             fingerprint=fingerprint,
-            story=story,
+            story=history,
             wait_ms=int(wait_s * 1_000),
         )
         return order_record_from_proto(self._runtime.run(self._stub.Enqueue(request, timeout=timeout_s)).record)
@@ -57,7 +57,7 @@ class BlockingOrderQueue:
         fingerprint: bytes,
         reasons: tuple[Reason, ...],
         risk_score: int,
-        story: EventHistory,
+        history: EventHistory,
         *,
         timeout_s: float,
     ) -> OrderRecord:
@@ -67,7 +67,7 @@ class BlockingOrderQueue:
             fingerprint=fingerprint,
             reasons=[reason_to_proto(reason) for reason in reasons],
             risk_score=risk_score,
-            story=story,
+            story=history,
         )
         return order_record_from_proto(self._runtime.run(self._stub.RecordRejection(request, timeout=timeout_s)).record)
 

@@ -47,8 +47,8 @@ class ReadinessProber:
 
 
 async def _cluster(channels: Sequence[Channel]) -> Component:
-    answers = await asyncio.gather(*(_status(channel) for channel in channels))
-    return cluster_component([status for status in answers if status is not None], len(channels))
+    responses = await asyncio.gather(*(_status(channel) for channel in channels))
+    return cluster_component([status for status in responses if status is not None], len(channels))
 
 
 async def _status(channel: Channel) -> NodeStatus | None:
@@ -63,6 +63,6 @@ async def _service(channel: Channel) -> Component:
     try:
         response = await stub.Check(health_pb2.HealthCheckRequest(), timeout=_TIMEOUT_S)
     except ServiceError as error:
-        return Component(ready=False, detail=f"does not answer ({error.code})")
+        return Component(ready=False, detail=f"does not respond ({error.code})")
     ready = response.status == health_pb2.HealthCheckResponse.SERVING
     return Component(ready=ready, detail="serving" if ready else "is not ready yet")

@@ -93,9 +93,9 @@ class VerificationClient:
         self._runtime = runtime
         self._addresses = dict(addresses)
         # The Forget requests that have not been sent yet, by service. Any thread may append and pop.
-        self._over: dict[Service, deque[verification_pb2.ForgetRequest]] = {service: deque() for service in Service}
-        self._is_forgetting = False
-        self._forgetting: Future[None] | None = None
+        self._unsent: dict[Service, deque[verification_pb2.ForgetRequest]] = {service: deque() for service in Service}
+        self._is_flush_scheduled = False
+        self._scheduled_flush: Future[None] | None = None
         runtime.run(self._open())
 
     async def _open(self) -> None:
@@ -132,22 +132,22 @@ class VerificationClient:
         `services` are those whose results are merged into the final clock. They check their own clocks against it.
         """
         clock = convert.clock_to_proto(final_clock.entries)
-        for service, over in self._over.items():
+        for service, unsent in self._unsent.items():
             # A service whose result was not merged gets no final clock, because that clock may lack its events.
-            over.append(
+            unsent.append(
                 verification_pb2.ForgetRequest(run_id=_run_id(run), final_clock=clock if service in services else None)
             )
-        if not self._is_forgetting:
-            self._is_forgetting = True
-            self._forgetting = self._runtime.submit(self._forget_later())
+        if not self._is_flush_scheduled:
+            self._is_flush_scheduled = True
+            self._scheduled_flush = self._runtime.submit(self._flush_later())
 
     def close(self) -> None:
-        if self._forgetting is not None:
-            self._forgetting.cancel()
+        if self._scheduled_flush is not None:
+            self._scheduled_flush.cancel()
         self._runtime.run(self._close())
 
     async def _close(self) -> None:
-        await self._forget_rest()
+        await self._flush()
         await asyncio.gather(*(channel.close() for channel in self._channels.values()))
 
     async def _stop(self, run: VerificationRun, cause: str) -> None:
@@ -156,14 +156,14 @@ class VerificationClient:
             *(self._notify(service, run.order_id, peer.Stop, request) for service, peer in self._peers.items())
         )
 
-    async def _forget_later(self) -> None:
+    async def _flush_later(self) -> None:
         await asyncio.sleep(FORGET_AFTER_S)
-        self._is_forgetting = False
-        await self._forget_rest()
+        self._is_flush_scheduled = False
+        await self._flush()
 
-    async def _forget_rest(self) -> None:
+    async def _flush(self) -> None:
         """Sends the Forget requests that were not piggybacked on an order."""
-        while rest := [(service, request) for service in Service for request in self._take_over(service)]:
+        while rest := [(service, request) for service in Service for request in self._pop_unsent(service)]:
             await asyncio.gather(
                 *(
                     self._notify(service, request.run_id.order_id, self._peers[service].Forget, request)
@@ -171,18 +171,18 @@ class VerificationClient:
                 )
             )
 
-    def _take_over(self, service: Service) -> list[verification_pb2.ForgetRequest]:
+    def _pop_unsent(self, service: Service) -> list[verification_pb2.ForgetRequest]:
         taken: list[verification_pb2.ForgetRequest] = []
         with contextlib.suppress(IndexError):
             while len(taken) < wire.OVER_MAX:
-                taken.append(self._over[service].popleft())
+                taken.append(self._unsent[service].popleft())
         return taken
 
     async def _notify(self, service: Service, order_id: str, method: Any, request: Any) -> None:
         try:
             await method(request, timeout=_NOTICE_TIMEOUT_S)
         except ServiceError as error:
-            log.warning("a service missed the end of a run", order_id=order_id, peer=service, error=error.message)
+            log.warning("a Stop or Forget call failed", order_id=order_id, peer=service, error=error.message)
 
     async def _verify_transaction(self, order: PricedCheckout, run: VerificationRun) -> Finding:
         response = await self._transaction_verification.VerifyTransaction(
@@ -242,7 +242,7 @@ class VerificationClient:
             # 90% of the RPC timeout, so that a service that runs out of time can still respond.
             deadline_ms=max(1, int(run.timeout_s * 900)),
             peers={str(name): address for name, address in self._addresses.items()},
-            over=self._take_over(service),
+            over=self._pop_unsent(service),
         )
 
 

@@ -19,7 +19,7 @@ def cluster_component(statuses: Sequence[NodeStatus], nodes: int) -> Component:
     """
     leaders = [status for status in statuses if status.role == "leader" and status.ready]
     if not leaders:
-        return Component(ready=False, detail=f"no leader is ready; {len(statuses)} of {nodes} nodes answer")
+        return Component(ready=False, detail=f"no leader is ready; {len(statuses)} of {nodes} nodes respond")
     leader = max(leaders, key=lambda status: status.term)
     following = sum((status.term, status.leader_id) == (leader.term, leader.node_id) for status in statuses)
     detail = f"{leader.node_id} leads {following} of {nodes} nodes in term {leader.term}"

@@ -139,14 +139,14 @@ class _Object:
         if len(text) > TEXT_LENGTH_MAX:
             raise self.invalid(name, f"should have at most {TEXT_LENGTH_MAX} characters")
         if _CONTROL_IN_LINES.search(text):
-            raise self.invalid(name, "should not hold control characters")
+            raise self.invalid(name, "should not contain control characters")
         return text
 
-    def choice(self, name: str, meanings: Mapping[str, str]) -> str:
+    def choice(self, name: str, choices: Mapping[str, str]) -> str:
         written = self.members.get(name, "")
-        if isinstance(written, str) and (meant := meanings.get(spelling.key(written))) is not None:
-            return meant
-        raise self.invalid(name, f"should be one of: {', '.join(dict.fromkeys(meanings.values()))}")
+        if isinstance(written, str) and (value := choices.get(spelling.key(written))) is not None:
+            return value
+        raise self.invalid(name, f"should be one of: {', '.join(dict.fromkeys(choices.values()))}")
 
     def whole_number(self, name: str, least: int, most: int) -> int:
         """Accepts 1.0, too, because JSON Schema counts it as an integer."""
@@ -230,7 +230,7 @@ def _items(items: _Object, titles: Titles) -> tuple[OrderItem, ...]:
             raise item.invalid("name", "should not be empty")
         quantities[title] = quantities.get(title, 0) + item.whole_number("quantity", 1, QUANTITY_MAX)
         if quantities[title] > QUANTITY_MAX:
-            raise item.invalid("quantity", f"should come to at most {QUANTITY_MAX} copies of one title")
+            raise item.invalid("quantity", f"should add up to at most {QUANTITY_MAX} copies of one title")
     return tuple(OrderItem(title, quantity) for title, quantity in quantities.items())
 
 

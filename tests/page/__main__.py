@@ -22,18 +22,18 @@ from tests.page.visit import expect_approved, open_shop
 from tests.support.chromium import hook, launched_chromium
 
 # Each mutant is (script, original text, mutated text).
-PLANTED: Final = {
-    "an order is forgotten when its answer is lost": (
+MUTANTS: Final = {
+    "an order is deleted when its response is lost": (
         "order.js",
         "    const state = await stateOf(order).catch(() => {\n      throw error;\n    });\n",
-        "    forget(order);\n    throw error;\n    const state = null;\n",
+        "    removeOrder(order);\n    throw error;\n    const state = null;\n",
     ),
-    "a tab writes the basket that it saw last": (
+    "a tab overwrites the basket with a stale copy": (
         "basket.js",
         "    const basket = stored();\n    change(basket);",
         "    const basket = (this.seen ??= stored());\n    change(basket);",
     ),
-    "the shop is not told which total was shown": ("checkout.js", "      shownTotalCents,\n", ""),
+    "the displayed total is not sent": ("checkout.js", "      shownTotalCents,\n", ""),
 }
 # How long each customer runs before the invariants are checked.
 SLICE_S: Final = 20
@@ -42,9 +42,9 @@ ORDERS_TIMED: Final = 15
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.page", description=__doc__)
-    parser.add_argument("--seconds", type=float, default=300, help="how long he plays, or looks for each planted bug")
+    parser.add_argument("--seconds", type=float, default=300, help="how long to run, or to try to kill each mutant")
     parser.add_argument("--seed", type=int, default=random.randrange(10**6))
-    parser.add_argument("--planted", action="store_true")
+    parser.add_argument("--planted", action="store_true", help="run mutation tests")
     arguments = parser.parse_args()
     with (
         tempfile.TemporaryDirectory() as directory,
@@ -52,7 +52,7 @@ def main() -> int:
         launched_chromium() as browser,
     ):
         if arguments.planted:
-            return _plant(browser, system, arguments.seed, arguments.seconds)
+            return _run_mutants(browser, system, arguments.seed, arguments.seconds)
         _time(browser, system)
         wrong = _play(browser, system, arguments.seed, arguments.seconds)
     return 1 if wrong else 0
@@ -71,9 +71,9 @@ def _play(browser: Browser, system: RunningSystem, seed: int, seconds: float) ->
     return []
 
 
-def _plant(browser: Browser, system: RunningSystem, seed: int, seconds: float) -> int:
+def _run_mutants(browser: Browser, system: RunningSystem, seed: int, seconds: float) -> int:
     missed = 0
-    for bug, patch in PLANTED.items():
+    for mutant, patch in MUTANTS.items():
         began_at = time.monotonic()
         wrong: list[str] = []
         while not wrong and time.monotonic() - began_at < seconds:
@@ -82,8 +82,8 @@ def _plant(browser: Browser, system: RunningSystem, seed: int, seconds: float) -
             wrong = customer.count()
             seed += 1
         missed += not wrong
-        noticed = f"noticed after {time.monotonic() - began_at:.0f} s: {wrong[0]}" if wrong else "NOT NOTICED"
-        print(f"{bug}: {noticed}", flush=True)
+        verdict = f"killed after {time.monotonic() - began_at:.0f} s: {wrong[0]}" if wrong else "SURVIVED"
+        print(f"{mutant}: {verdict}", flush=True)
     return 1 if missed else 0
 
 

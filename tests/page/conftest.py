@@ -32,7 +32,7 @@ def page(browser: Browser, system: RunningSystem) -> Iterator[Page]:
 
 
 @pytest.fixture
-def apart() -> Iterator[Callable[[Callable[[], _T]], _T]]:
+def in_thread() -> Iterator[Callable[[Callable[[], _T]], _T]]:
     """Runs a function in another thread, because Playwright already runs an event loop in this one."""
     with ThreadPoolExecutor(1) as thread:
         yield lambda function: thread.submit(function).result()

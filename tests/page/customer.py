@@ -43,10 +43,10 @@ class Customer:
     ) -> None:
         self._random = random.Random(seed)
         self._system = system
-        self._apart = ThreadPoolExecutor(1)
+        self._thread = ThreadPoolExecutor(1)
         self._http = httpx.Client(trust_env=False, timeout=60)
         self._added: Counter[str] = Counter()
-        self._told: set[str] = set()
+        self._confirmed: set[str] = set()
         self._seen_cents = 0
         # The total that the page showed for each accepted order, by order id.
         self._shown_cents: dict[str, int] = {}
@@ -59,7 +59,7 @@ class Customer:
         self._context.add_init_script("localStorage['bookstore.basket'] ??= '[]'")
         for file, text, other in patches:
             self._context.route(f"**/js/{file}", _patching(text, other))
-        self._context.route("**/v2/checkout", self._carry)
+        self._context.route("**/v2/checkout", self._transmit)
         self._tabs = [self._open()]
 
     def play(self, seconds: float) -> None:
@@ -101,7 +101,7 @@ class Customer:
             order_id: cents for order_id, cents in self._read(captures).items() if order_id not in self._captures_before
         }
         self._context.close()
-        self._apart.shutdown()
+        self._thread.shutdown()
         self._http.close()
         self.steps["orders_charged"] = len(charged)
         wrong = [
@@ -109,8 +109,14 @@ class Customer:
             for title in sorted(self._added | bought | basket)
             if self._added[title] != bought[title] + basket[title]
         ]
-        wrong += [f"order {order_id} was charged and never told" for order_id in sorted(charged.keys() - self._told)]
-        wrong += [f"order {order_id} was told and not charged" for order_id in sorted(self._told - charged.keys())]
+        wrong += [
+            f"order {order_id} was charged but never shown as completed"
+            for order_id in sorted(charged.keys() - self._confirmed)
+        ]
+        wrong += [
+            f"order {order_id} was shown as completed but not charged"
+            for order_id in sorted(self._confirmed - charged.keys())
+        ]
         wrong += [
             f"order {order_id} was charged {cents} cents, and {self._shown_cents[order_id]} were shown"
             for order_id, cents in charged.items()
@@ -120,28 +126,28 @@ class Customer:
 
     def _read(self, what: Callable[[RunningSystem], Any]) -> Any:
         """Calls `what` in another thread, because Playwright already runs an event loop in this one."""
-        return self._apart.submit(what, self._system).result()
+        return self._thread.submit(what, self._system).result()
 
     def _open(self) -> Page:
         tab = self._context.new_page()
         tab.goto(self._system.page_url)
-        self._rest(tab)
+        self._wait_until_idle(tab)
         return tab
 
-    def _rest(self, tab: Page) -> None:
+    def _wait_until_idle(self, tab: Page) -> None:
         """Waits until the page has loaded the prices and the outcome of every order."""
         expect(tab.locator(".book").first).to_be_visible()
         expect(hook(tab, "submit-button")).not_to_have_class(re.compile(r"\bloading\b"))
-        waiting = _told(tab).filter(has_text=re.compile("Processing|Looking|keep asking"))
+        waiting = _order_messages(tab).filter(has_text=re.compile("Processing|Checking|keep checking"))
         expect(waiting).to_have_count(0)
 
     def _note(self, tab: Page) -> None:
         """Records the orders that the tab shows as completed."""
-        self._rest(tab)
-        for box in _told(tab).all():
+        self._wait_until_idle(tab)
+        for box in _order_messages(tab).all():
             text = box.inner_text()
             if _COMPLETED in text and (found := _ORDER_ID.search(text)):
-                self._told.add(found[0])
+                self._confirmed.add(found[0])
 
     def _tab(self) -> Page:
         return self._random.choice(self._tabs)
@@ -219,7 +225,7 @@ class Customer:
         while self._late:
             self._late.pop()()
 
-    def _carry(self, route: Route) -> None:
+    def _transmit(self, route: Route) -> None:
         """Simulates an unreliable network between the page and the orchestrator."""
         request = route.request
         headers = {name: request.headers[name] for name in ("content-type", "idempotency-key")}
@@ -228,30 +234,32 @@ class Customer:
 
         def deliver() -> httpx.Response | None:
             try:
-                answer = self._http.post(request.url, content=request.post_data_buffer, headers=headers)
+                response = self._http.post(request.url, content=request.post_data_buffer, headers=headers)
             except httpx.TransportError:
                 return None
-            if answer.is_success:
-                self._shown_cents[answer.json()["orderId"]] = shown_cents
-            return answer
+            if response.is_success:
+                self._shown_cents[response.json()["orderId"]] = shown_cents
+            return response
 
-        fate = self._random.choice(("arrives", "arrives", "doubled", "answer lost", "request lost", "late"))
+        fate = self._random.choice(("arrives", "arrives", "doubled", "response lost", "request lost", "late"))
         self.steps[f"request: {fate}"] += 1
         if fate == "late":
             self._late.append(deliver)
-        answer = None if fate in {"late", "request lost"} else deliver()
+        response = None if fate in {"late", "request lost"} else deliver()
         if fate == "doubled":
             deliver()
         # The tab that sent the request may be closed by now.
         with suppress(Error):
-            if fate == "answer lost" or answer is None:
+            if fate == "response lost" or response is None:
                 route.abort("connectionreset")
             else:
                 origin = {"Access-Control-Allow-Origin": request.headers["origin"]}
-                route.fulfill(status=answer.status_code, body=answer.content, headers={**answer.headers, **origin})
+                route.fulfill(
+                    status=response.status_code, body=response.content, headers={**response.headers, **origin}
+                )
 
 
-def _told(tab: Page) -> Locator:
+def _order_messages(tab: Page) -> Locator:
     """Locates all order status messages on the page."""
     return tab.locator("#progress .alert, .earlier-order")
 
@@ -269,10 +277,10 @@ def _set_price(system: RunningSystem, title: str, cents: int) -> None:
 
 def _patching(text: str, other: str) -> Callable[[Route], None]:
     def patch(route: Route) -> None:
-        answer = route.fetch()
-        script = answer.text()
+        response = route.fetch()
+        script = response.text()
         assert text in script, f"the page has no {text!r} any more"
-        route.fulfill(response=answer, body=script.replace(text, other))
+        route.fulfill(response=response, body=script.replace(text, other))
 
     return patch
 

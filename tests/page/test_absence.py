@@ -43,10 +43,10 @@ def press_until_approved(page: Page) -> str:
     return expect_approved(page)
 
 
-def test_silent_orchestrator_is_told_and_the_repeated_order_is_one(
-    page: Page, system: RunningSystem, apart: Callable[..., Any]
+def test_unresponsive_orchestrator_is_reported_and_the_retry_makes_one_order(
+    page: Page, system: RunningSystem, in_thread: Callable[..., Any]
 ) -> None:
-    before = apart(lambda: captures(system)).keys()
+    before = in_thread(lambda: captures(system)).keys()
     alert = hook(page, "alert-error")
     # Signal the whole process group, to stop any worker processes too.
     group = system.pid(ORCHESTRATOR)
@@ -54,49 +54,49 @@ def test_silent_orchestrator_is_told_and_the_repeated_order_is_one(
     try:
         order(page)
         expect(alert).to_contain_text("We cannot reach the shop")
-        expect(alert).to_contain_text("Your order may or may not have arrived.")
+        expect(alert).to_contain_text("Your order may or may not have been received.")
         expect(alert).to_contain_text("it will not be placed twice")
         expect(alert).not_to_contain_text("Rejected")
-        expect(page.locator("#catalogue-status")).to_contain_text("does not answer")
+        expect(page.locator("#catalogue-status")).to_contain_text("temporarily unavailable")
         # The basket and the form keep their contents.
         expect(page.locator("#basket-count")).to_have_text("3")
         expect(hook(page, "terms-accepted")).to_be_checked()
     finally:
         os.killpg(group, signal.SIGCONT)
     order_id = press_until_approved(page)
-    assert apart(lambda: captures(system)).keys() - before == {order_id}
+    assert in_thread(lambda: captures(system)).keys() - before == {order_id}
     expect(page.locator("#catalogue-status")).to_contain_text("titles")
 
 
-def test_lost_answer_is_found_out_and_the_order_is_there_again_in_another_browser(
-    page: Page, browser: Browser, system: RunningSystem, apart: Callable[..., Any]
+def test_lost_response_is_recovered_and_the_order_link_works_in_another_browser(
+    page: Page, browser: Browser, system: RunningSystem, in_thread: Callable[..., Any]
 ) -> None:
-    before = apart(lambda: captures(system)).keys()
+    before = in_thread(lambda: captures(system)).keys()
     posted = Posted(page)
 
-    def lose_the_answer(route: Route) -> None:
+    def lose_the_response(route: Route) -> None:
         route.fetch()
         route.abort("connectionreset")
 
-    page.route("**/v2/checkout", lose_the_answer, times=1)
+    page.route("**/v2/checkout", lose_the_response, times=1)
     order(page)
     order_id = expect_approved(page)
     assert len(posted.orders) == 1
-    assert apart(lambda: captures(system)).keys() - before == {order_id}
+    assert in_thread(lambda: captures(system)).keys() - before == {order_id}
     link = hook(page, "alert-success").get_by_role("link").get_attribute("href")
     other = new_page(browser)
     other.goto(f"{system.page_url}/{link}")
-    told = other.locator("#earlier-orders")
-    expect(told).to_contain_text("Order completed successfully!")
-    expect(told).to_contain_text(order_id)
+    panel = other.locator("#earlier-orders")
+    expect(panel).to_contain_text("Order completed successfully!")
+    expect(panel).to_contain_text(order_id)
     expect(other.locator("#basket-count")).to_have_text("3")
     other.context.close()
 
 
-def test_orchestrator_killed_under_a_pending_order_is_told_and_the_order_ends(
-    page: Page, system: RunningSystem, apart: Callable[..., Any]
+def test_orchestrator_crash_is_reported_and_the_pending_order_completes(
+    page: Page, system: RunningSystem, in_thread: Callable[..., Any]
 ) -> None:
-    before = apart(lambda: captures(system)).keys()
+    before = in_thread(lambda: captures(system)).keys()
     posted = Posted(page)
     success = hook(page, "alert-success")
     payment = system.pid(PAYMENT)
@@ -110,25 +110,25 @@ def test_orchestrator_killed_under_a_pending_order_is_told_and_the_order_ends(
         page.evaluate(
             """() => {
                 const progress = document.getElementById("progress");
-                window.told = new Promise((resolve) => new MutationObserver(() => {
-                    if (progress.textContent.includes("The shop does not answer at the moment. Your order is safe")) {
+                window.noticed = new Promise((resolve) => new MutationObserver(() => {
+                    if (progress.textContent.includes("The shop is temporarily unavailable. Your order is safe")) {
                         resolve();
                     }
                 }).observe(progress, { childList: true, characterData: true, subtree: true }));
             }"""
         )
         os.kill(system.pid(ORCHESTRATOR), signal.SIGKILL)
-        page.evaluate("window.told")
+        page.evaluate("window.noticed")
         expect(hook(page, "submit-button")).to_be_disabled()
     finally:
         os.kill(payment, signal.SIGCONT)
     expect(success).to_contain_text("Order completed successfully!")
     order_id = expect_approved(page)
     assert len(posted.orders) == 1
-    assert apart(lambda: captures(system)).keys() - before == {order_id}
+    assert in_thread(lambda: captures(system)).keys() - before == {order_id}
 
 
-def test_page_sells_by_the_name_of_its_machine_and_says_what_to_set_for_another(
+def test_page_works_under_a_local_host_name_and_gives_a_cors_hint_for_a_public_one(
     browser: Browser, system: RunningSystem
 ) -> None:
     page_port = system.state.process(PAGE).port
@@ -144,7 +144,7 @@ def test_page_sells_by_the_name_of_its_machine_and_says_what_to_set_for_another(
 
 
 @pytest.mark.parametrize("lost", ["covers.js", "main.js", "style.css"])
-def test_page_that_lost_a_file_on_its_way_is_whole_again(browser: Browser, system: RunningSystem, lost: str) -> None:
+def test_page_reloads_if_a_file_fails_to_load(browser: Browser, system: RunningSystem, lost: str) -> None:
     """Simulates a network change while the page is loading."""
     page = new_page(browser)
     page.route(f"**/{lost}", lambda route: route.abort("internetdisconnected"), times=1)
@@ -154,7 +154,7 @@ def test_page_that_lost_a_file_on_its_way_is_whole_again(browser: Browser, syste
     page.context.close()
 
 
-def test_page_sells_behind_a_proxy_that_has_one_address_for_all(browser: Browser, system: RunningSystem) -> None:
+def test_page_works_behind_a_single_origin_proxy(browser: Browser, system: RunningSystem) -> None:
     def forward(route: Route) -> None:
         url = urlsplit(route.request.url)
         if url.port is not None:
@@ -172,7 +172,7 @@ def test_page_sells_behind_a_proxy_that_has_one_address_for_all(browser: Browser
     page.context.close()
 
 
-def test_customer_who_plays_at_random_gets_each_book_once(browser: Browser, system: RunningSystem) -> None:
+def test_random_customer_gets_each_book_once(browser: Browser, system: RunningSystem) -> None:
     """For longer runs and mutation testing, use python -m tests.page."""
     customer = Customer(browser, system, seed=1)
     customer.play(seconds=20)

@@ -93,21 +93,21 @@ def test_template_orders_without_a_preflight(page: Page, sent: list[str]) -> Non
     assert sent == ["POST"]
 
 
-def test_preflight_would_have_been_seen(page: Page, sent: list[str]) -> None:
+def test_the_request_recorder_detects_a_preflight(page: Page, sent: list[str]) -> None:
     page.evaluate(
         """() => fetch("http://localhost:8081/checkout", {
             method: "POST", headers: { "Content-Type": "application/json" }, body: "{}",
-        }).then((answer) => answer.text())"""
+        }).then((response) => response.text())"""
     )
     assert sorted(sent) == ["OPTIONS", "POST"]
 
 
 @pytest.mark.parametrize("expires", ["", "01/20", "13/99", "next year"])
-def test_whatever_is_typed_as_expiry_is_rejected_and_the_page_goes_on(page: Page, expires: str) -> None:
+def test_any_invalid_expiry_is_rejected_without_breaking_the_page(page: Page, expires: str) -> None:
     page.locator("[name=termsAndConditions]").check()
     assert submit(page, expires).endswith("Order Rejected")
     assert page.locator("#books li").count() == 0
 
 
-def test_terms_that_are_not_accepted_are_understood_by_the_template_s_name(page: Page) -> None:
+def test_unaccepted_terms_are_read_from_the_template_s_field(page: Page) -> None:
     assert submit(page, expiration(1)).endswith("Order Rejected")

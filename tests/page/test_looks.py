@@ -1,5 +1,4 @@
-"""Checks the page at each screen size, light and dark, for clipped content and axe violations, and saves screenshots.
-"""
+"""Checks the page at each screen size, light and dark, for clipping and axe violations, and saves screenshots."""
 
 import re
 from collections.abc import Callable, Iterator
@@ -18,11 +17,11 @@ pytestmark = [pytest.mark.system, needs_chromium]
 SCREENS = {"desktop": (1440, 900), "phone": (390, 844)}
 
 
-def first_sight(page: Page) -> None:
+def initial_state(page: Page) -> None:
     """Leaves the page in its initial state."""
 
 
-def whole_shelf(page: Page) -> None:
+def whole_catalogue(page: Page) -> None:
     page.get_by_role("button", name=re.compile("Show all")).click()
     for part in page.locator("summary").all():
         part.click()
@@ -35,12 +34,12 @@ def empty_basket(page: Page) -> None:
     expect(page.get_by_text("Nothing here yet")).to_be_visible()
 
 
-def search_in_vain(page: Page) -> None:
+def search_without_match(page: Page) -> None:
     expect(page.locator("#recommended")).to_be_visible()
     page.get_by_role("searchbox").fill("football results")
     # Semantic search always finds a closest book. Full-text search, used until the embeddings are ready, finds none.
     expect(page.locator("#catalogue-status")).to_have_text(
-        re.compile("^No (book fits|exact match for) “football results”")
+        re.compile("^No (results for|exact match for) “football results”")
     )
 
 
@@ -57,7 +56,7 @@ def rejected(page: Page) -> None:
     expect_rejected(page, "Tell us your name.")
 
 
-STATES = (first_sight, whole_shelf, empty_basket, search_in_vain, approved, rejected)
+STATES = (initial_state, whole_catalogue, empty_basket, search_without_match, approved, rejected)
 
 
 @pytest.fixture(params=SCREENS)
@@ -81,7 +80,7 @@ def page(browser: Browser, system: RunningSystem, screen: str) -> Iterator[Page]
 
 
 @pytest.mark.parametrize("reach", STATES, ids=lambda state: state.__name__)
-def test_every_state_is_whole_and_accessible(
+def test_every_state_fits_the_screen_and_is_accessible(
     page: Page, screen: str, reach: Callable[[Page], None], screenshots: Path
 ) -> None:
     reach(page)
@@ -93,7 +92,7 @@ def test_every_state_is_whole_and_accessible(
 
 
 @pytest.mark.parametrize("screen", ["phone"])
-def test_axe_would_have_minded(page: Page) -> None:
+def test_axe_detects_a_deliberate_violation(page: Page) -> None:
     page.evaluate("document.documentElement.removeAttribute('lang')")
     assert violations(page) == ["html-has-lang: html"]
 

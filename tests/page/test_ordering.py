@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
-from tests.page.visit import Posted, copies_on_shelf, expect_approved, expect_rejected, open_shop, order
+from tests.page.visit import Posted, expect_approved, expect_rejected, open_shop, order, shown_stock
 from tests.support.chromium import hook, needs_chromium
 from tests.support.shop import captures, stock
 
@@ -18,14 +18,14 @@ TABS_MAX = 60
 
 
 def test_order_is_approved_with_confirmation_and_books_to_read_next(
-    page: Page, system: RunningSystem, apart: Callable[..., Any]
+    page: Page, system: RunningSystem, in_thread: Callable[..., Any]
 ) -> None:
-    before = copies_on_shelf(page, "Book B")
+    before = shown_stock(page, "Book B")
     total = page.locator("#total").inner_text()
     order(page)
     order_id = expect_approved(page)
     success = hook(page, "alert-success")
-    code = apart(lambda: captures(system))[order_id]
+    code = in_thread(lambda: captures(system))[order_id]
     expect(success).to_contain_text(f"{total} paid")
     assert total == f"€{code / 100:.2f}"
     expect(success).to_contain_text(re.compile(r"Confirmation code \S{6,}"))
@@ -42,14 +42,14 @@ def test_order_is_approved_with_confirmation_and_books_to_read_next(
 
 
 def test_order_beyond_the_stock_is_rejected_and_takes_nothing(
-    browser: Browser, system: RunningSystem, apart: Callable[..., Any]
+    browser: Browser, system: RunningSystem, in_thread: Callable[..., Any]
 ) -> None:
-    before = apart(lambda: stock(system))["Book E"]
+    before = in_thread(lambda: stock(system))["Book E"]
     page = open_shop(browser, system, {"Book E": before + 1, "Book D": 1})
     expect(page.locator(".line", has_text="Book E")).to_contain_text(f"Only {before} left")
     order(page)
     expect_rejected(page, f"Only {before} of {before + 1} copies of “Book E” are left.")
-    assert apart(lambda: stock(system))["Book E"] == before
+    assert in_thread(lambda: stock(system))["Book E"] == before
     # The basket is kept, so the customer can retry with the quantity that is in stock.
     page.get_by_role("button", name="One copy fewer of Book E").click()
     order(page)
@@ -61,31 +61,31 @@ def test_order_beyond_the_stock_is_rejected_and_takes_nothing(
     page.context.close()
 
 
-def test_declined_bank_transfer_is_told_and_a_card_may_pay_instead(
-    page: Page, system: RunningSystem, apart: Callable[..., Any]
+def test_declined_bank_transfer_is_reported_and_a_card_can_pay_instead(
+    page: Page, system: RunningSystem, in_thread: Callable[..., Any]
 ) -> None:
-    before = apart(lambda: captures(system))
+    before = in_thread(lambda: captures(system))
     page.get_by_label("Bank transfer").check()
     order(page)
     expect_rejected(page, "The payment was declined.")
-    assert apart(lambda: captures(system)) == before
+    assert in_thread(lambda: captures(system)) == before
     page.get_by_label("Card", exact=True).check()
     order(page)
     order_id = expect_approved(page)
-    assert apart(lambda: captures(system)).keys() - before.keys() == {order_id}
+    assert in_thread(lambda: captures(system)).keys() - before.keys() == {order_id}
 
 
-def test_double_click_makes_one_order(page: Page, system: RunningSystem, apart: Callable[..., Any]) -> None:
-    before = apart(lambda: captures(system)).keys()
+def test_double_click_makes_one_order(page: Page, system: RunningSystem, in_thread: Callable[..., Any]) -> None:
+    before = in_thread(lambda: captures(system)).keys()
     posted = Posted(page)
     hook(page, "terms-accepted").check()
     hook(page, "submit-button").dblclick()
     order_id = expect_approved(page)
     assert len(posted.orders) == 1
-    assert apart(lambda: captures(system)).keys() - before == {order_id}
+    assert in_thread(lambda: captures(system)).keys() - before == {order_id}
 
 
-def test_keyboard_alone_is_enough_and_always_shows_where_it_is(page: Page) -> None:
+def test_keyboard_alone_is_enough_and_the_focus_is_always_visible(page: Page) -> None:
     def tab_to(identifier: str) -> None:
         for _ in range(TABS_MAX):
             page.keyboard.press("Tab")
@@ -124,9 +124,9 @@ def test_keyboard_alone_is_enough_and_always_shows_where_it_is(page: Page) -> No
     expect_approved(page)
 
 
-def test_two_visits_share_one_shelf(browser: Browser, page: Page, system: RunningSystem) -> None:
+def test_two_visitors_see_the_same_stock(browser: Browser, page: Page, system: RunningSystem) -> None:
     other = open_shop(browser, system, {"1984": 3})
-    before = copies_on_shelf(page, "1984")
+    before = shown_stock(page, "1984")
     order(other)
     expect_approved(other)
     expect(page.locator(".book", has=page.get_by_role("heading", name="1984", exact=True))).to_contain_text(

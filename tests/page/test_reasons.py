@@ -37,7 +37,7 @@ pytestmark = [pytest.mark.system, needs_chromium]
         ("Security code (CVV)", "12", "The security code of this card has 3 digits."),
     ],
 )
-def test_reason_is_told_at_its_field(page: Page, label: str, value: str, reason: str) -> None:
+def test_reason_is_shown_at_its_field(page: Page, label: str, value: str, reason: str) -> None:
     field = page.get_by_label(label, exact=True)
     field.fill(value)
     order(page)
@@ -56,7 +56,7 @@ def test_reason_is_told_at_its_field(page: Page, label: str, value: str, reason:
         ("EE38 2200 2210 2014 5686", "This is not a valid IBAN. Please check it."),
     ],
 )
-def test_account_that_cannot_be_one_is_told_at_the_iban(page: Page, iban: str, reason: str) -> None:
+def test_invalid_account_is_reported_at_the_iban(page: Page, iban: str, reason: str) -> None:
     page.get_by_label("Bank transfer").check()
     page.get_by_label("IBAN").fill(iban)
     order(page)
@@ -64,7 +64,7 @@ def test_account_that_cannot_be_one_is_told_at_the_iban(page: Page, iban: str, r
     expect(page.get_by_label("IBAN")).to_have_accessible_description(reason)
 
 
-def test_terms_that_are_not_accepted_are_told_at_their_box(page: Page) -> None:
+def test_unaccepted_terms_are_reported_at_their_checkbox(page: Page) -> None:
     terms = hook(page, "terms-accepted")
     expect(terms).not_to_be_checked()
     press(page)
@@ -73,7 +73,7 @@ def test_terms_that_are_not_accepted_are_told_at_their_box(page: Page) -> None:
     expect(hook(page, "alert-error")).to_have_count(0)
 
 
-def test_suspicious_quantity_is_told_in_the_basket(browser: Browser, system: RunningSystem) -> None:
+def test_suspicious_quantity_is_reported_in_the_basket(browser: Browser, system: RunningSystem) -> None:
     page = open_shop(browser, system, {"Harry Potter": 100})
     order(page)
     expect_rejected(page, "We suspect fraud: 100 or more copies of one book need a call first.")
@@ -81,9 +81,9 @@ def test_suspicious_quantity_is_told_in_the_basket(browser: Browser, system: Run
     page.context.close()
 
 
-def test_book_that_is_not_sold_any_more_is_told_at_its_line(browser: Browser, system: RunningSystem) -> None:
+def test_discontinued_book_is_reported_at_its_line(browser: Browser, system: RunningSystem) -> None:
     page = open_shop(browser, system, {"1984": 1, "Necronomicon": 1})
-    expect(page.locator(".line", has_text="Necronomicon")).to_contain_text("Not sold any more")
+    expect(page.locator(".line", has_text="Necronomicon")).to_contain_text("No longer available")
     order(page)
     reason = "We do not sell a book called “Necronomicon”."
     expect_rejected(page, reason)
@@ -92,7 +92,7 @@ def test_book_that_is_not_sold_any_more_is_told_at_its_line(browser: Browser, sy
     page.context.close()
 
 
-def test_all_reasons_are_told_together(page: Page) -> None:
+def test_all_reasons_are_shown_together(page: Page) -> None:
     reasons = {
         "Name": "Tell us your name.",
         "City": "Your billing address has no city.",

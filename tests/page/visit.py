@@ -59,7 +59,7 @@ def expect_rejected(page: Page, reason: str | re.Pattern[str]) -> None:
     expect(hook(page, "suggested-books")).to_be_hidden()
 
 
-def copies_on_shelf(page: Page, title: str) -> int:
+def shown_stock(page: Page, title: str) -> int:
     """Returns the stock that the page shows for a book. The book must not be sold out."""
     book = page.locator(".book", has=page.get_by_role("heading", name=title, exact=True))
     stock = book.locator(".stock")

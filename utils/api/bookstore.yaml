@@ -2,36 +2,36 @@ openapi: 3.1.0
 info:
   title: Bookstore checkout
   version: 1.0.0
-  summary: Order books, and ask what became of an order.
+  summary: Order books and track orders.
   description: |
     Money is in integer cents. Every error is JSON: `{"error": {"code", "message"}}`. The `code` is for programs, and
-    the `message` for people. `reasons` name the fields that were wrong. A 503 or 504 never means that an order was
-    rejected. Its message says what to do. An unknown path gets 404 `not_found`, and a method that a path does not have
-    gets 405 `method_not_allowed`, with `Allow`.
+    the `message` for people. `reasons` name the invalid fields. A 503 or 504 never means that an order was rejected;
+    its message says what to do. An unknown path gets 404 `not_found`, and an unsupported method gets 405
+    `method_not_allowed`, with `Allow`.
 
-    You can repeat a checkout with the same `Idempotency-Key`. The same body gives the same order and the same answer,
-    and another body gives 422. After a 503, the repetition tries again. Without a key, each request is a new order.
-    Take a new key to correct a rejected order. With the old one, a body that differs only in `cvv` gets the old answer,
-    because the shop keeps no trace of that code.
+    A checkout is safe to retry with the same `Idempotency-Key`. The same body gives the same order and the same
+    response, and a different body gives 422. After a 503, the retry is processed again. Without a key, each request is
+    a new order. Use a new key to correct a rejected order. With the old key, a body that differs only in `cvv` gets the
+    old response, because the shop stores nothing derived from that code.
 
-    The service handles 256 requests at once, and 128 from one address. Beyond that it answers 503 or 429 with
-    `Retry-After`. A body has to arrive within 5 s, or the answer is 408. If a request is not valid HTTP, the answer is
-    400, 414 or 431 without a body.
+    The service handles 256 concurrent requests, and 128 from one IP address. Beyond that it responds with 503 or 429
+    and `Retry-After`. A body must arrive within 5 s, or the response is 408. A request that is not valid HTTP gets 400,
+    414 or 431 without a body.
 
-    Every answer except this file has `Cache-Control: no-store`, because it can be outdated a moment later.
+    Every response except this file has `Cache-Control: no-store`, because it can be stale a moment later.
 servers:
   - url: http://localhost:8081
 paths:
   /:
     get:
       operationId: getIndex
-      summary: The name of this interface
+      summary: The API's index
       responses:
         "200":
-          description: The name of the interface, and the path of this file.
+          description: The API's name, and the path of this file.
           headers:
             Link:
-              description: The same for programs, as `service-desc` (RFC 8631).
+              description: A `service-desc` link (RFC 8631) to this file.
               schema: {type: string}
           content:
             application/json:
@@ -60,17 +60,18 @@ paths:
   /checkout:
     post:
       operationId: checkout
-      summary: Order books and wait for the order's end
+      summary: Order books and wait for the result
       description: |
-        Answers when the order has ended. A rejected order is a 200 with `"status": "Order Rejected"` and all reasons. A
-        400 means that the body is no order at all: it is not JSON, or a field has a wrong type or breaks a limit.
+        Responds when the order has completed. A rejected order is a 200 with `"status": "Order Rejected"` and all
+        reasons. A 400 means that the body is malformed: it is not JSON, or a field has the wrong type or exceeds a
+        limit.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
         $ref: "#/components/requestBodies/Checkout"
       responses:
         "200":
-          description: The order has ended, approved or rejected.
+          description: The order has completed, and is approved or rejected.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/EndedOrder"}
@@ -85,7 +86,7 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         "504":
           description: |
-            `order_pending`: the order was accepted but has not ended yet. `Location` is where to ask for it.
+            `order_pending`: the order was accepted but has not completed yet. Poll `Location` for its status.
           headers:
             Location: {$ref: "#/components/headers/Location"}
             Retry-After: {$ref: "#/components/headers/RetryAfter"}
@@ -95,29 +96,29 @@ paths:
   /v2/checkout:
     post:
       operationId: checkoutAsync
-      summary: Order books and ask for the result later
+      summary: Order books and poll for the result
       description: |
-        Answers once the order is verified and stored. Ask `GET /v2/orders/{orderId}` for its state. A repetition with
-        the same `Idempotency-Key` gets the same answer, even if the order has ended since.
+        Responds once the order is verified and stored. Poll `GET /v2/orders/{orderId}` for its status. A retry with the
+        same `Idempotency-Key` gets the same response, even if the order has completed since.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
         - name: Prefer
           in: header
-          description: "`respond-async` (RFC 7240) asks for 202 in place of 200."
+          description: "`respond-async` (RFC 7240) requests 202 instead of 200."
           schema: {type: string}
           example: respond-async
       requestBody:
         $ref: "#/components/requestBodies/Checkout"
       responses:
         "200":
-          description: The order is accepted. Later it is approved or rejected.
+          description: The order is accepted, and will be approved or rejected later.
           headers:
             Location: {$ref: "#/components/headers/Location"}
           content:
             application/json:
               schema: {$ref: "#/components/schemas/AcceptedOrder"}
         "202":
-          description: The same, for a client that prefers `respond-async`.
+          description: As 200, for a client that prefers `respond-async`.
           headers:
             Location: {$ref: "#/components/headers/Location"}
             Preference-Applied:
@@ -127,8 +128,8 @@ paths:
               schema: {$ref: "#/components/schemas/AcceptedOrder"}
         "400":
           description: |
-            `order_rejected`: verification has rejected the order for the given `reasons`. Any other code is one of
-            those of `POST /checkout`, and means that the request is no order at all.
+            `order_rejected`: verification rejected the order for the given `reasons`. The other codes are those of
+            `POST /checkout`, and mean that the request is malformed.
           headers:
             Location: {$ref: "#/components/headers/Location"}
           content:
@@ -145,11 +146,11 @@ paths:
   /v2/checkout/outcome:
     post:
       operationId: checkoutOutcome
-      summary: What became of a checkout whose answer was lost
+      summary: The outcome of a checkout whose response was lost
       description: |
-        Send only the `Idempotency-Key` of the checkout. If the order was accepted, the answer is its present state. If
-        not, the order is now rejected with the reason `withdrawn`, and a request that is still on its way orders
-        nothing. So the client can safely order again with a new key. With the old one it gets 422.
+        Send only the `Idempotency-Key` of the checkout. If the order was accepted, the response is its current state.
+        If not, the order is now rejected with the reason `withdrawn`, and a request that is still in flight orders
+        nothing. The client can then safely order again with a new key. With the old key it gets 422.
       parameters:
         - name: Idempotency-Key
           in: header
@@ -159,7 +160,7 @@ paths:
           example: 8e03978e-40d5-43dd-bc93-6894a57f9324
       responses:
         "200":
-          description: The order as it is now.
+          description: The order's current state.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Order"}
@@ -174,18 +175,18 @@ paths:
   /v2/orders/{orderId}:
     get:
       operationId: getOrder
-      summary: What became of an order
-      description: "Linearizable. With `Prefer: wait=N` the answer waits up to N seconds (at most 20) for the order's end."
+      summary: An order's status
+      description: "Linearizable. `Prefer: wait=N` long-polls for up to N seconds (at most 20) until the order completes."
       parameters:
         - $ref: "#/components/parameters/OrderId"
         - name: Prefer
           in: header
-          description: "`wait=N` (RFC 7240): wait up to N seconds for the order's end."
+          description: "`wait=N` (RFC 7240): wait up to N seconds for the order to complete."
           schema: {type: string}
           example: wait=10
       responses:
         "200":
-          description: The order as it is now.
+          description: The order's current state.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Order"}
@@ -196,17 +197,17 @@ paths:
   /v2/orders/{orderId}/trace:
     get:
       operationId: traceOrder
-      summary: An order's whole story
+      summary: An order's event history
       description: |
-        Lists the events of the order in causal order, with their vector clocks. It also shows the order's place in the
-        queue, each attempt to commit it with the votes of the participants, the decision, and who has carried it out.
-        `pending` says what still has to happen, `missing` which services did not answer, and `unrecorded` what happened
-        although no service has kept it.
+        Lists the order's events in causal order, with their vector clocks. It also shows the order's position in the
+        queue, each two-phase commit attempt with the participants' votes, the decision, and which participants have
+        applied it. `pending` lists the remaining steps, `missing` the services that did not respond, and `unrecorded`
+        the events that happened but that no service has a record of.
       parameters:
         - $ref: "#/components/parameters/OrderId"
       responses:
         "200":
-          description: The story up to now.
+          description: The event history so far.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Trace"}
@@ -219,7 +220,7 @@ paths:
       operationId: getOrderClock
       summary: The vector clocks of an order's events
       description: |
-        A cluster counts as one host. With `format=shiviz` the answer is a log for the default parser of
+        A cluster counts as one host. With `format=shiviz` the response is a log for the default parser of
         [ShiViz](https://bestchai.bitbucket.io/shiviz), with two lines for each event: its text, and `host {clock}`.
       parameters:
         - $ref: "#/components/parameters/OrderId"
@@ -248,13 +249,12 @@ paths:
       operationId: listBooks
       summary: The catalogue, with prices and stock
       description: |
-        The service reads the database in the background, and `staleMs` says how old prices and stock can be. Without
-        parameters, the answer has the whole catalogue. Read a large catalogue in parts, with `offset` and `limit` or
-        with `title`.
+        Prices and stock come from a cache, and `staleMs` bounds their age. Without parameters, the response has the
+        whole catalogue. Page through a large catalogue with `offset` and `limit`, or select books with `title`.
       parameters:
         - name: offset
           in: query
-          description: The position of the first book in the answer, from 0.
+          description: The zero-based position of the first book to return.
           schema: {type: integer, minimum: 0, maximum: 1000000, default: 0}
         - name: limit
           in: query
@@ -276,11 +276,11 @@ paths:
                     type: array
                     items: {$ref: "#/components/schemas/ShelfBook"}
                   staleMs:
-                    description: The greatest age of prices and stock in milliseconds, or null if it is not known.
+                    description: An upper bound on the age of prices and stock in milliseconds, or null if unknown.
                     type: [integer, "null"]
                     minimum: 0
                   total:
-                    description: The number of books in the whole catalogue. Only an answer with a part of it has this.
+                    description: The number of books in the whole catalogue. Present only with `offset`, `limit` or `title`.
                     type: integer
                     minimum: 0
         "400": {$ref: "#/components/responses/QueryInvalid"}
@@ -292,8 +292,8 @@ paths:
       operationId: searchBooks
       summary: Search for books
       description: |
-        Finds books by meaning, or by words while the text encoder is busy or not ready. `ranking` says which it was.
-        Books that have nothing to do with the query are left out.
+        Uses semantic search, or full-text search while the text encoder is busy or not ready. `ranking` says which was
+        used. Books that are unrelated to the query are left out.
       parameters:
         - name: q
           in: query
@@ -327,10 +327,10 @@ paths:
   /books/recommendations:
     get:
       operationId: recommendBooks
-      summary: Books that go with a basket
+      summary: Recommendations for a basket
       description: |
-        Recommends books that are not in the basket. Books in stock and by different authors come first. Earlier orders
-        of the customer do not count here, but they do for the `suggestedBooks` of an order.
+        Recommends books that are not in the basket. Books in stock and by different authors come first. The customer's
+        earlier orders are not considered here, unlike in the `suggestedBooks` of an order.
       parameters:
         - name: title
           in: query
@@ -365,7 +365,7 @@ paths:
     get:
       operationId: getStock
       summary: The stock of one book
-      description: The answer is linearizable. The stock includes copies that are reserved for pending orders.
+      description: The read is linearizable. The stock includes copies that are reserved for pending orders.
       parameters:
         - name: book
           in: path
@@ -375,7 +375,7 @@ paths:
           example: Book A
       responses:
         "200":
-          description: The stock as it is now.
+          description: The current stock.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Stock"}
@@ -386,10 +386,10 @@ paths:
   /healthz:
     get:
       operationId: getHealth
-      summary: Whether this process answers
+      summary: Liveness check
       responses:
         "200":
-          description: The process answers.
+          description: The process is alive.
           content:
             application/json:
               schema:
@@ -401,7 +401,7 @@ paths:
   /readyz:
     get:
       operationId: getReadiness
-      summary: Whether the shop can accept and carry out orders
+      summary: Whether the shop can accept and process orders
       description: |
         200 only when each cluster has a leader with a committed entry of its own term, PostgreSQL has the books, and
         verification, fraud detection, suggestions and payment are healthy.
@@ -415,7 +415,7 @@ paths:
         "500": {$ref: "#/components/responses/Internal"}
         "503":
           description: |
-            `not_ready`: a part of the shop is not ready, and `components` says which. `overloaded`: there are too many
+            `not_ready`: a component is not ready, and `components` says which. `overloaded`: there are too many
             requests, and nothing was checked.
           headers:
             Retry-After: {$ref: "#/components/headers/RetryAfter"}
@@ -424,7 +424,7 @@ paths:
               schema:
                 allOf:
                   - {$ref: "#/components/schemas/Error"}
-                  - description: An answer with `not_ready` has both fields. One with `overloaded` has neither.
+                  - description: A `not_ready` response has both fields. An `overloaded` response has neither.
                     type: object
                     properties:
                       ready: {const: false}
@@ -436,8 +436,8 @@ components:
       name: Idempotency-Key
       in: header
       description: |
-        Names this order, with 1 to 255 printable ASCII characters. Send the same key when you retry. All clients share
-        the keys, so choose a random one, such as a UUID.
+        Identifies this order, with 1 to 255 printable ASCII characters. Send the same key when you retry. All clients
+        share one key space, so choose a random key, such as a UUID.
       schema: {type: string, minLength: 1, maxLength: 255, pattern: "^[!-~]+$"}
       example: 8e03978e-40d5-43dd-bc93-6894a57f9324
     OrderId:
@@ -448,10 +448,10 @@ components:
       example: 4f1d2c3b4a5968778695a4b3c2d1e0f1
   headers:
     Location:
-      description: "Where to ask for the order: `/v2/orders/{orderId}`."
+      description: "The URL of the order: `/v2/orders/{orderId}`."
       schema: {type: string}
     RetryAfter:
-      description: In seconds.
+      description: The seconds to wait before a retry.
       schema: {type: integer, minimum: 1}
   requestBodies:
     Checkout:
@@ -467,8 +467,8 @@ components:
   responses:
     BadRequest:
       description: |
-        `body_invalid`: the body is not a JSON object. `request_invalid`: a field has a wrong type or breaks a limit, or
-        the order costs more than can be paid at once. `idempotency_key_invalid`: the key is malformed.
+        `body_invalid`: the body is not a JSON object. `request_invalid`: a field has the wrong type or exceeds a limit,
+        or the total exceeds the limit for a single payment. `idempotency_key_invalid`: the key is malformed.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
@@ -483,13 +483,13 @@ components:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
     BodyTooSlow:
-      description: "`body_too_slow`: the body did not come within 5 s."
+      description: "`body_too_slow`: the body did not arrive within 5 s."
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
     TotalRaised:
       description: |
-        `total_raised`: the order comes to `totalCents`, which is more than `shownTotalCents`. Nothing was ordered.
+        `total_raised`: the order's total, `totalCents`, is higher than `shownTotalCents`. Nothing was ordered.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
@@ -521,17 +521,17 @@ components:
           schema: {$ref: "#/components/schemas/Error"}
     Internal:
       description: |
-        `internal`: the shop has a defect. A checkout may have been accepted all the same, so repeat it only with the
-        same `Idempotency-Key`.
+        `internal`: an unexpected server error. A checkout may still have been accepted, so retry it only with the same
+        `Idempotency-Key`.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
     Unavailable:
       description: |
-        `unavailable`, `queue_full` or `overloaded`: this request ordered nothing. `order_unconfirmed`: it is not known
-        whether the order was accepted; ask at `Location`. A 404 there is not final, because the order may still be on
-        its way: `POST /v2/checkout/outcome` settles it. In all these cases you may repeat the request with the same
-        `Idempotency-Key`. With another key it would be another order.
+        `unavailable`, `queue_full` or `overloaded`: this request ordered nothing. `order_unconfirmed`: it is unknown
+        whether the order was accepted; poll `Location`. A 404 there is not final, because the order may still be in
+        flight: `POST /v2/checkout/outcome` gives a final result. In all these cases you may retry with the same
+        `Idempotency-Key`. A different key would create a second order.
       headers:
         Location: {$ref: "#/components/headers/Location"}
         Retry-After: {$ref: "#/components/headers/RetryAfter"}
@@ -542,10 +542,10 @@ components:
     CheckoutRequest:
       type: object
       description: |
-        Fields that are not named here are ignored, and null is the same as an absent field. If a title comes twice, its
-        copies are added up. Texts may be written as people type and paste them, with digits of any script, other dashes
-        and spaces, invisible marks and a line end. If something is missing (a name, an address, a card, an item), the
-        order is rejected with a reason.
+        Unknown fields are ignored, and null is the same as an absent field. Items with the same title are merged. Text
+        is normalized, so it may contain digits of any script, Unicode dashes and spaces, invisible characters and a
+        trailing line break. If something is missing (a name, an address, a card, an item), the order is rejected with a
+        reason.
       properties:
         user:
           type: object
@@ -585,7 +585,7 @@ components:
             required: [name, quantity]
             properties:
               name:
-                description: The title. Another spelling is accepted if it can mean only one book.
+                description: The title. A different spelling is accepted if it matches exactly one book.
                 type: string
                 minLength: 1
                 maxLength: 200
@@ -608,15 +608,15 @@ components:
         giftMessage: {$ref: "#/components/schemas/Text"}
         termsAndConditionsAccepted: {type: boolean}
         termsAccepted:
-          description: Another name for `termsAndConditionsAccepted`. It counts only if that field is absent.
+          description: An alias of `termsAndConditionsAccepted`, used only if that field is absent.
           type: boolean
         shownTotalCents:
-          description: The total that the customer saw. If the order costs more, the answer is 409 `total_raised`.
+          description: The total that the customer saw. If the order costs more, the response is 409 `total_raised`.
           type: integer
           minimum: 0
         userComment: {$ref: "#/components/schemas/Text"}
         discountCode:
-          description: It is recorded, but there are no discounts.
+          description: The code is stored, but no discount is applied.
           $ref: "#/components/schemas/Line"
         notificationPreferences:
           type: array
@@ -721,14 +721,14 @@ components:
           type: array
           items: {$ref: "#/components/schemas/Reason"}
         confirmationCode:
-          description: The code of the payment. Only an approved order has one.
+          description: The payment's confirmation code. Present only for an approved order.
           type: string
         ordersAhead:
-          description: The number of waiting orders that come before this one. Only a pending order has it.
+          description: The number of queued orders ahead of this one. Present only for a pending order.
           type: integer
           minimum: 0
         riskScore:
-          description: How likely the order is fraud, from 0 to 100.
+          description: The fraud risk, from 0 to 100.
           type: integer
           minimum: 0
           maximum: 100
@@ -744,13 +744,13 @@ components:
           additionalProperties: {type: integer, minimum: 0}
         refund: {$ref: "#/components/schemas/Refund"}
         sentAt:
-          description: When the shop packed the order. Only an order that is sent has it.
+          description: When the shop marked the order as shipped. Absent until then.
           type: string
           format: date-time
     Refund:
       description: >-
-        The shop has taken this approved order back. A requested refund is always carried out. The customer then has the
-        whole amount, and the copies are back in stock unless they are lost. The order stays approved.
+        The shop is refunding, or has refunded, this approved order. A requested refund always completes. The customer
+        gets the full amount back, and the copies are restocked unless they were lost. The order stays approved.
       type: object
       required: [status, reason, requestedAt]
       properties:
@@ -758,7 +758,7 @@ components:
         reason: {type: string}
         requestedAt: {type: string, format: date-time}
         refundCode:
-          description: The code of the refund. Absent until it is done.
+          description: The refund's confirmation code. Absent until the refund has completed.
           type: string
     EndedOrder:
       allOf:
@@ -796,7 +796,7 @@ components:
         host: {type: string, description: A service or a whole cluster.}
         event: {type: string}
         clock:
-          description: How many events of each host had happened by then, this one included. It counts those listed here.
+          description: The event's vector clock, renumbered to count only the events listed here.
           type: object
           additionalProperties: {type: integer, minimum: 1}
         attempt: {$ref: "#/components/schemas/Attempt"}
@@ -810,7 +810,7 @@ components:
           type: array
           items: {$ref: "#/components/schemas/Event"}
         missing:
-          description: The services that did not answer. Events that only they know are missing.
+          description: The services that did not respond. Events that only they recorded are missing.
           type: array
           items:
             type: object
@@ -838,7 +838,7 @@ components:
               properties:
                 position: {type: integer, description: The order's index in the queue's log.}
                 claim:
-                  description: The executor that has taken the order, or null if the queue does not know it.
+                  description: The executor that has claimed the order, or null if the queue has no record of one.
                   type: [object, "null"]
                   required: [executor, epoch]
                   properties:
@@ -865,7 +865,7 @@ components:
                 commit: {type: boolean}
                 attempt: {$ref: "#/components/schemas/Attempt"}
             deliveries:
-              description: The decision that each participant has carried out.
+              description: The decision that each participant has applied.
               type: object
               additionalProperties: {enum: [committed, aborted]}
             pending:

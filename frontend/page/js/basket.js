@@ -32,7 +32,7 @@ export class Basket extends EventTarget {
   }
 
   // A first visit starts with a sample basket. This removes the sample books that the shop does not sell.
-  forgetUnsold(isSold) {
+  removeUnsold(isSold) {
     if (read(STORAGE_KEY) === null && !FIRST_VISIT.every(({ title }) => isSold(title))) {
       this.#change((basket) => (basket.lines = basket.lines.filter(({ title }) => isSold(title))));
     }

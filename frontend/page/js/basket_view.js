@@ -12,7 +12,7 @@ export class BasketView {
   #basket;
   #books;
   #rowsMade = 0;
-  #pricesTold = false;
+  #pricesLoaded = false;
   #totalCents;
 
   // `books.get(title)` returns a book, or undefined until the shop has sent its prices.
@@ -37,7 +37,7 @@ export class BasketView {
 
   // Call this once the catalogue has loaded. From then on, a title that is not in it is shown as no longer available.
   showPrices() {
-    this.#pricesTold = true;
+    this.#pricesLoaded = true;
     this.show();
   }
 
@@ -100,7 +100,7 @@ export class BasketView {
     row.querySelector(".less").disabled = quantity <= 1;
     row.querySelector(".more-copies").disabled = quantity >= QUANTITY_MAX;
     row.querySelector(".line-price").textContent = book ? money(book.priceCents * quantity) : "";
-    const problem = book ? book.stock < quantity && shortage(book.stock) : this.#pricesTold && "Not sold any more";
+    const problem = book ? book.stock < quantity && shortage(book.stock) : this.#pricesLoaded && "No longer available";
     const note = row.querySelector(".line-note");
     note.textContent = problem || (book ? `${money(book.priceCents)} each` : "");
     note.classList.toggle("warning", Boolean(problem));
@@ -110,7 +110,7 @@ export class BasketView {
 
   #showTotals() {
     const lines = this.#basket.lines;
-    const known = lines.length > 0 && this.#pricesTold;
+    const known = lines.length > 0 && this.#pricesLoaded;
     const books = lines.reduce((sum, { title, quantity }) => sum + (this.#books.get(title)?.priceCents ?? 0) * quantity, 0);
     const shipping = SHIPPING_CENTS[document.querySelector("[name=shipping-method]:checked").value];
     const write = (id, text) => (document.getElementById(id).textContent = text);

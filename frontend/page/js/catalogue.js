@@ -3,7 +3,7 @@
 
 import { drawCover } from "./covers.js";
 import { searchable } from "./search.js";
-import { booksCalled, listBooks } from "./shop.js";
+import { booksByTitle, listBooks } from "./shop.js";
 import { arranged, commonSubjects } from "./subjects.js";
 import { money } from "./text.js";
 
@@ -13,7 +13,7 @@ const FEW_COPIES = 5;
 const PART = 200;
 const ISBN = /^(isbn\S*\s*)?\d[\d\s-]{8,}[\dx]$/i;
 
-const shelf = document.getElementById("shelf");
+const list = document.getElementById("book-list");
 const subjects = document.getElementById("subjects");
 const status = document.getElementById("catalogue-status");
 const showAll = document.getElementById("show-all");
@@ -23,7 +23,7 @@ export class Catalogue extends EventTarget {
   #books = new Map();
   #cards = new Map();
   #all = false;
-  #away = false;
+  #unavailable = false;
   #parts = 1;
   #total = 0;
   #search;
@@ -38,17 +38,17 @@ export class Catalogue extends EventTarget {
       this.#fetchOthers();
     });
     basket.addEventListener("change", () => this.#fetchOthers());
-    search.addEventListener("leave", () => shelf.querySelector("li:not([hidden]) .add-button:enabled")?.focus());
+    search.addEventListener("leave", () => list.querySelector("li:not([hidden]) .add-button:enabled")?.focus());
     showAll.addEventListener("click", async () => {
       // Remember how many books are visible, to move the focus to the first new one.
-      const shown = shelf.querySelectorAll("li:not([hidden])").length;
+      const shown = list.querySelectorAll("li:not([hidden])").length;
       if (this.#all) {
         this.#parts += 1;
         await this.refresh();
       }
       this.#all = true;
       this.#filter();
-      shelf.querySelectorAll("li:not([hidden]) .add-button")[shown]?.focus();
+      list.querySelectorAll("li:not([hidden]) .add-button")[shown]?.focus();
     });
     document.addEventListener("visibilitychange", () => this.#refreshIfVisible());
   }
@@ -71,19 +71,19 @@ export class Catalogue extends EventTarget {
       this.#total = parts[0].total;
       books = new Map(parts.flatMap((part) => part.books).map((book) => [book.title, book]));
       const others = books.size < this.#total ? this.#others(books) : [];
-      for (const book of await booksCalled(others)) {
+      for (const book of await booksByTitle(others)) {
         books.set(book.title, book);
       }
     } catch (error) {
-      this.#away = true;
-      this.#tell(
+      this.#unavailable = true;
+      this.#showStatus(
         this.#books.size
-          ? "The shop does not answer at the moment: prices and stock may be out of date."
-          : "The shop does not answer at the moment. We keep trying.",
+          ? "The shop is temporarily unavailable: prices and stock may be out of date."
+          : "The shop is temporarily unavailable. Retrying…",
       );
       return;
     }
-    this.#away = false;
+    this.#unavailable = false;
     this.#books = books;
     this.#search.isWhole = books.size >= this.#total;
     const isNew = (book) => !this.#cards.has(book.title);
@@ -116,7 +116,7 @@ export class Catalogue extends EventTarget {
       return;
     }
     // If this request fails, the next refresh retries it.
-    const books = await booksCalled(titles).catch(() => []);
+    const books = await booksByTitle(titles).catch(() => []);
     for (const book of books) {
       this.#books.set(book.title, book);
       this.#show(book);
@@ -152,7 +152,7 @@ export class Catalogue extends EventTarget {
     const add = part(".add-button");
     add.setAttribute("aria-label", `Add ${book.title} to the basket`);
     add.addEventListener("click", () => this.#basket.add(book.title));
-    shelf.append(element);
+    list.append(element);
     const words = searchable([book.title, book.author, ...book.subjects].join(" "));
     const [author, year, description, price, stock] = [".author", ".year", ".description", ".price", ".stock"].map(part);
     const card = { element, add, words, author, year, description, price, stock };
@@ -183,26 +183,26 @@ export class Catalogue extends EventTarget {
     const focused = document.activeElement;
     [...shown, ...rest].forEach((card, place) => {
       card.element.hidden = place >= (this.#all ? shown.length : Math.min(shown.length, SHOWN_AT_FIRST));
-      if (shelf.children[place] !== card.element) {
-        shelf.insertBefore(card.element, shelf.children[place] ?? null);
+      if (list.children[place] !== card.element) {
+        list.insertBefore(card.element, list.children[place] ?? null);
       }
     });
     // Moving an element in the DOM drops its focus, so restore it.
-    if (shelf.contains(focused)) {
+    if (list.contains(focused)) {
       focused.focus();
     }
     // Search results are already complete. Without a search, there may be more pages to load.
     const hasMore = !wanted.length && this.#parts * PART < this.#total;
     showAll.hidden = (this.#all || shown.length <= SHOWN_AT_FIRST) && !hasMore;
     showAll.textContent = hasMore ? `Show more of ${this.#total.toLocaleString("en")} books` : `Show all ${shown.length} books`;
-    if (!this.#away) {
-      this.#tell(wanted.length ? foundText(this.#search, named.length, about.length) : titlesText(Math.max(this.#total, shown.length)));
+    if (!this.#unavailable) {
+      this.#showStatus(wanted.length ? foundText(this.#search, named.length, about.length) : titlesText(Math.max(this.#total, shown.length)));
     }
   }
 
-  #tell(text) {
+  #showStatus(text) {
     write(status, text);
-    status.classList.toggle("warning", this.#away);
+    status.classList.toggle("warning", this.#unavailable);
   }
 }
 
@@ -219,7 +219,7 @@ function titlesText(count) {
 
 // Semantic search returns the nearest books even if they are barely related, so the text says which matches are exact.
 function foundText({ text, state }, named, about) {
-  if (state === "asking" && !named) {
+  if (state === "searching" && !named) {
     return "Searching…";
   }
   if (about && ISBN.test(text)) {
@@ -230,8 +230,8 @@ function foundText({ text, state }, named, about) {
     const alone = byWords ? `“${text}” is in the description` : `No exact match for “${text}”. Closest first.`;
     return named ? `${named} found, then ${byWords ? "those that mention it" : "the closest"}` : alone;
   }
-  const words = state === "away" ? " (Only titles, authors and subjects were searched.)" : "";
-  return (named ? `${named} found` : `No book fits “${text}”.`) + words;
+  const words = state === "unavailable" ? " (Only titles, authors and subjects were searched.)" : "";
+  return (named ? `${named} found` : `No results for “${text}”.`) + words;
 }
 
 function stockText(stock) {

@@ -1,9 +1,9 @@
 // The checkout form. One click places at most one order, which never costs more than the displayed total.
 
 import { describeDevice } from "./device.js";
-import { clearErrors, forgetErrorsOnInput, showError } from "./form_errors.js";
+import { clearErrors, clearErrorsOnInput, showError } from "./form_errors.js";
 import { approvedParts, button, element, NOT_CHARGED, orderLine, reasonItem, WAITING } from "./messages.js";
-import { follow, forget, keepShown, keptOrders, shownOrder, stateOf, submit } from "./order.js";
+import { follow, removeOrder, keepShown, keptOrders, shownOrder, stateOf, submit } from "./order.js";
 import { ShopError } from "./shop.js";
 import { expiryAhead, money, withoutSeparators, withSlash } from "./text.js";
 
@@ -17,15 +17,15 @@ export class Checkout {
   #basket;
   #totalCents;
   #earlierOrders;
-  #onEnd;
+  #onComplete;
   #inFlight = false;
 
   // `totalCents()` returns the displayed total. `onComplete(order, state)` is called when an order completes.
-  constructor(basket, totalCents, earlierOrders, onEnd) {
+  constructor(basket, totalCents, earlierOrders, onComplete) {
     this.#basket = basket;
     this.#totalCents = totalCents;
     this.#earlierOrders = earlierOrders;
-    this.#onEnd = onEnd;
+    this.#onComplete = onComplete;
     $("card-expiry").value = expiryAhead(new Date());
     // A phone's numeric keypad has no slash.
     $("card-expiry").addEventListener("change", ({ target }) => (target.value = withSlash(target.value)));
@@ -36,7 +36,7 @@ export class Checkout {
     for (const choice of document.getElementsByName("payment-method")) {
       choice.addEventListener("change", () => this.#showPaymentFields());
     }
-    forgetErrorsOnInput();
+    clearErrorsOnInput();
     // On back navigation, the browser restores the selected radio button after the scripts have run.
     addEventListener("pageshow", () => this.#showPaymentFields());
   }
@@ -82,13 +82,13 @@ export class Checkout {
         return;
       }
       if (pending && !again) {
-        const yes = button("Order them once more", () => this.#press({ again: true }));
-        showProblem("You have ordered these books already", "That order is still on its way.", [], pending.orderId, yes);
+        const yes = button("Order them again", () => this.#press({ again: true }));
+        showProblem("You have already ordered these books", "That order is still being processed.", [], pending.orderId, yes);
         return;
       }
       // Another tab may have changed the basket in the meantime.
       if (JSON.stringify(body.items) !== JSON.stringify(this.#items())) {
-        showProblem("Your basket has changed", "Nothing was ordered. Please look at it, and press “Place order” again.");
+        showProblem("Your basket has changed", "Nothing was ordered. Please review it and press “Place order” again.");
         return;
       }
       try {
@@ -100,7 +100,7 @@ export class Checkout {
         }
         const total = money(error.totalCents);
         const yes = button(`Order for ${total}`, () => this.#press({ again, agreedCents: error.totalCents }));
-        const sentence = `Your order comes to ${total} now, not to ${money(shownTotalCents)}. Nothing was ordered.`;
+        const sentence = `Your total has changed from ${money(shownTotalCents)} to ${total}. Nothing was ordered.`;
         showProblem("The price has gone up", sentence, [], null, yes);
       }
     });
@@ -117,7 +117,7 @@ export class Checkout {
         return "bought";
       }
       if (state?.status === "Order Rejected") {
-        this.#earlierOrders.tell(order, state);
+        this.#earlierOrders.showOutcome(order, state);
       } else if (state && order.items.some(({ name }) => this.#basket.quantityOf(name))) {
         pending = order;
       }
@@ -148,7 +148,7 @@ export class Checkout {
   async #follow(order, { isPressed = true, isShown = true } = {}) {
     const box = element("div", "alert success");
     box.dataset.cy = "alert-success";
-    const tell = (waiting) => {
+    const showWaiting = (waiting) => {
       if (box.dataset.waiting !== waiting) {
         box.dataset.waiting = waiting;
         const heading = element("strong", "", order.orderId ? "Order submitted!" : "Your last order");
@@ -160,7 +160,7 @@ export class Checkout {
       keepShown(order);
     };
     if (isShown) {
-      tell("processing");
+      showWaiting("processing");
       showBox();
     }
     if (isPressed) {
@@ -172,21 +172,21 @@ export class Checkout {
         if (!box.childElementCount) {
           showBox();
         }
-        tell(waiting);
+        showWaiting(waiting);
         if (waiting === "slow") {
           resolve();
         }
       };
       follow(order, onWaiting)
-        .then((state) => this.#tellEnd(order, state, box, isPressed))
+        .then((state) => this.#showOutcome(order, state, box, isPressed))
         .then(resolve, reject);
     });
   }
 
-  #tellEnd(order, state, box, isPressed) {
+  #showOutcome(order, state, box, isPressed) {
     // The progress box is not on the page if the customer has started another order or has just opened the page.
     if (!box.isConnected) {
-      this.#earlierOrders.tell(order, state);
+      this.#earlierOrders.showOutcome(order, state);
       return;
     }
     if (!state) {
@@ -195,14 +195,14 @@ export class Checkout {
     // Delete the stored order only after removing its books from the basket. Otherwise another tab could reorder them.
     if (state.status === "Order Approved") {
       box.replaceChildren(...approvedParts(state));
-      this.#onEnd(order, state);
-      forget(order);
+      this.#onComplete(order, state);
+      removeOrder(order);
       if (isPressed) {
         keepInSight(box);
       }
     } else {
-      this.#onEnd(order, state);
-      forget(order);
+      this.#onComplete(order, state);
+      removeOrder(order);
       keepShown(null);
       $("progress").replaceChildren();
       showProblem("Order Rejected", NOT_CHARGED, state.reasons, state.orderId);
@@ -258,19 +258,19 @@ function explain(error) {
     return ["Order Rejected", NOT_CHARGED, error.reasons.length ? error.reasons : [{ message: error.message, field: "" }]];
   }
   if (["withdrawn", "idempotency_key_reused"].includes(error.code)) {
-    return ["Your order did not arrive", "Nothing was ordered. Please press “Place order” again."];
+    return ["We did not receive your order", "Nothing was ordered. Please press “Place order” again."];
   }
   if (error.isFinal) {
-    return ["The order could not be read", error.reasons.length ? "Please correct it and try again." : error.message, error.reasons];
+    return ["We could not process your order", error.reasons.length ? "Please correct it and try again." : error.message, error.reasons];
   }
-  if (error.code === "away") {
-    return ["We cannot reach the shop", `Your order may or may not have arrived. ${again}`];
+  if (error.code === "unreachable") {
+    return ["We cannot reach the shop", `Your order may or may not have been received. ${again}`];
   }
   if (error.code === "order_unconfirmed") {
     return ["Your order is not confirmed yet", `We do not know whether it was accepted. ${again}`, [], error.orderId];
   }
   if (error.status === 503) {
-    return ["The shop is busy or being repaired", "Nothing was ordered. Please try again in a moment."];
+    return ["The shop is temporarily unavailable", "Nothing was ordered. Please try again in a moment."];
   }
   if (error.status) {
     return ["Something went wrong on our side", again];

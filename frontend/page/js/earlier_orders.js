@@ -1,7 +1,7 @@
 // Shows the status of this browser's earlier orders, and of the order in an #order= link.
 
 import { approvedParts, button, element, NOT_CHARGED, orderLine, WAITING } from "./messages.js";
-import { follow, forget, keepAsEnded } from "./order.js";
+import { follow, removeOrder, keepAsCompleted } from "./order.js";
 import { copies } from "./text.js";
 
 // Matches any id, so that a truncated link shows "order not found".
@@ -15,11 +15,11 @@ if (matchMedia("(max-width: 64rem)").matches) {
 }
 
 export class EarlierOrders {
-  #onEnd;
+  #onComplete;
 
   // `onComplete(order, state)` is called when an order placed from this browser completes.
-  constructor(onEnd) {
-    this.#onEnd = onEnd;
+  constructor(onComplete) {
+    this.#onComplete = onComplete;
     addEventListener("hashchange", () => this.showLinked());
   }
 
@@ -33,7 +33,7 @@ export class EarlierOrders {
 
   async follow(order) {
     const box = this.#box(order);
-    const line = element("p", "", "Looking…");
+    const line = element("p", "", "Checking…");
     box.replaceChildren(...heading(order), line);
     const state = await follow(order, (waiting) => {
       if (line.textContent !== WAITING[waiting]) {
@@ -43,16 +43,16 @@ export class EarlierOrders {
       line.textContent = error.message;
     });
     if (state !== undefined) {
-      this.tell(order, state);
+      this.showOutcome(order, state);
     }
   }
 
   // Shows an order's outcome until the customer presses OK.
-  tell(order, state) {
+  showOutcome(order, state) {
     const isOwn = Boolean(order.key);
     const box = this.#box(order);
     const noted = button("OK", () => {
-      forget(order);
+      removeOrder(order);
       box.remove();
       section.hidden = !section.childElementCount;
       if (location.hash === `#order=${order.orderId}`) {
@@ -60,11 +60,11 @@ export class EarlierOrders {
       }
       document.getElementById("checkout").focus();
     });
-    noted.setAttribute("aria-label", "OK, take this order off the page");
-    box.replaceChildren(...(isOwn ? heading(order).slice(0, 1) : []), ...ending(order, state), noted);
+    noted.setAttribute("aria-label", "OK, dismiss this order");
+    box.replaceChildren(...(isOwn ? heading(order).slice(0, 1) : []), ...outcomeParts(order, state), noted);
     if (isOwn && state) {
-      this.#onEnd(order, state);
-      keepAsEnded(order);
+      this.#onComplete(order, state);
+      keepAsCompleted(order);
     }
   }
 
@@ -88,11 +88,11 @@ function heading({ orderId, items, placedAt }) {
   ];
 }
 
-function ending(order, state) {
+function outcomeParts(order, state) {
   if (!state) {
     return order.key
-      ? [element("strong", "", "This order did not arrive"), element("p", "", `Nothing was ordered. ${NOT_CHARGED}`)]
-      : [element("strong", "", "There is no such order"), element("p", "", "Please check the link.")];
+      ? [element("strong", "", "We did not receive this order"), element("p", "", `Nothing was ordered. ${NOT_CHARGED}`)]
+      : [element("strong", "", "Order not found"), element("p", "", "Please check the link.")];
   }
   if (state.status === "Order Approved") {
     const sent = state.sentAt ? [element("p", "", `Sent on ${WHEN.format(new Date(state.sentAt))}`)] : [];

@@ -21,7 +21,7 @@ export function showError({ message, field }) {
 }
 
 // Clears a field's error as soon as the customer edits the field.
-export function forgetErrorsOnInput() {
+export function clearErrorsOnInput() {
   document.addEventListener("input", ({ target }) => {
     if (target.hasAttribute?.("aria-invalid")) {
       clear(target);

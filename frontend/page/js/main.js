@@ -7,7 +7,7 @@ import { Checkout } from "./checkout.js";
 import { EarlierOrders } from "./earlier_orders.js";
 import { Recommendations } from "./recommendations.js";
 import { Search } from "./search.js";
-import { obstacle } from "./shop.js";
+import { configurationHint } from "./shop.js";
 
 const notice = Object.assign(document.createElement("p"), { className: "notice", hidden: true });
 notice.setAttribute("role", "alert");
@@ -18,28 +18,28 @@ const catalogue = new Catalogue(new Search(), basket);
 const basketView = new BasketView(basket, catalogue);
 const recommendations = new Recommendations(basket);
 // After an order completes, remove its books from the basket if it was approved, and reload the stock.
-const onEnd = (order, state) => {
+const onComplete = (order, state) => {
   if (state.status === "Order Approved") {
     basket.takeOut(order.orderId, order.items);
   }
   catalogue.refresh();
 };
-const earlierOrders = new EarlierOrders(onEnd);
+const earlierOrders = new EarlierOrders(onComplete);
 const checkout = new Checkout(basket, () => basketView.totalCents, earlierOrders, (order, state) => {
-  onEnd(order, state);
+  onComplete(order, state);
   recommendations.showSuggested(state.suggestedBooks);
 });
 
 // The catalogue has loaded, so the prices are known and a failed recommendation request is worth retrying.
 catalogue.addEventListener("change", () => {
   notice.hidden = true;
-  basket.forgetUnsold((title) => catalogue.get(title));
+  basket.removeUnsold((title) => catalogue.get(title));
   basketView.showPrices();
   recommendations.refresh();
 });
 basketView.show();
 catalogue.start().then(async () => {
-  notice.textContent = await obstacle();
+  notice.textContent = await configurationHint();
   notice.hidden = !notice.textContent;
 });
 checkout.resume();

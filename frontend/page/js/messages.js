@@ -5,9 +5,9 @@ import { money } from "./text.js";
 
 export const WAITING = {
   processing: "Processing...",
-  slow: "Processing... This takes longer than usual. Your order is safe: you may wait here, come back later, or open the link above in another browser.",
-  away: "Processing... The shop does not answer at the moment. Your order is safe, and we keep asking.",
-  unknown: "The shop does not answer at the moment. We keep asking whether your order has arrived.",
+  slow: "Processing... This is taking longer than usual. Your order is safe: you may wait here, come back later, or open the link above in another browser.",
+  unavailable: "Processing... The shop is temporarily unavailable. Your order is safe, and we will keep checking.",
+  unknown: "The shop is temporarily unavailable. We will keep checking whether your order was received.",
 };
 export const NOT_CHARGED = "You have not been charged.";
 

@@ -4,7 +4,7 @@
 // by that key. Only titles and quantities are stored, never customer or card data. Each order has its own storage
 // entry, so that tabs do not overwrite each other's orders.
 
-import { askOutcome, getOrder, placeOrder, ShopError } from "./shop.js";
+import { getOutcome, getOrder, placeOrder, ShopError } from "./shop.js";
 import { keysBeginningWith, read, remove, write } from "./storage.js";
 
 const PREFIX = "bookstore.order.";
@@ -28,13 +28,13 @@ function keep(order) {
 }
 
 // Marks the order as completed (the stored field is `ended`), unless another tab has already dismissed it.
-export function keepAsEnded(order) {
+export function keepAsCompleted(order) {
   if (read(PREFIX + order.key)) {
     keep({ ...order, ended: true });
   }
 }
 
-export function forget(order) {
+export function removeOrder(order) {
   remove(PREFIX + order.key);
 }
 
@@ -59,7 +59,7 @@ export async function submit(body) {
     return order;
   } catch (error) {
     if (error.isFinal) {
-      forget(order);
+      removeOrder(order);
       throw error;
     }
     const state = await stateOf(order).catch(() => {
@@ -79,7 +79,7 @@ export async function stateOf(order, waitS = 0) {
     if (order.orderId) {
       return await getOrder(order.orderId, waitS);
     }
-    const state = await askOutcome(order.key);
+    const state = await getOutcome(order.key);
     if (!state.reasons.some(({ code }) => code === "withdrawn")) {
       order.orderId = state.orderId;
       keep(order);
@@ -90,7 +90,7 @@ export async function stateOf(order, waitS = 0) {
       throw error;
     }
   }
-  forget(order);
+  removeOrder(order);
   return null;
 }
 
@@ -112,7 +112,7 @@ export async function follow(order, onWaiting) {
       if (error.isFinal) {
         throw error;
       }
-      onWaiting(order.orderId ? "away" : "unknown");
+      onWaiting(order.orderId ? "unavailable" : "unknown");
     }
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
   }

@@ -10,8 +10,8 @@ const $ = (id) => document.getElementById(id);
 
 export class Recommendations {
   #basket;
-  #asked = "[]";
-  #asking = null;
+  #requestedTitles = "[]";
+  #request = null;
 
   constructor(basket) {
     this.#basket = basket;
@@ -21,23 +21,23 @@ export class Recommendations {
   // Requests recommendations, unless the basket's titles are unchanged since the last request.
   async refresh() {
     const titles = this.#basket.lines.map((line) => line.title);
-    const asked = JSON.stringify(titles);
-    if (asked === this.#asked) {
+    const requestedTitles = JSON.stringify(titles);
+    if (requestedTitles === this.#requestedTitles) {
       return;
     }
-    this.#asked = asked;
-    this.#asking?.abort();
-    const asking = (this.#asking = new AbortController());
+    this.#requestedTitles = requestedTitles;
+    this.#request?.abort();
+    const request = (this.#request = new AbortController());
     let books = [];
     try {
-      books = titles.length ? (await recommendBooks(titles, LIMIT, asking.signal)).books : [];
+      books = titles.length ? (await recommendBooks(titles, LIMIT, request.signal)).books : [];
     } catch {
-      if (!asking.signal.aborted) {
+      if (!request.signal.aborted) {
         // Make the next refresh retry.
-        this.#asked = null;
+        this.#requestedTitles = null;
       }
     }
-    if (asking.signal.aborted) {
+    if (request.signal.aborted) {
       return;
     }
     this.#show($("recommended"), books, $("recommendations"));

@@ -16,13 +16,13 @@ const input = document.getElementById("search");
 export class Search extends EventTarget {
   #found = [];
   #state = "idle";
-  #asking = null;
+  #request = null;
   // Whether the whole catalogue is loaded.
   isWhole = true;
 
   constructor() {
     super();
-    input.addEventListener("input", () => this.#ask());
+    input.addEventListener("input", () => this.#search());
     input.addEventListener("keydown", (event) => {
       if (event.key === "ArrowDown" || event.key === "Enter") {
         event.preventDefault();
@@ -47,36 +47,36 @@ export class Search extends EventTarget {
 
   set(text) {
     input.value = text;
-    this.#ask();
+    this.#search();
   }
 
-  async #ask() {
-    this.#asking?.abort();
-    this.#asking = null;
+  async #search() {
+    this.#request?.abort();
+    this.#request = null;
     const text = this.text;
     // Keep showing the previous results until the new response arrives.
-    this.#tell(text ? "asking" : "idle", text ? this.#found : []);
+    this.#update(text ? "searching" : "idle", text ? this.#found : []);
     if (!text) {
       return;
     }
-    const asking = (this.#asking = new AbortController());
+    const request = (this.#request = new AbortController());
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
-    if (asking.signal.aborted) {
+    if (request.signal.aborted) {
       return;
     }
-    let answer;
+    let response;
     try {
-      answer = await searchBooks(text, this.isWhole ? FOUND_MAX : FOUND_MAX_OF_PART, asking.signal);
+      response = await searchBooks(text, this.isWhole ? FOUND_MAX : FOUND_MAX_OF_PART, request.signal);
     } catch {
-      answer = { books: [], ranking: "away" };
+      response = { books: [], ranking: "unavailable" };
     }
     // Ignore the response if the text has changed in the meantime.
-    if (!asking.signal.aborted) {
-      this.#tell(answer.ranking, answer.books.map((book) => book.title));
+    if (!request.signal.aborted) {
+      this.#update(response.ranking, response.books.map((book) => book.title));
     }
   }
 
-  #tell(state, found) {
+  #update(state, found) {
     this.#state = state;
     this.#found = found;
     this.dispatchEvent(new Event("change"));

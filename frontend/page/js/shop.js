@@ -27,84 +27,84 @@ export class ShopError extends Error {
 
   // Whether the request may have succeeded despite the error.
   get isUnknown() {
-    return ["away", "internal", "order_unconfirmed", "unknown"].includes(this.code);
+    return ["unreachable", "internal", "order_unconfirmed", "unknown"].includes(this.code);
   }
 }
 
 // Resolves with `count` books from position `offset` on, and with the total number of books.
 export async function listBooks(offset, count) {
-  const { books, total = books.length } = await ask(`/books?${new URLSearchParams({ offset, limit: count })}`);
+  const { books, total = books.length } = await request(`/books?${new URLSearchParams({ offset, limit: count })}`);
   return { books, total };
 }
 
 // Resolves with the books that have these titles and are for sale.
-export async function booksCalled(titles) {
+export async function booksByTitle(titles) {
   const query = new URLSearchParams(titles.slice(0, TITLES_MAX).map((title) => ["title", title]));
-  return titles.length ? (await ask(`/books?${query}`)).books : [];
+  return titles.length ? (await request(`/books?${query}`)).books : [];
 }
 
 // Resolves with the matching books, best first, and the ranking that was used: "semantic" or "full-text".
 export function searchBooks(text, limit, signal) {
-  return ask(`/books/search?${new URLSearchParams({ q: text.slice(0, QUERY_LENGTH_MAX), limit })}`, { signal });
+  return request(`/books/search?${new URLSearchParams({ q: text.slice(0, QUERY_LENGTH_MAX), limit })}`, { signal });
 }
 
 // Resolves with recommendations for the titles in a basket, best first.
 export function recommendBooks(titles, limit, signal) {
   const query = new URLSearchParams(titles.slice(0, TITLES_MAX).map((title) => ["title", title]));
   query.set("limit", limit);
-  return ask(`/books/recommendations?${query}`, { signal });
+  return request(`/books/recommendations?${query}`, { signal });
 }
 
 // Resolves with the id of the accepted order.
 export async function placeOrder(body, key) {
-  const answer = await ask("/v2/checkout", {
+  const accepted = await request("/v2/checkout", {
     method: "POST",
     headers: { "Content-Type": "application/json", "Idempotency-Key": key },
     body: JSON.stringify(body),
   });
-  return answer.orderId;
+  return accepted.orderId;
 }
 
 // Resolves with the state of the order that was sent with this key. An order that has not arrived yet is withdrawn.
-export function askOutcome(key) {
-  return ask("/v2/checkout/outcome", { method: "POST", headers: { "Idempotency-Key": key } });
+export function getOutcome(key) {
+  return request("/v2/checkout/outcome", { method: "POST", headers: { "Idempotency-Key": key } });
 }
 
 // The server waits up to `waitS` seconds for the order to complete.
 export function getOrder(orderId, waitS = 0) {
-  return ask(`/v2/orders/${encodeURIComponent(orderId)}`, waitS ? { headers: { Prefer: `wait=${waitS}` } } : {});
+  return request(`/v2/orders/${encodeURIComponent(orderId)}`, waitS ? { headers: { Prefer: `wait=${waitS}` } } : {});
 }
 
-async function ask(path, { signal, ...options } = {}) {
+async function request(path, { signal, ...options } = {}) {
   let response;
-  let answer;
+  let body;
   try {
     origin ||= await (finding ??= findOrigin().finally(() => (finding = null)));
     const signals = [AbortSignal.timeout(TIMEOUT_MS), ...(signal ? [signal] : [])];
     response = await fetch(origin + path, { ...options, signal: AbortSignal.any(signals), cache: "no-store" });
-    answer = await response.json();
+    body = await response.json();
   } catch (error) {
-    throw new ShopError("away", `No answer from the shop: ${error.message}`);
+    throw new ShopError("unreachable", `No response from the shop: ${error.message}`);
   }
   if (!response.ok) {
-    const { code = "unknown", message = response.statusText, reasons } = answer.error ?? {};
-    const { orderId, totalCents } = answer;
+    const { code = "unknown", message = response.statusText, reasons } = body.error ?? {};
+    const { orderId, totalCents } = body;
     throw new ShopError(code, message, { status: response.status, reasons, orderId, totalCents });
   }
-  return answer;
+  return body;
 }
 
 // The orchestrator is on the page's host, at the port in config.json. Behind a reverse proxy that serves both from one
 // address, it is at the page's own origin.
 async function findOrigin() {
   const beside = await besideThePage();
-  if (await answers(`${beside}/healthz`)) {
+  if (await responds(`${beside}/healthz`)) {
     return beside;
   }
-  if (await answers(`${location.origin}/readyz`)) {
+  if (await responds(`${location.origin}/readyz`)) {
     return location.origin;
   }
-  throw new Error(`nobody answers at ${beside}`);
+  throw new Error(`no response from ${beside}`);
 }
 
 async function besideThePage() {
@@ -113,7 +113,7 @@ async function besideThePage() {
 }
 
 // Resolves with true if the URL returns JSON that this page may read. In "no-cors" mode, any response counts.
-async function answers(url, options = {}) {
+async function responds(url, options = {}) {
   try {
     const response = await fetch(url, { ...options, signal: AbortSignal.timeout(CONTACT_MS), cache: "no-store" });
     return response.type === "opaque" || response.headers.get("Content-Type") === "application/json";
@@ -123,15 +123,15 @@ async function answers(url, options = {}) {
 }
 
 // Resolves with a hint for the operator if a CORS or proxy setting keeps the page from the orchestrator, or else "".
-export async function obstacle() {
+export async function configurationHint() {
   const beside = await besideThePage().catch(() => "");
   if (origin || !beside) {
     return "";
   }
   // A response in no-cors mode means that the orchestrator is up, but CORS blocks this page.
-  if (await answers(`${beside}/healthz`, { mode: "no-cors" })) {
+  if (await responds(`${beside}/healthz`, { mode: "no-cors" })) {
     return `The shop takes no orders from ${location.origin}: add this address to CORS_ORIGINS of the orchestrator.`;
   }
   // A page on the default port is assumed to be behind a reverse proxy.
-  return location.port ? "" : `Nobody answers at ${beside}: let your proxy pass that on to the orchestrator, or /books, /v2 and /readyz of this address.`;
+  return location.port ? "" : `No response from ${beside}: make your proxy forward that port, or /books, /v2 and /readyz of this address, to the orchestrator.`;
 }

@@ -13,12 +13,12 @@ export function arranged(books) {
 // Interleaves the books so that neighbours have different subjects where possible.
 function mixed(books) {
   const waiting = [...books];
-  const shelf = [];
+  const ordered = [];
   while (waiting.length) {
-    const other = waiting.findIndex((book) => book.subjects[0] !== shelf.at(-1)?.subjects[0]);
-    shelf.push(...waiting.splice(Math.max(other, 0), 1));
+    const other = waiting.findIndex((book) => book.subjects[0] !== ordered.at(-1)?.subjects[0]);
+    ordered.push(...waiting.splice(Math.max(other, 0), 1));
   }
-  return shelf;
+  return ordered;
 }
 
 // Returns the most common subjects, the most common one first.

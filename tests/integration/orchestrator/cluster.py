@@ -66,11 +66,11 @@ class Cluster:
     async def _start(self) -> int:
         self._server = RpcServer("127.0.0.1:0", node_id="everybody")
         services: tuple[tuple[Callable[..., None], type[_Servicer]], ...] = (
-            (transaction_verification_pb2_grpc.add_TransactionVerificationServiceServicer_to_server, _Trio),
-            (fraud_detection_pb2_grpc.add_FraudDetectionServiceServicer_to_server, _Trio),
-            (suggestions_pb2_grpc.add_SuggestionsServiceServicer_to_server, _Trio),
+            (transaction_verification_pb2_grpc.add_TransactionVerificationServiceServicer_to_server, _Verification),
+            (fraud_detection_pb2_grpc.add_FraudDetectionServiceServicer_to_server, _Verification),
+            (suggestions_pb2_grpc.add_SuggestionsServiceServicer_to_server, _Verification),
             (suggestions_pb2_grpc.add_DiscoveryServiceServicer_to_server, _Discovery),
-            (verification_pb2_grpc.add_VerificationPeerServicer_to_server, _Trio),
+            (verification_pb2_grpc.add_VerificationPeerServicer_to_server, _Verification),
             (order_queue_pb2_grpc.add_OrderQueueServiceServicer_to_server, _Queue),
             (database_pb2_grpc.add_DatabaseServiceServicer_to_server, _Database),
             (raft_pb2_grpc.add_RaftServiceServicer_to_server, _Raft),
@@ -98,11 +98,11 @@ class Cluster:
         if others := asyncio.all_tasks() - {asyncio.current_task()}:
             await asyncio.wait(others, timeout=5)
 
-    async def answer(self, method: str, request: Any, usual: Hook) -> Any:
+    async def respond(self, method: str, request: Any, default: Hook) -> Any:
         with self._changed:
             self.requests.setdefault(method, []).append(request)
             self._changed.notify_all()
-        return await self.hooks.get(method, usual)(request)
+        return await self.hooks.get(method, default)(request)
 
     def wait_for(self, method: str, count: int = 1, *, order_id: str | None = None) -> list[Any]:
         """Waits for `count` requests and returns them. With `order_id`, only that order's verification counts."""
@@ -125,10 +125,10 @@ class _Servicer:
     def __getattr__(self, method: str) -> Any:
         if not method[0].isupper():
             raise AttributeError(method)
-        usual = getattr(self, f"usual_{method}", self.unexpected)
+        default = getattr(self, f"default_{method}", self.unexpected)
 
         async def serve(request: Any, context: Any) -> Any:
-            return await self.cluster.answer(method, request, usual)
+            return await self.cluster.respond(method, request, default)
 
         return serve
 
@@ -136,8 +136,8 @@ class _Servicer:
         raise AssertionError(f"nobody should send {request}")
 
 
-class _Trio(_Servicer):
-    async def usual_VerifyTransaction(self, request: Any) -> Any:
+class _Verification(_Servicer):
+    async def default_VerifyTransaction(self, request: Any) -> Any:
         if not request.items or request.unknown_titles:
             return transaction.VerifyTransactionResponse(outcome=outcome(reasons=("items_missing",), stopped=True))
         instrument = order_pb2.PaymentInstrument(
@@ -147,32 +147,32 @@ class _Trio(_Servicer):
             outcome=outcome(transaction_verification=3, fraud_detection=1), instrument=instrument
         )
 
-    async def usual_DetectFraud(self, request: Any) -> Any:
+    async def default_DetectFraud(self, request: Any) -> Any:
         return fraud.DetectFraudResponse(outcome=outcome(transaction_verification=3, fraud_detection=2), risk_score=7)
 
-    async def usual_SuggestBooks(self, request: Any) -> Any:
+    async def default_SuggestBooks(self, request: Any) -> Any:
         return suggestions.SuggestBooksResponse(
             outcome=outcome(transaction_verification=3, fraud_detection=2, suggestions=1),
             books=[BOOK],
         )
 
-    async def usual_Stop(self, request: Any) -> Any:
+    async def default_Stop(self, request: Any) -> Any:
         return verification.StopResponse()
 
-    async def usual_Forget(self, request: Any) -> Any:
+    async def default_Forget(self, request: Any) -> Any:
         return verification.ForgetResponse(within_final=True)
 
 
 class _Discovery(_Servicer):
-    async def usual_SearchBooks(self, request: Any) -> Any:
+    async def default_SearchBooks(self, request: Any) -> Any:
         return suggestions.SearchBooksResponse(books=[BOOK], ranking="full-text")
 
-    async def usual_RecommendBooks(self, request: Any) -> Any:
+    async def default_RecommendBooks(self, request: Any) -> Any:
         return suggestions.RecommendBooksResponse(books=[BOOK], source="static")
 
 
 class _Queue(_Servicer):
-    async def usual_Enqueue(self, request: Any) -> Any:
+    async def default_Enqueue(self, request: Any) -> Any:
         record = queue.OrderRecord(
             order_id=request.order.order_id,
             state=queue.OrderRecord.STATE_PENDING,
@@ -182,7 +182,7 @@ class _Queue(_Servicer):
         )
         return queue.EnqueueResponse(record=self.cluster.records.setdefault(record.order_id, record))
 
-    async def usual_RecordRejection(self, request: Any) -> Any:
+    async def default_RecordRejection(self, request: Any) -> Any:
         record = queue.OrderRecord(
             order_id=request.order_id,
             state=queue.OrderRecord.STATE_REJECTED,
@@ -192,7 +192,7 @@ class _Queue(_Servicer):
         )
         return queue.RecordRejectionResponse(record=self.cluster.records.setdefault(record.order_id, record))
 
-    async def usual_GetOrder(self, request: Any) -> Any:
+    async def default_GetOrder(self, request: Any) -> Any:
         record = self.cluster.records.get(request.order_id)
         if record is None:
             raise NotFound("unknown")
@@ -210,12 +210,12 @@ class _Database(_Servicer):
             for key, value in ((price_key(book.title), book.price_cents), (stock_key(book.title), book.stock))
         }
 
-    async def usual_Read(self, request: Any) -> Any:
+    async def default_Read(self, request: Any) -> Any:
         if request.key not in self._entries:
             raise NotFound("never written")
         return db.ReadResponse(entry=self._entries[request.key])
 
-    async def usual_ReadAll(self, request: Any) -> Any:
+    async def default_ReadAll(self, request: Any) -> Any:
         assert request.prefix in {PRICE_PREFIX, STOCK_PREFIX, DETAILS_PREFIX, DETAILS_CHANGED}
         assert (request.consistency == db.CONSISTENCY_STALE) == (request.prefix != DETAILS_PREFIX)
         found = [entry for key, entry in self._entries.items() if key.startswith(request.prefix)]
@@ -223,11 +223,11 @@ class _Database(_Servicer):
 
 
 class _Raft(_Servicer):
-    async def usual_GetRaftStatus(self, request: Any) -> Any:
+    async def default_GetRaftStatus(self, request: Any) -> Any:
         return raft_pb2.GetRaftStatusResponse(node_id="n1", role="leader", term=1, leader_id="n1", ready=True)
 
 
-async def gone(_request: Any) -> Any:
+async def unavailable(_request: Any) -> Any:
     """A hook that simulates an unavailable service."""
     raise Unavailable("gone")
 
@@ -235,8 +235,8 @@ async def gone(_request: Any) -> Any:
 class Held:
     """A hook that blocks a call until `release`, and signals when the call has begun and when it is cancelled."""
 
-    def __init__(self, answer: Any) -> None:
-        self._answer = answer
+    def __init__(self, response: Any) -> None:
+        self._respond = response
         self._release = asyncio.Event()
         self._loop: asyncio.AbstractEventLoop | None = None
         self.begun = threading.Event()
@@ -250,7 +250,7 @@ class Held:
         except asyncio.CancelledError:
             self.cancelled.set()
             raise
-        return self._answer
+        return self._respond
 
     def release(self) -> None:
         assert self._loop is not None

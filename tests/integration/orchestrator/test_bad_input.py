@@ -74,10 +74,10 @@ def exchange(server: Orchestrator, request: bytes) -> tuple[int, str, bytes]:
 
 @pytest.mark.parametrize(("request_", "status", "code"), CASES.values(), ids=CASES.keys())
 def test_bad_input_gets_a_json_error(orchestrator: Orchestrator, request_: bytes, status: int, code: str) -> None:
-    answered, head, told = exchange(orchestrator, request_)
+    actual_status, head, content = exchange(orchestrator, request_)
     assert "content-type: application/json" in head
-    error = json.loads(told)["error"]
-    assert (answered, error["code"]) == (status, code)
+    error = json.loads(content)["error"]
+    assert (actual_status, error["code"]) == (status, code)
     assert error["message"]
 
 
@@ -93,11 +93,11 @@ def test_bad_input_gets_a_json_error(orchestrator: Orchestrator, request_: bytes
     ],
     ids=["no HTTP", "a negative length", "two lengths", "a path of 70 kB", "20 kB of header", "200 headers"],
 )
-def test_what_is_no_http_is_refused_by_the_parser_without_a_body(
+def test_invalid_http_is_refused_by_the_parser_without_a_body(
     orchestrator: Orchestrator, request_: bytes, status: int
 ) -> None:
-    answered, _, told = exchange(orchestrator, request_)
-    assert (answered, told) == (status, b"")
+    actual_status, _, content = exchange(orchestrator, request_)
+    assert (actual_status, content) == (status, b"")
 
 
 def test_a_body_of_the_largest_size_is_read(orchestrator: Orchestrator) -> None:
@@ -114,11 +114,11 @@ def test_a_client_that_writes_its_whole_body_before_it_reads_gets_the_413(
     parts = [b" " * 1_000_000] * 15
     with contextlib.closing(HTTPConnection(orchestrator.url.removeprefix("http://"), timeout=30)) as client:
         client.request("POST", "/checkout", iter(parts) if is_chunked else b"".join(parts))
-        answer = client.getresponse()
-        assert (answer.status, json.load(answer)["error"]["code"]) == (413, "body_too_large")
+        response = client.getresponse()
+        assert (response.status, json.load(response)["error"]["code"]) == (413, "body_too_large")
 
 
-def test_a_body_without_an_end_is_not_discarded_for_ever(orchestrator: Orchestrator) -> None:
+def test_an_endless_body_is_discarded_only_up_to_a_limit(orchestrator: Orchestrator) -> None:
     with orchestrator.connect() as connection:
         connection.sendall(post(b"", f"Content-Length: {10**12}"))
         with pytest.raises(ConnectionError):

@@ -7,7 +7,7 @@ from flask.testing import FlaskClient
 
 from orchestrator.composition import compose
 from orchestrator.config import OrchestratorConfig
-from orchestrator.deadline import LatestEnd
+from orchestrator.deadline import ShutdownDeadline
 from tests.integration.orchestrator.cluster import Cluster
 from tests.integration.orchestrator.conftest import START_S_MAX, environment
 from tests.support.waiting import eventually
@@ -20,7 +20,7 @@ from utils.pb import database_pb2 as db
 
 @contextlib.contextmanager
 def composed(cluster: Cluster) -> Iterator[FlaskClient]:
-    app, closing = compose(from_environment(OrchestratorConfig, environment(cluster, port=1)), LatestEnd())
+    app, closing = compose(from_environment(OrchestratorConfig, environment(cluster, port=1)), ShutdownDeadline())
     with closing:
         client = app.test_client()
         eventually(lambda: client.get("/books").status_code == 200, "the catalogue is cached", START_S_MAX)

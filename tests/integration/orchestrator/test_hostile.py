@@ -51,29 +51,29 @@ def http(server: Orchestrator) -> Iterator[httpx.Client]:
         yield client
 
 
-def answers_to(server: Orchestrator, sent: bytes) -> list[tuple[int, bytes]]:
+def responses_to(server: Orchestrator, sent: bytes) -> list[tuple[int, bytes]]:
     """Sends raw bytes and then a request that closes the connection. Returns the status and body of each response."""
     with server.connect() as connection:
         connection.settimeout(TIMEOUT_S)
         with contextlib.suppress(ConnectionError):
             connection.sendall(sent + LAST)
-        told = b""
+        received = b""
         with contextlib.suppress(ConnectionError):
             while part := connection.recv(65_536):
-                told += part
-    answers = []
-    while told:
-        head, end, rest = told.partition(b"\r\n\r\n")
-        assert end, told
+                received += part
+    responses = []
+    while received:
+        head, end, rest = received.partition(b"\r\n\r\n")
+        assert end, received
         length = re.search(rb"(?i)content-length: (\d+)", head)
         size = int(length[1]) if length else 0
-        answers.append((int(head.split()[1]), rest[:size]))
-        told = rest[size:]
-    return answers
+        responses.append((int(head.split()[1]), rest[:size]))
+        received = rest[size:]
+    return responses
 
 
-def assert_harmless(answers: list[tuple[int, bytes]]) -> None:
-    for status, content in answers:
+def assert_harmless(responses: list[tuple[int, bytes]]) -> None:
+    for status, content in responses:
         assert status < 500, (status, content)
         if status >= 400 and content:
             error = json.loads(content)["error"]
@@ -126,18 +126,18 @@ def texts(draw: st.DrawFn) -> bytes:
 @hostile
 @given(text=texts(), path=st.sampled_from(["/checkout", "/v2/checkout"]))
 def test_no_body_brings_the_server_down(http: httpx.Client, text: bytes, path: str) -> None:
-    answer = http.post(path, content=text)
-    assert_harmless([(answer.status_code, answer.content)])
+    response = http.post(path, content=text)
+    assert_harmless([(response.status_code, response.content)])
 
 
 @hostile
 @given(order=orders())
 def test_what_is_accepted_is_what_was_ordered(http: httpx.Client, cluster: Cluster, order: Any) -> None:
     text = json.dumps(order).encode("utf-8", "surrogatepass")
-    answer = http.post("/v2/checkout", content=text)
-    assert_harmless([(answer.status_code, answer.content)])
-    if answer.status_code == 200:
-        accepted = cluster.records[answer.json()["orderId"]].order
+    response = http.post("/v2/checkout", content=text)
+    assert_harmless([(response.status_code, response.content)])
+    if response.status_code == 200:
+        accepted = cluster.records[response.json()["orderId"]].order
         copies = sum(item.quantity for item in accepted.items)
         assert copies == sum(item["quantity"] for item in order["items"])
 
@@ -189,7 +189,7 @@ def requests(draw: st.DrawFn) -> bytes:
 @hostile
 @given(request=requests())
 def test_no_framing_brings_the_server_down(server: Orchestrator, http: httpx.Client, request: bytes) -> None:
-    assert_harmless(answers_to(server, request))
+    assert_harmless(responses_to(server, request))
     assert http.get("/healthz").status_code == 200
 
 
@@ -213,11 +213,11 @@ def test_a_request_of_two_lengths_is_one_request_at_most(server: Orchestrator, c
     content = b"0\r\n\r\n" + hidden
     lengths = framing.format(short=5, long=len(content))
     before = len(cluster.records)
-    answers = answers_to(server, f"POST /checkout HTTP/1.1\r\nHost: shop\r\n{lengths}\r\n\r\n".encode() + content)
-    assert_harmless(answers)
+    responses = responses_to(server, f"POST /checkout HTTP/1.1\r\nHost: shop\r\n{lengths}\r\n\r\n".encode() + content)
+    assert_harmless(responses)
     assert len(cluster.records) == before
     # The server either refuses and closes the connection, or uses one length and then sees only the closing request.
-    assert [status for status, _ in answers] in ([400], [400, 200], [413], [408])
+    assert [status for status, _ in responses] in ([400], [400, 200], [413], [408])
 
 
 def test_pipelined_requests_are_answered_in_their_order(server: Orchestrator) -> None:
@@ -225,44 +225,44 @@ def test_pipelined_requests_are_answered_in_their_order(server: Orchestrator) ->
         return f"GET {path} HTTP/1.1\r\nHost: shop\r\n\r\n".encode()
 
     paths = ["/healthz", "/nowhere", "/v2/orders/x"] * 20
-    told = answers_to(server, b"".join(map(get, paths)))
-    assert [status for status, _ in told] == [200, 404, 404] * 20 + [200]
+    received = responses_to(server, b"".join(map(get, paths)))
+    assert [status for status, _ in received] == [200, 404, 404] * 20 + [200]
 
 
 # Origins, spoofed headers and other clients' keys
 
 
 @pytest.mark.parametrize("origin", ["http://evil.example", "http://localhost:8080@evil.example", "null"])
-def test_a_page_from_elsewhere_reads_nothing(http: httpx.Client, origin: str) -> None:
+def test_a_foreign_origin_gets_no_cors_headers(http: httpx.Client, origin: str) -> None:
     preflight = {"Access-Control-Request-Method": "POST", "Access-Control-Request-Headers": "Idempotency-Key"}
-    for answer in (
+    for response in (
         http.get("/books", headers={"Origin": origin}),
         http.post("/checkout", content=b"{", headers={"Origin": origin}),
         http.options("/checkout", headers={"Origin": origin, **preflight}),
     ):
-        assert "Access-Control-Allow-Origin" not in answer.headers
-        assert "Access-Control-Allow-Credentials" not in answer.headers
+        assert "Access-Control-Allow-Origin" not in response.headers
+        assert "Access-Control-Allow-Credentials" not in response.headers
 
 
-def test_nobody_decides_by_a_header_who_the_server_is(http: httpx.Client) -> None:
-    lies = {
+def test_spoofed_host_headers_are_not_reflected(http: httpx.Client) -> None:
+    spoofed = {
         "Host": "evil.example",
         "X-Forwarded-Host": "evil.example",
         "X-Forwarded-Proto": "evil",
         "Forwarded": "evil",
     }
-    for answer in (
-        http.post("/v2/checkout", json=body(), headers=lies),
-        http.get("/nowhere", headers=lies),
-        http.get("/v2/orders/x", headers=lies),
-        http.post("/checkout", content=b"{", headers=lies),
+    for response in (
+        http.post("/v2/checkout", json=body(), headers=spoofed),
+        http.get("/nowhere", headers=spoofed),
+        http.get("/v2/orders/x", headers=spoofed),
+        http.post("/checkout", content=b"{", headers=spoofed),
     ):
-        assert "evil" not in f"{answer.headers} {answer.text}"
+        assert "evil" not in f"{response.headers} {response.text}"
 
 
 @hostile
 @given(key=st.text("abcXYZ019-_.:", min_size=1, max_size=8), changed=orders())
-def test_a_key_of_somebody_else_tells_nothing_of_his_order(http: httpx.Client, key: str, changed: Any) -> None:
+def test_another_customer_s_key_reveals_nothing_about_their_order(http: httpx.Client, key: str, changed: Any) -> None:
     theirs = body(user={"name": "Ada", "contact": f"{key}@example.com"})
     headers = {"Idempotency-Key": f"shared-{key}"}
     first = http.post("/v2/checkout", json=theirs, headers=headers)

@@ -44,7 +44,7 @@ def orders(
 
 
 @pytest.mark.slow
-def test_connections_without_a_request_are_closed_and_make_room(cluster: Cluster, tmp_path: Path) -> None:
+def test_idle_connections_are_closed_and_free_their_slots(cluster: Cluster, tmp_path: Path) -> None:
     """Idle clients hold every connection: some send nothing, some stop mid-header, and some after a response."""
     with (
         running_orchestrator(cluster, tmp_path, HTTP_CONNECTIONS="18") as server,
@@ -56,23 +56,23 @@ def test_connections_without_a_request_are_closed_and_make_room(cluster: Cluster
         for connection in silent[12:]:
             connection.sendall(b"\r\n")
             assert connection.recv(65_536).startswith(b"HTTP/1.1 200")
-        answer = httpx.post(f"{server.url}/checkout", json=body(), timeout=TIMEOUT_S, trust_env=False)
-        assert answer.json()["status"] == "Order Approved"
+        response = httpx.post(f"{server.url}/checkout", json=body(), timeout=TIMEOUT_S, trust_env=False)
+        assert response.json()["status"] == "Order Approved"
         assert {connection.recv(65_536) for connection in silent} == {b""}
 
 
 @needs_linux("TCP_USER_TIMEOUT")
-def test_clients_that_take_no_answer_are_cut_off(cluster: Cluster, tmp_path: Path) -> None:
+def test_clients_that_do_not_read_their_responses_are_disconnected(cluster: Cluster, tmp_path: Path) -> None:
     """The clients hold every connection, and request more data than the socket buffers can hold."""
     with (
         running_orchestrator(cluster, tmp_path, HTTP_CONNECTIONS="16", ANSWER_TIMEOUT_S="1") as server,
         contextlib.ExitStack() as connections,
     ):
         for _ in range(16):
-            deaf = connections.enter_context(server.connect())
-            deaf.sendall(b"GET /books HTTP/1.1\r\nHost: shop\r\n\r\n" * 200)
-        answer = httpx.post(f"{server.url}/checkout", json=body(), timeout=TIMEOUT_S, trust_env=False)
-        assert answer.json()["status"] == "Order Approved"
+            not_reading = connections.enter_context(server.connect())
+            not_reading.sendall(b"GET /books HTTP/1.1\r\nHost: shop\r\n\r\n" * 200)
+        response = httpx.post(f"{server.url}/checkout", json=body(), timeout=TIMEOUT_S, trust_env=False)
+        assert response.json()["status"] == "Order Approved"
 
 
 def refusal(connection: socket.socket) -> tuple[int, str]:
@@ -82,9 +82,7 @@ def refusal(connection: socket.socket) -> tuple[int, str]:
 
 
 @needs_loopback_aliases
-def test_a_greedy_address_gets_429_and_all_together_503_while_others_are_served(
-    cluster: Cluster, tmp_path: Path
-) -> None:
+def test_the_per_address_limit_gives_429_and_the_global_limit_503(cluster: Cluster, tmp_path: Path) -> None:
     """The server has eight threads, at most four per address. Clients that stall in the body use none of them."""
     usual = fraud.DetectFraudResponse(outcome=outcome(transaction_verification=3, fraud_detection=2))
     cluster.hooks["DetectFraud"] = held = Held(usual)
@@ -114,14 +112,14 @@ def test_a_greedy_address_gets_429_and_all_together_503_while_others_are_served(
         assert int(refused.headers["Retry-After"]) > 0
         assert third.get("/healthz").status_code == 200
         held.release()
-        assert {answer.result().json()["status"] for answer in begun} == {"PENDING"}
+        assert {response.result().json()["status"] for response in begun} == {"PENDING"}
         assert third.post("/checkout", json=body()).json()["status"] == "Order Approved"
         assert len(cluster.records) == 9
         assert {refusal(connection) for connection in stalled} == {(408, "body_too_slow")}
         assert server.logs("requests were refused at the edge")
 
 
-def test_sigterm_gives_every_request_its_answer(cluster: Cluster, tmp_path: Path) -> None:
+def test_every_request_in_flight_gets_a_response_after_sigterm(cluster: Cluster, tmp_path: Path) -> None:
     """At SIGTERM, one request finishes in time, one order is still pending, and one body never arrives."""
 
     async def pending(request: queue.GetOrderRequest) -> queue.GetOrderResponse:
@@ -146,7 +144,7 @@ def test_sigterm_gives_every_request_its_answer(cluster: Cluster, tmp_path: Path
         assert server.stopped_listening()
         held.release()
         assert verified.result().json()["status"] == "PENDING"
-        answer = waiting.result()
-        assert (answer.status_code, answer.json()["error"]["code"]) == (504, "order_pending")
-        assert cluster.records.keys() == {answer.json()["orderId"], verified.result().json()["orderId"]}
+        response = waiting.result()
+        assert (response.status_code, response.json()["error"]["code"]) == (504, "order_pending")
+        assert cluster.records.keys() == {response.json()["orderId"], verified.result().json()["orderId"]}
         assert refusal(stalled) == (408, "body_too_slow")

@@ -10,7 +10,7 @@ from typing import Any
 
 import httpx
 
-from tests.integration.orchestrator.cluster import Cluster, Held, gone, outcome
+from tests.integration.orchestrator.cluster import Cluster, Held, outcome, unavailable
 from tests.integration.orchestrator.conftest import ROOT, Orchestrator, environment
 from tests.unit.orchestrator.fakes import CARD_NUMBER, CVV, body
 from utils.pb import (
@@ -31,12 +31,12 @@ def test_an_order_as_the_page_posts_it_is_approved(http: httpx.Client, cluster: 
     )
     assert response.status_code == 200
     assert response.headers["Access-Control-Allow-Origin"] == "http://localhost:8080"
-    answer = response.json()
-    assert (answer["status"], answer["confirmationCode"], answer["riskScore"]) == ("Order Approved", "OK-1", 7)
+    payload = response.json()
+    assert (payload["status"], payload["confirmationCode"], payload["riskScore"]) == ("Order Approved", "OK-1", 7)
     clock = {"orchestrator": 1, "transaction_verification": 3, "fraud_detection": 2, "suggestions": 1}
-    assert answer["clock"] == clock
-    assert [book["title"] for book in answer["suggestedBooks"]] == ["Book C"]
-    forgets = cluster.wait_for("Forget", 3, order_id=answer["orderId"])
+    assert payload["clock"] == clock
+    assert [book["title"] for book in payload["suggestedBooks"]] == ["Book C"]
+    forgets = cluster.wait_for("Forget", 3, order_id=payload["orderId"])
     assert all(dict(forget.final_clock.entries) == clock for forget in forgets)
     (run_id,) = {(forget.run_id.order_id, forget.run_id.run) for forget in forgets}
     start = cluster.requests["VerifyTransaction"][0].start
@@ -44,7 +44,7 @@ def test_an_order_as_the_page_posts_it_is_approved(http: httpx.Client, cluster: 
     assert dict(start.peers) == dict.fromkeys(clock.keys() - {"orchestrator"}, cluster.address)
 
 
-def test_card_data_reaches_only_those_who_check_it(
+def test_card_data_reaches_only_the_services_that_check_it(
     http: httpx.Client, cluster: Cluster, orchestrator: Orchestrator
 ) -> None:
     http.post("/checkout", json=body())
@@ -58,11 +58,11 @@ def test_card_data_reaches_only_those_who_check_it(
     assert cluster.requests["DetectFraud"][0].card.cvv == ""
     cluster.wait_for("Forget", 3)
     others = {"VerifyTransaction", "DetectFraud"}
-    told = repr([request for method, sent in cluster.requests.items() if method not in others for request in sent])
+    forwarded = repr([request for method, sent in cluster.requests.items() if method not in others for request in sent])
     log = orchestrator.log.read_text()
     assert "request received" in log
     for secret in (CARD_NUMBER, CVV, IBAN):
-        assert secret not in told
+        assert secret not in forwarded
         assert secret not in log
     assert "ada@example.com" not in repr(cluster.requests["SuggestBooks"])
 
@@ -76,26 +76,26 @@ def test_the_first_failure_cancels_the_other_calls_at_their_services(http: httpx
         return transaction.VerifyTransactionResponse(outcome=outcome(reasons=("card_expired",), stopped=True))
 
     cluster.hooks["VerifyTransaction"] = reject
-    answer = http.post("/checkout", json=body()).json()
-    assert (answer["status"], answer["suggestedBooks"]) == ("Order Rejected", [])
-    assert [reason["code"] for reason in answer["reasons"]] == ["card_expired"]
+    payload = http.post("/checkout", json=body()).json()
+    assert (payload["status"], payload["suggestedBooks"]) == ("Order Rejected", [])
+    assert [reason["code"] for reason in payload["reasons"]] == ["card_expired"]
     assert held.cancelled.wait(30)
-    assert {stop.cause for stop in cluster.wait_for("Stop", 3, order_id=answer["orderId"])} == {"card_expired"}
+    assert {stop.cause for stop in cluster.wait_for("Stop", 3, order_id=payload["orderId"])} == {"card_expired"}
 
 
-def test_a_service_that_was_away_for_a_moment_is_asked_again(http: httpx.Client, cluster: Cluster) -> None:
-    async def gone_once(request: Any) -> Any:
+def test_a_briefly_unavailable_service_is_retried(http: httpx.Client, cluster: Cluster) -> None:
+    async def unavailable_once(request: Any) -> Any:
         del cluster.hooks["DetectFraud"]
-        return await gone(request)
+        return await unavailable(request)
 
-    cluster.hooks["DetectFraud"] = gone_once
+    cluster.hooks["DetectFraud"] = unavailable_once
     assert http.post("/checkout", json=body()).json()["status"] == "Order Approved"
     assert len(cluster.requests["DetectFraud"]) == 2
     assert len(cluster.requests["Enqueue"]) == 1
 
 
-def test_readiness_tells_which_components_are_away(http: httpx.Client, cluster: Cluster) -> None:
-    cluster.hooks["GetRaftStatus"] = gone
+def test_readiness_reports_which_components_are_unavailable(http: httpx.Client, cluster: Cluster) -> None:
+    cluster.hooks["GetRaftStatus"] = unavailable
     components = http.get("/readyz").json()["components"]
     assert {name: component["ready"] for name, component in components.items()} == {
         **dict.fromkeys(("order_queue", "order_executor", "database"), False),
@@ -103,7 +103,7 @@ def test_readiness_tells_which_components_are_away(http: httpx.Client, cluster: 
     }
 
 
-def test_a_lost_answer_of_the_queue_makes_one_order(http: httpx.Client, cluster: Cluster) -> None:
+def test_a_lost_response_from_the_queue_makes_one_order(http: httpx.Client, cluster: Cluster) -> None:
     async def enqueue_and_lose(request: Any) -> Any:
         cluster.records[request.order.order_id] = queue.OrderRecord(
             order_id=request.order.order_id,
@@ -112,32 +112,32 @@ def test_a_lost_answer_of_the_queue_makes_one_order(http: httpx.Client, cluster:
             order=request.order,
         )
         del cluster.hooks["Enqueue"]
-        raise Unavailable("the answer is lost")
+        raise Unavailable("the response is lost")
 
     cluster.hooks["Enqueue"] = enqueue_and_lose
-    answer = http.post("/checkout", json=body()).json()
-    assert answer["status"] == "Order Approved"
-    assert list(cluster.records) == [answer["orderId"]]
+    payload = http.post("/checkout", json=body()).json()
+    assert payload["status"] == "Order Approved"
+    assert list(cluster.records) == [payload["orderId"]]
     assert len(cluster.requests["Enqueue"]) == 2
 
 
 def test_the_same_key_is_one_order_and_another_body_422(http: httpx.Client, cluster: Cluster) -> None:
     headers = {"Idempotency-Key": "8e03978e-40d5-43dd-bc93-6894a57f9324"}
     with ThreadPoolExecutor(4) as clients:
-        answers = list(clients.map(lambda _: http.post("/v2/checkout", json=body(), headers=headers), range(4)))
-    assert len({answer.text for answer in answers}) == 1
+        responses = list(clients.map(lambda _: http.post("/v2/checkout", json=body(), headers=headers), range(4)))
+    assert len({response.text for response in responses}) == 1
     assert len(cluster.records) == 1
     assert http.post("/v2/checkout", json=body(giftMessage="x"), headers=headers).status_code == 422
 
 
-def test_books_and_stock_are_told(http: httpx.Client) -> None:
+def test_books_and_stock_are_served(http: httpx.Client) -> None:
     assert len(http.get("/books").json()["books"]) >= 15
     stock = http.get("/api/database/stock/To%20Kill%20a%20Mockingbird").json()
     assert (stock["book"], stock["stock"], stock["version"]) == ("To Kill a Mockingbird", 120, 1)
     assert http.get("/api/database/stock/Nobody").status_code == 404
 
 
-def test_visitors_questions_reach_suggestions_and_their_absence_is_told(http: httpx.Client, cluster: Cluster) -> None:
+def test_queries_reach_suggestions_and_an_outage_is_503(http: httpx.Client, cluster: Cluster) -> None:
     books = [{"bookId": "book-c", "title": "Book C", "author": "C. Author"}]
     found = http.get("/books/search", params={"q": "white whale", "limit": 3})
     assert found.json() == {"books": books, "ranking": "full-text"}
@@ -146,7 +146,7 @@ def test_visitors_questions_reach_suggestions_and_their_absence_is_told(http: ht
     [search], [recommend] = cluster.requests["SearchBooks"], cluster.requests["RecommendBooks"]
     assert (search.query, search.limit) == ("white whale", 3)
     assert (list(recommend.titles), recommend.limit) == (["Dune", "1984"], 5)
-    cluster.hooks |= {"SearchBooks": gone, "RecommendBooks": gone}
+    cluster.hooks |= {"SearchBooks": unavailable, "RecommendBooks": unavailable}
     for path, params in (("/books/search", {"q": "whale"}), ("/books/recommendations", {"title": "Dune"})):
         refused = http.get(path, params=params)
         assert (refused.status_code, refused.json()["error"]["code"]) == (503, "unavailable")
@@ -158,26 +158,26 @@ def test_a_chunked_body_is_read(http: httpx.Client) -> None:
             yield text[start : start + 100]
 
     headers = {"Content-Type": "application/json"}
-    answer = http.post("/checkout", content=chunks(json.dumps(body()).encode()), headers=headers)
-    assert answer.json()["status"] == "Order Approved"
+    response = http.post("/checkout", content=chunks(json.dumps(body()).encode()), headers=headers)
+    assert response.json()["status"] == "Order Approved"
 
 
-def test_a_client_that_leaves_in_the_middle_does_no_harm(http: httpx.Client, orchestrator: Orchestrator) -> None:
+def test_a_client_that_disconnects_mid_request_does_no_harm(http: httpx.Client, orchestrator: Orchestrator) -> None:
     with orchestrator.connect() as client:
         client.sendall(b"POST /checkout HTTP/1.1\r\nHost: shop\r\nContent-Length: 100\r\n\r\n{")
     assert http.get("/healthz").status_code == 200
 
 
-def test_a_wrong_variable_ends_the_process_and_is_named(cluster: Cluster) -> None:
-    ended = _start(environment(cluster, 1, ORDER_ID_KEY="short"))
-    assert ended.returncode == 2
-    assert "ORDER_ID_KEY must have at least" in ended.stderr
+def test_an_invalid_variable_is_named_and_the_process_exits(cluster: Cluster) -> None:
+    exited = _start(environment(cluster, 1, ORDER_ID_KEY="short"))
+    assert exited.returncode == 2
+    assert "ORDER_ID_KEY must have at least" in exited.stderr
 
 
 def test_a_second_process_does_not_share_the_port(orchestrator: Orchestrator, cluster: Cluster) -> None:
-    ended = _start(environment(cluster, orchestrator.port))
-    assert ended.returncode == 1
-    assert str(orchestrator.port) in ended.stderr
+    exited = _start(environment(cluster, orchestrator.port))
+    assert exited.returncode == 1
+    assert str(orchestrator.port) in exited.stderr
 
 
 def _start(variables: dict[str, str]) -> "subprocess.CompletedProcess[str]":

@@ -56,7 +56,7 @@ class Posted:
 class FakeOrchestrator:
     """Holds the scripted responses and records the requests. The last of `order_states` repeats."""
 
-    checkout_answers: list[tuple[int, dict[str, Any]]] = field(default_factory=list)
+    checkout_responses: list[tuple[int, dict[str, Any]]] = field(default_factory=list)
     order_states: list[dict[str, Any]] = field(default_factory=lambda: [PENDING, APPROVED])
     stock: dict[str, int] = field(default_factory=dict)
     posted: list[Posted] = field(default_factory=list)
@@ -68,7 +68,7 @@ class FakeOrchestrator:
     searches: list[str] = field(default_factory=list)
     baskets: list[list[str]] = field(default_factory=list)
     # If True, search and recommendations respond with 503.
-    guide_away: bool = False
+    guide_unavailable: bool = False
     # The response to each of these queries is held until its event is set.
     held: dict[str, threading.Event] = field(default_factory=dict)
     # The number of checkouts to accept and then disconnect without a response.
@@ -76,11 +76,11 @@ class FakeOrchestrator:
     # The idempotency keys of the checkouts that were accepted without a response.
     arrived: set[str] = field(default_factory=set)
     # If True, POST /v2/checkout/outcome responds with 503.
-    outcome_away: bool = False
+    outcome_unavailable: bool = False
     # Orders stay pending until this is set.
-    may_end: threading.Event = field(default_factory=threading.Event)
+    may_complete: threading.Event = field(default_factory=threading.Event)
     port: int = 0
-    shelf: Sequence[CatalogueBook] = BOOKS
+    catalogue: Sequence[CatalogueBook] = BOOKS
 
     def start(self) -> None:
         """Listens on a free port the first time, and on the same port after a restart."""
@@ -104,11 +104,13 @@ class FakeOrchestrator:
     def books(self, query: dict[str, list[str]]) -> dict[str, Any]:
         offset, limit = (int(query.get(name, [default])[0]) for name, default in (("offset", "0"), ("limit", "200")))
         part = (
-            [book for book in self.shelf if book.title in query["title"]] if "title" in query else self.shelf[offset:]
+            [book for book in self.catalogue if book.title in query["title"]]
+            if "title" in query
+            else self.catalogue[offset:]
         )
         return {
             "staleMs": 20,
-            "total": len(self.shelf),
+            "total": len(self.catalogue),
             "books": [
                 {
                     "bookId": book.book_id,
@@ -129,25 +131,25 @@ class FakeOrchestrator:
         self.searches.append(query)
         if query in self.held:
             self.held[query].wait(20)
-        if self.guide_away:
-            return 503, refusal("unavailable", "Books cannot be searched or recommended at the moment.")
+        if self.guide_unavailable:
+            return 503, refusal("unavailable", "Search and recommendations are temporarily unavailable.")
         return 200, {"books": _named(self.found.get(query, [])), "ranking": self.ranking}
 
     def recommend(self, titles: list[str], limit: int) -> tuple[int, dict[str, Any]]:
         self.baskets.append(titles)
-        if self.guide_away:
-            return 503, refusal("unavailable", "Books cannot be searched or recommended at the moment.")
+        if self.guide_unavailable:
+            return 503, refusal("unavailable", "Search and recommendations are temporarily unavailable.")
         books = _named([title for title in self.recommended if title not in titles][:limit])
         return 200, {"books": books, "source": "vectors"}
 
     def outcome(self, key: str) -> tuple[int, dict[str, Any]]:
-        if self.outcome_away:
-            return 503, refusal("unavailable", "The order cannot be asked for just now.")
+        if self.outcome_unavailable:
+            return 503, refusal("unavailable", "The order's status is temporarily unavailable.")
         return 200, self.order() if key in self.arrived else rejected(("withdrawn", "It did not arrive.", ""))
 
     def order(self) -> dict[str, Any]:
         """Returns the next of `order_states`. The last one repeats."""
-        if not self.may_end.is_set():
+        if not self.may_complete.is_set():
             return PENDING
         return self.order_states.pop(0) if len(self.order_states) > 1 else self.order_states[0]
 
@@ -174,21 +176,21 @@ class _Handler(BaseHTTPRequestHandler):
         url = urlsplit(self.path)
         query = parse_qs(url.query)
         if url.path == "/books":
-            self._answer(200, self.orchestrator.books(query))
+            self._respond(200, self.orchestrator.books(query))
         elif url.path == "/books/search":
-            self._answer(*self.orchestrator.search(query["q"][0]))
+            self._respond(*self.orchestrator.search(query["q"][0]))
         elif url.path == "/books/recommendations":
-            self._answer(*self.orchestrator.recommend(query["title"], int(query["limit"][0])))
+            self._respond(*self.orchestrator.recommend(query["title"], int(query["limit"][0])))
         elif self.path == f"/v2/orders/{ORDER_ID}":
-            self._answer(200, self.orchestrator.order())
+            self._respond(200, self.orchestrator.order())
         elif url.path.startswith("/v2/orders/"):
-            self._answer(404, refusal("order_not_found", "No order has such an id."))
+            self._respond(404, refusal("order_not_found", "This is not a valid order id."))
         else:
-            self._answer(404, refusal("not_found", "There is nothing here."))
+            self._respond(404, refusal("not_found", "There is nothing here."))
 
     def do_POST(self) -> None:
         if self.path == "/v2/checkout/outcome":
-            self._answer(*self.orchestrator.outcome(self.headers["Idempotency-Key"]))
+            self._respond(*self.orchestrator.outcome(self.headers["Idempotency-Key"]))
             return
         assert self.path == "/v2/checkout"
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
@@ -199,13 +201,15 @@ class _Handler(BaseHTTPRequestHandler):
             self.close_connection = True
             return
         accepted = (200, {"orderId": ORDER_ID, "status": "PENDING"})
-        self._answer(*(self.orchestrator.checkout_answers.pop(0) if self.orchestrator.checkout_answers else accepted))
+        self._respond(
+            *(self.orchestrator.checkout_responses.pop(0) if self.orchestrator.checkout_responses else accepted)
+        )
 
     def end_headers(self) -> None:
         self.send_header("Access-Control-Allow-Origin", "*")
         super().end_headers()
 
-    def _answer(self, status: int, body: dict[str, Any]) -> None:
+    def _respond(self, status: int, body: dict[str, Any]) -> None:
         # The browser may have cancelled the request.
         with contextlib.suppress(ConnectionError):
             self._send(status, body)

@@ -52,16 +52,16 @@ def test_nothing_moves_while_books_and_prices_arrive(
     shop.recommended = ["Dune", "Jane Eyre"]
     page = new_page(browser, viewport={"width": width, "height": 844})
     page.add_init_script(WATCH_MOVES)
-    asked: list[Route] = []
+    held: list[Route] = []
 
     def hold(route: Route) -> None:
-        asked.append(route)
+        held.append(route)
 
     page.route(re.compile(r"/books\?"), hold)
     with page.expect_request(re.compile(r"/books\?")):
         page.goto(url)
     expect(page.locator("#total")).to_have_text("–")
-    asked[0].continue_()
+    held[0].continue_()
     expect(page.locator("#total")).to_have_text("€42.00")
     expect(page.locator("#recommended")).to_be_visible()
     assert page.evaluate(MOVES) == []
@@ -119,7 +119,7 @@ def test_larger_text_is_larger_everywhere_and_fits(browser: Browser, url: str) -
     page.context.close()
 
 
-def test_buttons_are_buttons_where_the_browser_replaces_the_colours(page: Page) -> None:
+def test_buttons_are_visible_in_forced_colours_mode(page: Page) -> None:
     page.emulate_media(forced_colors="active")
     expect(hook(page, "submit-button")).to_have_css("border-style", "solid")
     subjects = page.locator("#subjects button")

@@ -32,7 +32,7 @@ def recommended(page: Page) -> Locator:
     return page.locator("#recommended")
 
 
-def test_books_about_it_follow_those_that_are_named_so(page: Page, shop: FakeOrchestrator) -> None:
+def test_semantic_matches_follow_exact_matches(page: Page, shop: FakeOrchestrator) -> None:
     shop.found["dune"] = ["Foundation", "Dune", "Neuromancer"]
     search(page).fill("dune")
     expect(shown(page)).to_have_text(["Dune", "Foundation", "Neuromancer"])
@@ -46,7 +46,7 @@ def test_books_about_it_follow_those_that_are_named_so(page: Page, shop: FakeOrc
     expect(status(page)).to_have_text("40 titles")
 
 
-def test_found_by_words_is_told_so(page: Page, shop: FakeOrchestrator) -> None:
+def test_full_text_matches_are_labelled(page: Page, shop: FakeOrchestrator) -> None:
     shop.found["mountain"] = ["The Hobbit"]
     shop.ranking = "full-text"
     search(page).fill("mountain")
@@ -74,7 +74,7 @@ def type_without_a_pause(page: Page, text: str) -> None:
     )
 
 
-def test_only_a_pause_asks_and_only_the_latest_words_count(page: Page, shop: FakeOrchestrator) -> None:
+def test_search_is_debounced_and_stale_responses_are_ignored(page: Page, shop: FakeOrchestrator) -> None:
     shop.found |= {"spice": ["Dune"], "spices and ships": ["Neuromancer"]}
     shop.held["spice"] = threading.Event()
     type_without_a_pause(page, "spice")
@@ -89,7 +89,7 @@ def test_only_a_pause_asks_and_only_the_latest_words_count(page: Page, shop: Fak
     assert shop.searches == ["spice", "spices and ships", "ships"]
 
 
-def test_a_question_that_is_out_of_date_is_cancelled(page: Page, shop: FakeOrchestrator) -> None:
+def test_an_outdated_query_is_cancelled(page: Page, shop: FakeOrchestrator) -> None:
     shop.held["spice"] = threading.Event()
     with page.expect_event("requestfailed", lambda request: "q=spice&" in request.url) as cancelled:
         with page.expect_request("**/books/search?q=spice&**"):
@@ -99,14 +99,14 @@ def test_a_question_that_is_out_of_date_is_cancelled(page: Page, shop: FakeOrche
     shop.held["spice"].set()
 
 
-def test_without_the_shop_s_search_names_are_searched_and_that_is_told(page: Page, shop: FakeOrchestrator) -> None:
-    shop.guide_away = True
+def test_search_falls_back_to_the_local_filter_and_says_so(page: Page, shop: FakeOrchestrator) -> None:
+    shop.guide_unavailable = True
     search(page).fill("cyberpunk")
     expect(shown(page)).to_have_text(["Neuromancer"])
     expect(status(page)).to_have_text("1 found (Only titles, authors and subjects were searched.)")
     search(page).fill("galactic history")
     expect(status(page)).to_have_text(
-        "No book fits “galactic history”. (Only titles, authors and subjects were searched.)"
+        "No results for “galactic history”. (Only titles, authors and subjects were searched.)"
     )
 
 
@@ -124,7 +124,7 @@ def test_keyboard_leads_from_the_search_to_the_books_and_stays_there(page: Page,
     expect(status(page)).to_have_attribute("role", "status")
 
 
-def test_recommendations_change_with_the_basket_and_never_hold_a_book_of_it(page: Page, shop: FakeOrchestrator) -> None:
+def test_recommendations_follow_the_basket_and_exclude_its_books(page: Page, shop: FakeOrchestrator) -> None:
     expect(recommended(page)).to_be_hidden()
     shop.recommended = ["Dune", "Foundation", "Jane Eyre", "1984"]
     page.get_by_role("button", name="Remove Book A").click()
@@ -143,15 +143,15 @@ def test_recommendations_change_with_the_basket_and_never_hold_a_book_of_it(page
     assert shop.baskets[-3:] == [["Book B"], ["Book B", "Foundation"], ["Foundation"]]
 
 
-def test_recommendations_that_are_away_leave_no_gap_and_come_back(
+def test_unavailable_recommendations_leave_no_gap_and_recover(
     browser: Browser, url: str, shop: FakeOrchestrator
 ) -> None:
-    shop.guide_away = True
+    shop.guide_unavailable = True
     shop.recommended = ["Dune"]
     page = opened(browser, url)
     expect(page.locator("#total-books")).to_have_text(re.compile("€"))
     expect(recommended(page)).to_be_hidden()
-    shop.guide_away = False
+    shop.guide_unavailable = False
     expect(recommended(page)).to_contain_text("Dune")
     page.context.close()
 
@@ -168,19 +168,19 @@ def test_a_large_shop_is_shown_in_parts_and_searched_as_a_whole(
 ) -> None:
     first, *_, last = load_catalogue()
     own = [msgspec.structs.replace(first, title=f"Volume {number}", book_id=f"v-{number}") for number in range(450)]
-    shop.shelf = [*own, last]
+    shop.catalogue = [*own, last]
     shop.found["the last one"] = [last.title]
     page = opened(browser, url)
-    cards = page.locator("#shelf li")
+    cards = page.locator("#book-list li")
     expect(status(page)).to_have_text("451 titles")
     expect(cards).to_have_count(200)
     more = page.get_by_role("button", name="Show more of 451 books")
     more.click()
-    expect(page.locator("#shelf li:visible")).to_have_count(200)
+    expect(page.locator("#book-list li:visible")).to_have_count(200)
     more.click()
-    expect(page.locator("#shelf li:visible")).to_have_count(400)
+    expect(page.locator("#book-list li:visible")).to_have_count(400)
     page.get_by_role("searchbox").fill("the last one")
-    expect(page.locator("#shelf li:visible h3")).to_have_text([last.title])
+    expect(page.locator("#book-list li:visible h3")).to_have_text([last.title])
     page.get_by_role("button", name=f"Add {last.title} to the basket").click()
     expect(page.locator(".line", has_text=last.title)).to_contain_text("€")
     page.context.close()

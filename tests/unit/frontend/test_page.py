@@ -41,7 +41,7 @@ def test_defaults_and_one_click_make_an_approved_order(page: Page, shop: FakeOrc
     expect(success).to_contain_text("Processing...")
     expect(button).to_be_disabled()
     expect(button).to_have_class(re.compile(r"\bloading\b"))
-    shop.may_end.set()
+    shop.may_complete.set()
     expect(success).to_contain_text("Order completed successfully!")
     expect(success).to_contain_text("PAY-7K2Q-9XMD")
     expect(success).to_contain_text("€42.00")
@@ -117,7 +117,7 @@ def test_each_reason_is_shown_at_its_field_until_it_is_corrected(page: Page, sho
         ("terms_not_accepted", "Accept the terms.", "/termsAndConditionsAccepted"),
         ("fraud_score", "We suspect fraud.", ""),
     )
-    shop.checkout_answers = [(400, refusal("order_rejected", "This is no card number.", *reasons))]
+    shop.checkout_responses = [(400, refusal("order_rejected", "This is no card number.", *reasons))]
     payment, address = (page.locator("details", has_text=name) for name in ("Payment", "Address"))
     expect(payment).not_to_have_attribute("open", "")
     press(page)
@@ -145,9 +145,9 @@ def test_each_reason_is_shown_at_its_field_until_it_is_corrected(page: Page, sho
     assert shop.posted[0].key != shop.posted[1].key
 
 
-def test_order_that_ends_rejected_says_why(page: Page, shop: FakeOrchestrator) -> None:
+def test_rejected_order_shows_the_reason(page: Page, shop: FakeOrchestrator) -> None:
     shop.order_states = [rejected(("payment_declined", "Your bank declined the payment.", "/creditCard"))]
-    shop.may_end.set()
+    shop.may_complete.set()
     press(page)
     alert = hook(page, "alert-error")
     expect(alert).to_contain_text("Order Rejected")
@@ -165,17 +165,17 @@ def test_double_click_makes_one_order(page: Page, shop: FakeOrchestrator) -> Non
     assert len(shop.posted) == 1
 
 
-def test_lost_answer_is_asked_for_by_the_key(page: Page, shop: FakeOrchestrator) -> None:
+def test_lost_response_is_recovered_by_the_idempotency_key(page: Page, shop: FakeOrchestrator) -> None:
     shop.hang_up = 1
-    shop.may_end.set()
+    shop.may_complete.set()
     press(page)
     expect(hook(page, "alert-success")).to_contain_text("Order completed successfully!")
     expect(hook(page, "alert-error")).to_have_count(0)
     assert [posted.key for posted in shop.posted] == list(shop.arrived)
 
 
-def test_changed_order_is_another_one(page: Page, shop: FakeOrchestrator) -> None:
-    shop.checkout_answers = [(503, refusal("unavailable", "Try again."))]
+def test_changed_order_gets_a_new_idempotency_key(page: Page, shop: FakeOrchestrator) -> None:
+    shop.checkout_responses = [(503, refusal("unavailable", "Try again."))]
     press(page)
     expect(hook(page, "alert-error")).to_contain_text("Nothing was ordered")
     page.get_by_label("Name", exact=True).fill("Grace Hopper")
@@ -185,19 +185,17 @@ def test_changed_order_is_another_one(page: Page, shop: FakeOrchestrator) -> Non
     assert first.key != second.key
 
 
-def test_higher_total_needs_another_yes(page: Page, shop: FakeOrchestrator) -> None:
-    shop.checkout_answers = [(409, {**refusal("total_raised", "More."), "totalCents": 9900})]
+def test_higher_total_needs_confirmation(page: Page, shop: FakeOrchestrator) -> None:
+    shop.checkout_responses = [(409, {**refusal("total_raised", "More."), "totalCents": 9900})]
     press(page)
-    expect(hook(page, "alert-error")).to_contain_text("Your order comes to €99.00 now, not to €42.00.")
+    expect(hook(page, "alert-error")).to_contain_text("Your total has changed from €42.00 to €99.00.")
     page.get_by_role("button", name="Order for €99.00").click()
     expect(hook(page, "alert-success")).to_be_visible()
     assert [posted.body["shownTotalCents"] for posted in shop.posted] == [4200, 9900]
 
 
-def test_who_orders_before_prices_are_known_has_seen_no_total(
-    browser: Browser, url: str, shop: FakeOrchestrator
-) -> None:
-    shop.may_end.set()
+def test_order_placed_before_prices_load_has_no_shown_total(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
+    shop.may_complete.set()
     page = new_page(browser)
     page.route(re.compile(r"/books\?"), lambda route: route.abort())
     page.goto(url)
@@ -208,7 +206,7 @@ def test_who_orders_before_prices_are_known_has_seen_no_total(
     page.context.close()
 
 
-def test_all_tabs_have_one_basket_and_a_second_order_of_it_needs_another_yes(
+def test_tabs_share_one_basket_and_ordering_it_twice_needs_confirmation(
     page: Page, url: str, shop: FakeOrchestrator
 ) -> None:
     other = page.context.new_page()
@@ -220,11 +218,11 @@ def test_all_tabs_have_one_basket_and_a_second_order_of_it_needs_another_yes(
     expect(hook(page, "alert-success")).to_contain_text("Processing...")
     hook(other, "terms-accepted").check()
     press(other)
-    expect(hook(other, "alert-error")).to_contain_text("You have ordered these books already")
+    expect(hook(other, "alert-error")).to_contain_text("You have already ordered these books")
     assert len(shop.posted) == 1
     # A book added while the order is pending stays in the basket of every tab.
     other.get_by_role("button", name="One more copy of Book B").click()
-    shop.may_end.set()
+    shop.may_complete.set()
     expect(hook(page, "alert-success")).to_contain_text("Order completed successfully!")
     for tab in (page, other):
         expect(tab.locator("#basket-count")).to_have_text("1")
@@ -246,31 +244,31 @@ def test_digits_are_enough_for_the_expiry_date_and_an_emptied_field_keeps_its_bo
 
 
 @pytest.mark.parametrize(
-    ("status", "answer", "text"),
+    ("status", "response", "text"),
     [
         (503, {**refusal("order_unconfirmed", "?"), "orderId": ORDER_ID}, "not confirmed"),
         (500, refusal("internal", "?"), "our side"),
         (400, refusal("bad_request", "The zip is too long.", ("x", "Too long.", "/billingAddress/zip")), "Too long."),
     ],
 )
-def test_other_failures_are_told_truthfully(
-    page: Page, shop: FakeOrchestrator, status: int, answer: dict[str, Any], text: str
+def test_other_failures_are_not_shown_as_rejections(
+    page: Page, shop: FakeOrchestrator, status: int, response: dict[str, Any], text: str
 ) -> None:
-    shop.checkout_answers = [(status, answer)]
-    shop.outcome_away = True
+    shop.checkout_responses = [(status, response)]
+    shop.outcome_unavailable = True
     press(page)
     expect(hook(page, "alert-error")).to_contain_text(text)
     expect(hook(page, "alert-error")).not_to_contain_text("Rejected")
     expect(hook(page, "submit-button")).to_be_enabled()
 
 
-def test_absent_shop_is_told_and_found_again(page: Page, shop: FakeOrchestrator) -> None:
+def test_outage_is_shown_and_the_page_recovers(page: Page, shop: FakeOrchestrator) -> None:
     press(page)
     expect(hook(page, "alert-success")).to_contain_text("Processing...")
     shop.stop()
-    expect(hook(page, "alert-success")).to_contain_text("The shop does not answer at the moment. Your order is safe")
-    expect(page.locator("#catalogue-status")).to_contain_text("does not answer")
-    shop.may_end.set()
+    expect(hook(page, "alert-success")).to_contain_text("The shop is temporarily unavailable. Your order is safe")
+    expect(page.locator("#catalogue-status")).to_contain_text("temporarily unavailable")
+    shop.may_complete.set()
     shop.stock["Harry Potter"] = 99
     shop.start()
     expect(hook(page, "alert-success")).to_contain_text("Order completed successfully!")
@@ -285,7 +283,7 @@ def test_order_is_followed_after_the_page_is_loaded_again(page: Page, shop: Fake
     expect(hook(page, "alert-success")).to_contain_text("Processing...")
     expect(hook(page, "submit-button")).to_be_disabled()
     shop.order_states = [APPROVED]
-    shop.may_end.set()
+    shop.may_complete.set()
     expect(hook(page, "alert-success")).to_contain_text("Order completed successfully!")
     # The confirmation survives a reload.
     page.reload()
@@ -293,17 +291,17 @@ def test_order_is_followed_after_the_page_is_loaded_again(page: Page, shop: Fake
     assert len(shop.posted) == 1
 
 
-def test_link_that_was_copied_in_part_is_told(browser: Browser, url: str) -> None:
+def test_truncated_order_link_shows_not_found(browser: Browser, url: str) -> None:
     page = opened(browser, f"{url}#order={ORDER_ID[:-1]}")
-    expect(page.locator("#earlier-orders")).to_contain_text("There is no such order")
+    expect(page.locator("#earlier-orders")).to_contain_text("Order not found")
     expect(page.locator("#earlier-orders")).to_contain_text("Please check the link.")
-    page.get_by_role("button", name="OK, take this order off the page").click()
+    page.get_by_role("button", name="OK, dismiss this order").click()
     expect(page.locator("#earlier-orders")).to_be_hidden()
     assert page.url == url
     page.context.close()
 
 
-def test_stock_is_live_and_scarcity_is_said(page: Page, shop: FakeOrchestrator) -> None:
+def test_stock_is_live_and_low_stock_is_shown(page: Page, shop: FakeOrchestrator) -> None:
     book = page.locator(".book", has=page.get_by_role("heading", name="Book B", exact=True))
     expect(book).to_contain_text("75 in stock")
     shop.stock["Book B"] = 1
@@ -331,7 +329,7 @@ def test_search_finds_titles_authors_and_subjects(page: Page) -> None:
         expect(shown).to_have_text([title])
     search.fill("no such book")
     expect(shown).to_have_count(0)
-    expect(page.locator("#catalogue-status")).to_have_text("No book fits “no such book”.")
+    expect(page.locator("#catalogue-status")).to_have_text("No results for “no such book”.")
     search.fill("")
     expect(shown).to_have_count(24)
     page.get_by_role("button", name=re.compile("Show all")).click()
@@ -378,7 +376,7 @@ def test_keyboard_alone_is_enough(browser: Browser, url: str, shop: FakeOrchestr
     page.context.close()
 
 
-def test_folded_part_says_what_is_in_it_and_opens_by_keyboard(page: Page) -> None:
+def test_collapsed_section_shows_a_summary_and_opens_by_keyboard(page: Page) -> None:
     customer = page.locator("summary", has_text="Customer")
     expect(customer).to_contain_text("Ada Lovelace, ada@example.com")
     customer.press("Enter")

@@ -47,7 +47,7 @@ def http(server: PageServer) -> Iterator[httpx.Client]:
         ("/config.json", "application/json"),
     ],
 )
-def test_files_come_with_their_type_and_guards(http: httpx.Client, path: str, content_type: str) -> None:
+def test_files_have_their_content_type_and_security_headers(http: httpx.Client, path: str, content_type: str) -> None:
     response = http.get(path)
     assert response.status_code == 200
     assert response.headers["Content-Type"] == content_type
@@ -83,11 +83,11 @@ def test_page_uses_nothing_that_its_policy_forbids() -> None:
     assert not re.search(r"<style|\sstyle=|\son[a-z]+=|<script(?![^>]*\ssrc=)|https?://", page)
 
 
-def test_page_is_told_where_the_orchestrator_is(http: httpx.Client) -> None:
+def test_config_json_has_the_orchestrator_s_port(http: httpx.Client) -> None:
     assert http.get("/config.json").json() == {"orchestratorPort": 18_081}
 
 
-def test_container_serves_the_same_page_with_the_same_guards() -> None:
+def test_container_serves_the_same_page_with_the_same_security_headers() -> None:
     assert json.loads((PAGE / "config.json").read_text()) == {"orchestratorPort": 8081}
     sent = dict(re.findall(r'add_header (\S+) "(.*)" always;', NGINX.read_text()))
     # nginx derives connect-src from the request's Host header, in the variable $talks_to.
@@ -119,31 +119,31 @@ def test_nothing_else_is_served(server: PageServer, path: str) -> None:
     # Use a raw socket, because HTTP clients normalize paths.
     with socket.create_connection(("127.0.0.1", server.port), timeout=TIMEOUT_S) as connection:
         connection.sendall(f"GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n".encode())
-        answer = connection.makefile("rb").read()
-    assert answer.startswith(b"HTTP/1.1 404 ")
-    assert b"content-security-policy" in answer.lower()
+        response = connection.makefile("rb").read()
+    assert response.startswith(b"HTTP/1.1 404 ")
+    assert b"content-security-policy" in response.lower()
 
 
-def test_what_is_no_http_is_refused(server: PageServer) -> None:
-    told = answered("127.0.0.1", server.port, b"no such method HTTP/1.1\r\n\r\n", timeout_s=TIMEOUT_S)
-    assert b" 400 " in told.splitlines()[0]
+def test_invalid_http_is_refused(server: PageServer) -> None:
+    received = answered("127.0.0.1", server.port, b"no such method HTTP/1.1\r\n\r\n", timeout_s=TIMEOUT_S)
+    assert b" 400 " in received.splitlines()[0]
 
 
 def test_other_methods_are_refused(http: httpx.Client) -> None:
     assert http.post("/", content=b"x").status_code == 405
 
 
-def test_silent_clients_do_not_keep_others_out(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_idle_clients_do_not_block_others(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "CONNECTIONS_MAX", 2)
     monkeypatch.setattr(module, "HEADER_TIMEOUT_MS", 200)
     with served(8081) as server, contextlib.ExitStack() as silent:
         for _ in range(5):
             silent.enter_context(socket.create_connection(("127.0.0.1", server.port)))
-        answer = httpx.get(f"http://127.0.0.1:{server.port}/healthz", trust_env=False, timeout=TIMEOUT_S)
-        assert answer.json() == {"status": "ok"}
+        response = httpx.get(f"http://127.0.0.1:{server.port}/healthz", trust_env=False, timeout=TIMEOUT_S)
+        assert response.json() == {"status": "ok"}
 
 
-def test_a_client_that_sends_drop_by_drop_is_left(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_client_that_trickles_its_headers_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "HEADER_TIMEOUT_MS", 500)
     with served(8081) as server, contextlib.suppress(ConnectionError):
         with socket.create_connection(("127.0.0.1", server.port), timeout=0.05) as dripping:

@@ -36,18 +36,18 @@ def schema(pointer: str) -> Draft202012Validator:
     return Draft202012Validator({"$ref": f"{_URI}#{pointer}"}, registry=_REGISTRY)
 
 
-def check_answer(method: str, path: str, response: Response) -> None:
+def check_response(method: str, path: str, response: Response) -> None:
     """Raises AssertionError or ValidationError if the response does not match the OpenAPI file."""
-    answers = API["paths"][path][method]["responses"]
+    responses = API["paths"][path][method]["responses"]
     status = str(response.status_code)
-    assert status in answers, f"{method} {path} does not describe {status}: {response.get_data(as_text=True)}"
-    answer = resolve(answers[status])
+    assert status in responses, f"{method} {path} does not describe {status}: {response.get_data(as_text=True)}"
+    declared = resolve(responses[status])
     assert response.mimetype == "application/json"
-    described = answer["content"]["application/json"]["schema"]
+    described = declared["content"]["application/json"]["schema"]
     validator = Draft202012Validator(cast("dict[str, Any]", _absolute(described)), registry=_REGISTRY)
     validator.validate(response.get_json())
     for header in ("Location", "Retry-After", "Preference-Applied"):
-        assert header not in response.headers or header in answer.get("headers", {}), f"{header} is not described"
+        assert header not in response.headers or header in declared.get("headers", {}), f"{header} is not described"
 
 
 def _absolute(value: object) -> object:

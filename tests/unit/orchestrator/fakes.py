@@ -70,14 +70,14 @@ def rejected(service: Service, *codes: str) -> Finding:
 class Script:
     """The behaviour of one fake verification service in one run."""
 
-    def __init__(self, answer: Finding | Exception | None = None, *, after_stop: Finding | None = None) -> None:
+    def __init__(self, response: Finding | Exception | None = None, *, after_stop: Finding | None = None) -> None:
         # None means that the call hangs.
-        self.answer = answer
+        self.response = response
         # The response once the service is told to stop.
         self.after_stop = after_stop
 
 
-class FakeTrio(VerificationClient):
+class FakeServices(VerificationClient):
     """Records its calls. By default, every order passes.
 
     A call with a scripted response completes only after `hanging_first` other calls are hanging.
@@ -89,7 +89,7 @@ class FakeTrio(VerificationClient):
         self.orders: list[PricedCheckout] = []
         self.runs: list[VerificationRun] = []
         self.stops: list[str] = []
-        self.forgotten: list[tuple[VectorClock, set[Service]]] = []
+        self.forget_calls: list[tuple[VectorClock, set[Service]]] = []
         self._hanging_first = hanging_first
         self._hanging = 0
         self._changed = threading.Condition()
@@ -101,15 +101,15 @@ class FakeTrio(VerificationClient):
             self.calls[service] = call
             self.orders.append(order)
             self.runs.append(run)
-            if script.answer is None:
+            if script.response is None:
                 self._hanging += 1
                 self._changed.notify_all()
             elif not self._changed.wait_for(lambda: self._hanging >= self._hanging_first, timeout=TIMEOUT_S):
                 raise AssertionError(f"{self._hanging} calls hang, not {self._hanging_first}")
-        if isinstance(script.answer, Finding):
-            call.set_result(script.answer)
-        elif script.answer is not None:
-            call.set_exception(script.answer)
+        if isinstance(script.response, Finding):
+            call.set_result(script.response)
+        elif script.response is not None:
+            call.set_exception(script.response)
         return call
 
     def stop(self, run: VerificationRun, cause: str) -> None:
@@ -119,16 +119,16 @@ class FakeTrio(VerificationClient):
                 call.set_result(after_stop)
 
     def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[Service]) -> None:
-        self.forgotten.append((final_clock, set(services)))
+        self.forget_calls.append((final_clock, set(services)))
 
 
-class FakeStories(HistoryClient):
+class FakeHistories(HistoryClient):
     """Serves the event histories in `known`, by order id."""
 
     def __init__(self) -> None:
         self.known: dict[str, OrderHistory] = {}
 
-    def story(self, order_id: str) -> OrderHistory:
+    def history(self, order_id: str) -> OrderHistory:
         if order_id not in self.known:
             raise OrderNotFound("There is no order with this id.")
         return self.known[order_id]
@@ -139,7 +139,7 @@ class FakeQueue(BlockingOrderQueue):
 
     def __init__(self) -> None:
         self.records: dict[str, OrderRecord] = {}
-        self.stories: dict[str, EventHistory] = {}
+        self.histories: dict[str, EventHistory] = {}
         self.calls: list[str] = []
         # If True, stale reads find no order.
         self.is_behind = False
@@ -152,12 +152,12 @@ class FakeQueue(BlockingOrderQueue):
         order: QueuedOrder,
         delivery: bytes,
         fingerprint: bytes,
-        story: EventHistory,
+        history: EventHistory,
         *,
         wait_s: float,
         timeout_s: float,
     ) -> OrderRecord:
-        self.stories[order.order_id] = story
+        self.histories[order.order_id] = history
         record = OrderRecord(
             order.order_id,
             OrderState.PENDING,
@@ -182,11 +182,11 @@ class FakeQueue(BlockingOrderQueue):
         fingerprint: bytes,
         reasons: tuple[Reason, ...],
         risk_score: int,
-        story: EventHistory,
+        history: EventHistory,
         *,
         timeout_s: float,
     ) -> OrderRecord:
-        self.stories[order_id] = story
+        self.histories[order_id] = history
         record = OrderRecord(order_id, OrderState.REJECTED, 1, fingerprint, reasons=reasons, risk_score=risk_score)
         return self._call("record_rejection", lambda: self.records.setdefault(order_id, record))
 
@@ -203,9 +203,9 @@ class FakeQueue(BlockingOrderQueue):
     def on_wait(self, record: OrderRecord) -> None:
         """Approves a pending order as soon as a request waits for it."""
         if record.state is OrderState.PENDING:
-            self.end(record.order_id, OrderState.APPROVED, confirmation_code="OK-1")
+            self.complete(record.order_id, OrderState.APPROVED, confirmation_code="OK-1")
 
-    def end(self, order_id: str, state: OrderState, **fields: Any) -> None:
+    def complete(self, order_id: str, state: OrderState, **fields: Any) -> None:
         self.records[order_id] = msgspec.structs.replace(self.records[order_id], state=state, **fields)
 
     def _call(self, method: str, act: Callable[[], OrderRecord]) -> OrderRecord:
@@ -231,21 +231,21 @@ class FakeGuide(BookGuideClient):
     """Always finds and recommends BOOK. If `failure` is set, every call raises it."""
 
     def __init__(self) -> None:
-        self.asked: list[tuple[object, int]] = []
+        self.queries: list[tuple[object, int]] = []
         self.failure: ServiceError | None = None
         # Called while a query is in flight.
         self.meanwhile: Callable[[], object] = lambda: None
 
     def search(self, query: str, limit: int) -> FoundBooks:
-        self._answer(query, limit)
+        self._respond(query, limit)
         return FoundBooks((BOOK,), "semantic")
 
     def recommend(self, titles: Sequence[str], limit: int) -> RecommendedBooks:
-        self._answer(list(titles), limit)
+        self._respond(list(titles), limit)
         return RecommendedBooks((BOOK,), "vectors")
 
-    def _answer(self, question: object, limit: int) -> None:
-        self.asked.append((question, limit))
+    def _respond(self, query: object, limit: int) -> None:
+        self.queries.append((query, limit))
         self.meanwhile()
         if self.failure is not None:
             raise self.failure
@@ -271,18 +271,18 @@ class FakeDatabase(BlockingDatabase):
         self.reads: list[str] = []
 
     def snapshot(self) -> Snapshot:
-        self._answer("snapshot")
+        self._respond("snapshot")
         return Snapshot(dict(self.prices_cents), dict(self.stocks), self.stale_ms, self.details)
 
     def price_cents(self, title: str) -> int | None:
-        self._answer(f"price {title}")
+        self._respond(f"price {title}")
         return self.prices_cents.get(title)
 
     def stock(self, title: str) -> Stock | None:
-        self._answer(f"stock {title}")
+        self._respond(f"stock {title}")
         return self.stocks.get(title)
 
-    def _answer(self, what: str) -> None:
+    def _respond(self, what: str) -> None:
         self.reads.append(what)
         if self.failure is not None:
             raise self.failure

@@ -7,7 +7,7 @@ from flask import Flask, Response
 from flask.testing import FlaskClient
 
 from orchestrator.app import create_app
-from orchestrator.catalogue_cache import Shelf
+from orchestrator.catalogue_cache import CatalogueCache
 from orchestrator.checkout import Checkout, CheckoutLimits
 from orchestrator.clients.database import Stock
 from orchestrator.discovery import Discovery
@@ -16,8 +16,8 @@ from orchestrator.model.readiness import Component
 from orchestrator.model.titles import Titles
 from orchestrator.routes import Routes
 from orchestrator.verification import Verdict
-from tests.unit.orchestrator.api import FILE, check_answer
-from tests.unit.orchestrator.fakes import SEALER, FakeDatabase, FakeGuide, FakeQueue, FakeStories, body, fail_first
+from tests.unit.orchestrator.api import FILE, check_response
+from tests.unit.orchestrator.fakes import SEALER, FakeDatabase, FakeGuide, FakeHistories, FakeQueue, body, fail_first
 from tests.unit.orchestrator.test_checkout import PASSED, FakeVerifier
 from utils.catalogue import CatalogueBook
 from utils.clocks.vector_clock import VectorClock
@@ -25,7 +25,7 @@ from utils.domain.order import Reason
 from utils.domain.order_record import OrderState, Sent
 from utils.rpc.errors import Internal, ResourceExhausted, Unavailable
 
-GONE = Unavailable("gone")
+UNAVAILABLE = Unavailable("gone")
 PAGE = "http://localhost:8080"
 FRAUD = Verdict((Reason("fraud_domain", "We suspect fraud.", "/user/contact"),), 95, VectorClock(), None, ())
 
@@ -39,23 +39,23 @@ class Shop:
         self.database = FakeDatabase(
             {"Book A": 1000, "Book B": 250}, {"Book A": Stock(9, 3, 2), "A/B?": Stock(1, 1, 0)}
         )
-        self.stories = FakeStories()
+        self.histories = FakeHistories()
         self.components = {"payment": Component(ready=True, detail="serving")}
         book = CatalogueBook("book-a", "Book A", "An Author", 1999, 1, 1, ("fiction",), "words " * 10)
         titles = Titles((book,))
-        self.shelf = Shelf(self.database, (book,), titles)
-        self.shelf.refresh()
+        self.catalogue = CatalogueCache(self.database, (book,), titles)
+        self.catalogue.refresh()
         self.guide = FakeGuide()
         checkout = Checkout(
             identities=Identities("a secret of some length"),
             titles=titles,
-            prices=self.shelf,
+            prices=self.catalogue,
             verifier=self.verifier,
             queue=self.queue,
             sealer=SEALER,
             limits=CheckoutLimits(**limits),
         )
-        routes = Routes(checkout, self.shelf, Discovery(self.guide), self.stories, lambda: self.components)
+        routes = Routes(checkout, self.catalogue, Discovery(self.guide), self.histories, lambda: self.components)
         self.app: Flask = create_app(routes, cors_origins=[PAGE])
         self.client: FlaskClient = self.app.test_client()
 
@@ -68,9 +68,9 @@ class Shop:
     @staticmethod
     def checked(method: str, path: str, response: Any) -> Response:
         """Validates the response against the OpenAPI description and returns it."""
-        check_answer(method, path, response)
-        answer: Response = response
-        return answer
+        check_response(method, path, response)
+        checked: Response = response
+        return checked
 
 
 @pytest.fixture
@@ -78,12 +78,12 @@ def shop() -> Shop:
     return Shop()
 
 
-def test_checkout_answers_with_the_order_s_end(shop: Shop) -> None:
-    answer = shop.post()
-    assert answer.status_code == 200
-    told = answer.get_json()
-    assert told == {
-        "orderId": told["orderId"],
+def test_checkout_responds_with_the_completed_order(shop: Shop) -> None:
+    response = shop.post()
+    assert response.status_code == 200
+    payload = response.get_json()
+    assert payload == {
+        "orderId": payload["orderId"],
         "status": "Order Approved",
         "suggestedBooks": [{"bookId": "book-c", "title": "Book C", "author": "C. Author"}],
         "reasons": [],
@@ -94,56 +94,56 @@ def test_checkout_answers_with_the_order_s_end(shop: Shop) -> None:
     }
 
 
-def test_the_page_s_way_of_posting_is_understood(shop: Shop) -> None:
-    answer = shop.client.post(
+def test_json_posted_as_plain_text_is_accepted(shop: Shop) -> None:
+    response = shop.client.post(
         "/checkout",
         data=shop.app.json.dumps(body()),
         content_type="text/plain;charset=UTF-8",
         headers={"Origin": PAGE},
     )
-    check_answer("post", "/checkout", answer)
-    assert answer.get_json()["status"] == "Order Approved"
-    assert answer.headers["Access-Control-Allow-Origin"] == PAGE
+    check_response("post", "/checkout", response)
+    assert response.get_json()["status"] == "Order Approved"
+    assert response.headers["Access-Control-Allow-Origin"] == PAGE
 
 
-def test_checkout_tells_a_rejection_with_every_reason(shop: Shop) -> None:
+def test_checkout_returns_a_rejection_with_every_reason(shop: Shop) -> None:
     shop.verifier.verdict = FRAUD
-    answer = shop.post()
-    assert answer.status_code == 200
-    told = answer.get_json()
-    assert (told["status"], told["suggestedBooks"], told["riskScore"]) == ("Order Rejected", [], 95)
-    assert told["reasons"] == [{"code": "fraud_domain", "message": "We suspect fraud.", "field": "/user/contact"}]
+    response = shop.post()
+    assert response.status_code == 200
+    payload = response.get_json()
+    assert (payload["status"], payload["suggestedBooks"], payload["riskScore"]) == ("Order Rejected", [], 95)
+    assert payload["reasons"] == [{"code": "fraud_domain", "message": "We suspect fraud.", "field": "/user/contact"}]
 
 
 def test_a_rejection_after_acceptance_suggests_nothing(shop: Shop) -> None:
     out_of_stock = (Reason("out_of_stock", "Sold out."),)
-    shop.queue.on_wait = lambda record: shop.queue.end(record.order_id, OrderState.REJECTED, reasons=out_of_stock)
-    told = shop.post().get_json()
-    assert (told["status"], told["suggestedBooks"], told["amountCents"]) == ("Order Rejected", [], 1999)
+    shop.queue.on_wait = lambda record: shop.queue.complete(record.order_id, OrderState.REJECTED, reasons=out_of_stock)
+    payload = shop.post().get_json()
+    assert (payload["status"], payload["suggestedBooks"], payload["amountCents"]) == ("Order Rejected", [], 1999)
 
 
-def test_an_order_that_takes_longer_is_told_as_pending() -> None:
+def test_a_slow_order_is_reported_as_pending() -> None:
     shop = Shop(wait_s=0.1)
     shop.queue.on_wait = lambda record: None
-    answer = shop.post()
-    assert answer.status_code == 504
-    told = answer.get_json()
-    assert told["error"]["code"] == "order_pending"
-    assert answer.headers["Location"] == f"/v2/orders/{told['orderId']}"
-    assert shop.get(answer.headers["Location"], "/v2/orders/{orderId}").get_json()["status"] == "PENDING"
+    response = shop.post()
+    assert response.status_code == 504
+    payload = response.get_json()
+    assert payload["error"]["code"] == "order_pending"
+    assert response.headers["Location"] == f"/v2/orders/{payload['orderId']}"
+    assert shop.get(response.headers["Location"], "/v2/orders/{orderId}").get_json()["status"] == "PENDING"
 
 
-def test_the_asynchronous_checkout_answers_at_once(shop: Shop) -> None:
-    answer = shop.post("/v2/checkout")
-    told = answer.get_json()
-    assert (answer.status_code, told) == (200, {"orderId": told["orderId"], "status": "PENDING"})
-    assert answer.headers["Location"] == f"/v2/orders/{told['orderId']}"
-    order = shop.get(answer.headers["Location"], "/v2/orders/{orderId}")
+def test_the_asynchronous_checkout_responds_immediately(shop: Shop) -> None:
+    response = shop.post("/v2/checkout")
+    payload = response.get_json()
+    assert (response.status_code, payload) == (200, {"orderId": payload["orderId"], "status": "PENDING"})
+    assert response.headers["Location"] == f"/v2/orders/{payload['orderId']}"
+    order = shop.get(response.headers["Location"], "/v2/orders/{orderId}")
     assert (order.get_json()["status"], order.get_json()["suggestedBooks"]) == ("PENDING", [])
     assert order.headers["Cache-Control"] == "no-store"
 
 
-def test_the_index_leads_to_the_description(shop: Shop) -> None:
+def test_the_index_links_to_the_openapi_file(shop: Shop) -> None:
     index = shop.get("/")
     assert index.headers["Link"] == f'<{index.get_json()["openapi"]}>; rel="service-desc"'
     api = shop.client.get(index.get_json()["openapi"])
@@ -155,89 +155,89 @@ def test_the_index_leads_to_the_description(shop: Shop) -> None:
 
 
 @pytest.mark.parametrize("prefer", ["respond-async", "wait=5, respond-async", "Respond-Async"])
-def test_who_prefers_it_gets_202(shop: Shop, prefer: str) -> None:
-    answer = shop.post("/v2/checkout", headers={"Prefer": prefer})
-    assert answer.status_code == 202
-    assert answer.headers["Preference-Applied"] == "respond-async"
+def test_prefer_respond_async_gets_202(shop: Shop, prefer: str) -> None:
+    response = shop.post("/v2/checkout", headers={"Prefer": prefer})
+    assert response.status_code == 202
+    assert response.headers["Preference-Applied"] == "respond-async"
 
 
 def test_a_rejection_by_verification_is_400_with_its_causes(shop: Shop) -> None:
     shop.verifier.verdict = FRAUD
-    answer = shop.post("/v2/checkout")
-    assert answer.status_code == 400
-    error = answer.get_json()["error"]
+    response = shop.post("/v2/checkout")
+    assert response.status_code == 400
+    error = response.get_json()["error"]
     assert error["code"] == "order_rejected"
     assert "fraud" in error["message"]
     assert [reason["code"] for reason in error["reasons"]] == ["fraud_domain"]
-    order = shop.get(f"/v2/orders/{answer.get_json()['orderId']}", "/v2/orders/{orderId}")
+    order = shop.get(f"/v2/orders/{response.get_json()['orderId']}", "/v2/orders/{orderId}")
     assert order.get_json()["status"] == "Order Rejected"
 
 
-def test_a_repetition_gets_the_same_answer_also_after_the_order_s_end(shop: Shop) -> None:
+def test_a_retry_gets_the_same_response_after_the_order_has_completed(shop: Shop) -> None:
     headers = {"Idempotency-Key": "key-1"}
     first = shop.post("/v2/checkout", headers=headers)
-    shop.queue.end(first.get_json()["orderId"], OrderState.APPROVED, confirmation_code="OK-1")
+    shop.queue.complete(first.get_json()["orderId"], OrderState.APPROVED, confirmation_code="OK-1")
     assert shop.post("/v2/checkout", headers=headers).get_json() == first.get_json()
     assert shop.post("/checkout", headers=headers).get_json()["status"] == "Order Approved"
     reused = shop.post("/v2/checkout", headers=headers, giftMessage="Another")
     assert (reused.status_code, reused.get_json()["error"]["code"]) == (422, "idempotency_key_reused")
 
 
-def test_a_lost_answer_is_told_again_by_its_key_alone(shop: Shop) -> None:
+def test_a_lost_response_is_recovered_by_its_key_alone(shop: Shop) -> None:
     headers = {"Idempotency-Key": "key-1"}
     order_id = shop.post("/v2/checkout", headers=headers).get_json()["orderId"]
     outcome = "/v2/checkout/outcome"
-    told = shop.checked("post", outcome, shop.client.post(outcome, headers=headers)).get_json()
-    assert (told["orderId"], told["status"]) == (order_id, "PENDING")
-    told = shop.checked("post", outcome, shop.client.post(outcome, headers={"Idempotency-Key": "key-2"})).get_json()
-    assert (told["status"], told["reasons"][0]["code"]) == ("Order Rejected", "withdrawn")
+    payload = shop.checked("post", outcome, shop.client.post(outcome, headers=headers)).get_json()
+    assert (payload["orderId"], payload["status"]) == (order_id, "PENDING")
+    payload = shop.checked("post", outcome, shop.client.post(outcome, headers={"Idempotency-Key": "key-2"})).get_json()
+    assert (payload["status"], payload["reasons"][0]["code"]) == ("Order Rejected", "withdrawn")
     assert shop.checked("post", outcome, shop.client.post(outcome)).status_code == 400
 
 
 def test_the_customer_sees_that_the_order_is_sent(shop: Shop) -> None:
     order_id = shop.post("/v2/checkout").get_json()["orderId"]
-    shop.queue.end(order_id, OrderState.APPROVED, confirmation_code="OK-1")
+    shop.queue.complete(order_id, OrderState.APPROVED, confirmation_code="OK-1")
     assert "sentAt" not in shop.get(f"/v2/orders/{order_id}", "/v2/orders/{orderId}").get_json()
-    shop.queue.end(order_id, OrderState.APPROVED, sent=Sent("ada", "monday", 1_767_225_600_000))
+    shop.queue.complete(order_id, OrderState.APPROVED, sent=Sent("ada", "monday", 1_767_225_600_000))
     order = shop.get(f"/v2/orders/{order_id}", "/v2/orders/{orderId}").get_json()
     assert order["sentAt"] == "2026-01-01T00:00:00+00:00"
 
 
-def test_a_total_above_the_shown_one_is_told_and_orders_nothing(shop: Shop) -> None:
+def test_a_total_above_the_shown_one_is_refused_and_orders_nothing(shop: Shop) -> None:
     for path in ("/checkout", "/v2/checkout"):
-        answer = shop.post(path, shownTotalCents=1998)
-        assert (answer.status_code, answer.get_json()["error"]["code"]) == (409, "total_raised")
-        assert answer.get_json()["totalCents"] == 1999
+        response = shop.post(path, shownTotalCents=1998)
+        assert (response.status_code, response.get_json()["error"]["code"]) == (409, "total_raised")
+        assert response.get_json()["totalCents"] == 1999
     assert shop.queue.records == {}
 
 
 @pytest.mark.parametrize("key", ["", "a" * 256, "a b"])
 def test_a_malformed_key_is_400(shop: Shop, key: str) -> None:
-    answer = shop.post(headers={"Idempotency-Key": key})
-    assert (answer.status_code, answer.get_json()["error"]["code"]) == (400, "idempotency_key_invalid")
+    response = shop.post(headers={"Idempotency-Key": key})
+    assert (response.status_code, response.get_json()["error"]["code"]) == (400, "idempotency_key_invalid")
 
 
 def test_an_unconfirmed_order_is_503_with_its_id_and_says_when_to_retry() -> None:
     shop = Shop(accept_s=0.1)
-    shop.queue.before = fail_first(10**9, "enqueue", GONE)
-    answer = shop.post()
-    assert (answer.status_code, answer.get_json()["error"]["code"]) == (503, "order_unconfirmed")
-    assert answer.headers["Location"] == f"/v2/orders/{answer.get_json()['orderId']}"
-    assert int(answer.headers["Retry-After"]) > 0
+    shop.queue.before = fail_first(10**9, "enqueue", UNAVAILABLE)
+    response = shop.post()
+    assert (response.status_code, response.get_json()["error"]["code"]) == (503, "order_unconfirmed")
+    assert response.headers["Location"] == f"/v2/orders/{response.get_json()['orderId']}"
+    assert int(response.headers["Retry-After"]) > 0
 
 
 def test_a_full_queue_is_503(shop: Shop) -> None:
     shop.queue.before = fail_first(1, "enqueue", ResourceExhausted("full"))
-    answer = shop.post()
-    assert (answer.status_code, answer.get_json()["error"]["code"]) == (503, "queue_full")
-    assert int(answer.headers["Retry-After"]) > 0
+    response = shop.post()
+    assert (response.status_code, response.get_json()["error"]["code"]) == (503, "queue_full")
+    assert int(response.headers["Retry-After"]) > 0
 
 
-def test_a_defect_is_500_in_the_error_format_and_tells_no_detail(shop: Shop) -> None:
+def test_an_internal_error_is_500_in_the_error_format_and_leaks_no_detail(shop: Shop) -> None:
     shop.verifier.failure = Internal("127.0.0.1:50052 said something odd")
-    answer = shop.post()
-    assert (answer.status_code, answer.get_json()["error"]["code"]) == (500, "internal")
-    assert "127.0.0.1" not in answer.get_data(as_text=True)
+    response = shop.post()
+    assert (response.status_code, response.get_json()["error"]["code"]) == (500, "internal")
+    assert "127.0.0.1" not in response.get_data(as_text=True)
 
 
 BAD_BODIES: dict[str, tuple[int, str, dict[str, Any]]] = {
@@ -260,16 +260,16 @@ BAD_BODIES: dict[str, tuple[int, str, dict[str, Any]]] = {
 def test_a_bad_body_is_refused_in_the_error_format(
     shop: Shop, path: str, status: int, code: str, request_: dict[str, Any]
 ) -> None:
-    answer = shop.checked("post", path, shop.client.post(path, **request_))
-    assert (answer.status_code, answer.get_json()["error"]["code"]) == (status, code)
+    response = shop.checked("post", path, shop.client.post(path, **request_))
+    assert (response.status_code, response.get_json()["error"]["code"]) == (status, code)
     assert shop.verifier.orders == []
 
 
 @pytest.mark.parametrize("charset", ["UTF-8", "UTF-16", "UTF-16LE"])
-def test_a_body_may_name_each_charset_that_it_may_have(shop: Shop, charset: str) -> None:
+def test_every_supported_charset_is_accepted(shop: Shop, charset: str) -> None:
     content_type = f"application/json; charset={charset}"
-    answer = shop.client.post("/v2/checkout", data=json.dumps(body()).encode(charset), content_type=content_type)
-    assert answer.status_code == 200
+    response = shop.client.post("/v2/checkout", data=json.dumps(body()).encode(charset), content_type=content_type)
+    assert response.status_code == 200
 
 
 def test_a_wrong_field_is_named(shop: Shop) -> None:
@@ -292,15 +292,15 @@ def test_a_wrong_field_is_named(shop: Shop) -> None:
         ("GET", "/api/database/stock/%0d%0aa", 404, "not_found"),
     ],
 )
-def test_what_is_not_there_is_told_in_the_error_format(
+def test_a_missing_resource_is_reported_in_the_error_format(
     shop: Shop, method: str, path: str, status: int, code: str
 ) -> None:
-    answer = shop.client.open(path, method=method)
-    assert answer.status_code == status
-    assert answer.mimetype == "application/json"
-    assert answer.get_json()["error"]["code"] == code
-    assert answer.headers["Cache-Control"] == "no-store"
-    assert ("Allow" in answer.headers) == (status == 405)
+    response = shop.client.open(path, method=method)
+    assert response.status_code == status
+    assert response.mimetype == "application/json"
+    assert response.get_json()["error"]["code"] == code
+    assert response.headers["Cache-Control"] == "no-store"
+    assert ("Allow" in response.headers) == (status == 405)
 
 
 def test_a_slash_at_the_end_of_an_order_s_path_is_harmless(shop: Shop) -> None:
@@ -311,18 +311,18 @@ def test_a_slash_at_the_end_of_an_order_s_path_is_harmless(shop: Shop) -> None:
 @pytest.mark.parametrize(
     ("prefer", "ended"), [("wait=5", True), ("wait=5000", True), ("wait=0", False), ("wait=x", False), ("", False)]
 )
-def test_who_asks_for_it_waits_for_the_end(shop: Shop, prefer: str, ended: bool) -> None:
+def test_prefer_wait_waits_for_the_order_to_complete(shop: Shop, prefer: str, ended: bool) -> None:
     location = shop.post("/v2/checkout").headers["Location"]
     status = shop.get(location, "/v2/orders/{orderId}", Prefer=prefer).get_json()["status"]
     assert status == ("Order Approved" if ended else "PENDING")
 
 
-def test_the_shelf_is_told(shop: Shop) -> None:
+def test_the_catalogue_is_listed(shop: Shop) -> None:
     (book,) = shop.get("/books").get_json()["books"]
     assert (book["title"], book["priceCents"], book["stock"]) == ("Book A", 1000, 9)
 
 
-def test_the_fingerprint_is_of_the_title_as_typed_and_not_as_resolved(shop: Shop) -> None:
+def test_the_fingerprint_uses_the_typed_title_and_the_order_the_resolved_one(shop: Shop) -> None:
     key = {"Idempotency-Key": "one-key"}
     order_id = shop.post(headers=key, items=[{"name": "book a", "quantity": 1}]).get_json()["orderId"]
     order = shop.queue.records[order_id].order
@@ -332,34 +332,34 @@ def test_the_fingerprint_is_of_the_title_as_typed_and_not_as_resolved(shop: Shop
 
 
 @pytest.mark.parametrize(("path", "title"), [("Book%20A", "Book A"), ("A%2FB%3F", "A/B?")])
-def test_the_stock_of_a_book_is_told(shop: Shop, path: str, title: str) -> None:
-    told = shop.get(f"/api/database/stock/{path}", "/api/database/stock/{book}").get_json()
-    assert told["book"] == title
-    assert told["stock"] == shop.database.stocks[title].stock
+def test_the_stock_of_a_book_is_returned(shop: Shop, path: str, title: str) -> None:
+    payload = shop.get(f"/api/database/stock/{path}", "/api/database/stock/{book}").get_json()
+    assert payload["book"] == title
+    assert payload["stock"] == shop.database.stocks[title].stock
 
 
-def test_a_database_that_is_away_is_503(shop: Shop) -> None:
-    shop.database.failure = GONE
-    answer = shop.get("/api/database/stock/Book%20A", "/api/database/stock/{book}")
-    assert answer.status_code == 503
+def test_an_unavailable_database_is_503(shop: Shop) -> None:
+    shop.database.failure = UNAVAILABLE
+    response = shop.get("/api/database/stock/Book%20A", "/api/database/stock/{book}")
+    assert response.status_code == 503
     assert shop.post(items=[{"name": "Book Z", "quantity": 1}]).status_code == 503
 
 
-def test_health_is_this_process_s_alone(shop: Shop) -> None:
-    shop.database.failure = GONE
+def test_liveness_depends_only_on_this_process(shop: Shop) -> None:
+    shop.database.failure = UNAVAILABLE
     assert shop.get("/healthz").get_json() == {"status": "ok"}
 
 
-def test_readiness_is_everybody_s(shop: Shop) -> None:
+def test_readiness_depends_on_every_component(shop: Shop) -> None:
     assert shop.get("/readyz").get_json()["ready"]
-    shop.components["payment"] = Component(ready=False, detail="does not answer (unavailable)")
-    answer = shop.get("/readyz")
-    assert answer.status_code == 503
-    assert answer.get_json()["components"]["payment"] == {"ready": False, "detail": "does not answer (unavailable)"}
-    assert "payment" in answer.get_json()["error"]["message"]
+    shop.components["payment"] = Component(ready=False, detail="does not respond (unavailable)")
+    response = shop.get("/readyz")
+    assert response.status_code == 503
+    assert response.get_json()["components"]["payment"] == {"ready": False, "detail": "does not respond (unavailable)"}
+    assert "payment" in response.get_json()["error"]["message"]
 
 
-def test_a_page_of_ours_may_call_and_another_may_not(shop: Shop) -> None:
+def test_cors_allows_only_configured_origins(shop: Shop) -> None:
     def preflight(origin: str) -> Any:
         headers = {
             "Origin": origin,
@@ -375,9 +375,9 @@ def test_a_page_of_ours_may_call_and_another_may_not(shop: Shop) -> None:
 
 
 def test_an_error_can_be_read_by_the_page(shop: Shop) -> None:
-    answers: list[Callable[[], Any]] = [
+    responses: list[Callable[[], Any]] = [
         lambda: shop.client.get("/nowhere", headers={"Origin": PAGE}),
         lambda: shop.client.post("/checkout", data=b"", headers={"Origin": PAGE}, content_type="text/plain"),
     ]
-    for answer in answers:
-        assert answer().headers["Access-Control-Allow-Origin"] == PAGE
+    for response in responses:
+        assert response().headers["Access-Control-Allow-Origin"] == PAGE

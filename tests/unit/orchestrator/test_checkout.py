@@ -41,7 +41,7 @@ from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ResourceExhauste
 
 PASSED = Verdict((), 7, VectorClock({"orchestrator": 1}), INSTRUMENT, (BOOK,))
 REJECTED = Verdict((Reason("card_expired", "The card has expired."),), 9, VectorClock(), None, ())
-GONE = Unavailable("gone")
+UNAVAILABLE = Unavailable("gone")
 
 
 class FakeVerifier:
@@ -87,13 +87,13 @@ class Shop:
     def order(self, key: str | None = None, **changes: Any) -> OrderRecord:
         return self.checkout.accept(self.checkout.begin(key), body(**changes))
 
-    def order_and_wait(self, key: str | None = None, *, ends_late: bool = False) -> OrderRecord:
+    def order_and_wait(self, key: str | None = None, *, completes_late: bool = False) -> OrderRecord:
         """With `completes_late`, the order is still pending when Enqueue returns."""
-        ticket = self.checkout.begin(key, waits=not ends_late)
-        return self.checkout.end_of(self.checkout.accept(ticket, body()), ticket.wait_until)
+        ticket = self.checkout.begin(key, waits=not completes_late)
+        return self.checkout.wait_for_completion(self.checkout.accept(ticket, body()), ticket.wait_until)
 
 
-def test_an_accepted_order_has_what_it_is_delivered_by_and_only_sealed() -> None:
+def test_an_accepted_order_has_its_delivery_details_only_in_encrypted_form() -> None:
     shop = Shop()
     record = shop.order(giftMessage="Happy birthday!", userComment="Ring twice.")
     delivery = Delivery.decoded(SEALER.open(record.delivery, record.order_id))
@@ -104,7 +104,7 @@ def test_an_accepted_order_has_what_it_is_delivered_by_and_only_sealed() -> None
     assert b"Lovelace" not in msgspec.msgpack.encode(record)
 
 
-def test_an_order_is_priced_verified_accepted_and_ended() -> None:
+def test_an_order_is_priced_verified_accepted_and_completed() -> None:
     shop = Shop()
     record = shop.order_and_wait()
     assert (record.state, record.confirmation_code) == (OrderState.APPROVED, "OK-1")
@@ -127,7 +127,7 @@ def test_nothing_of_the_card_reaches_the_queue() -> None:
     assert "ada@example.com" not in kept
 
 
-def test_a_book_that_is_not_for_sale_is_verification_s_to_judge() -> None:
+def test_a_book_that_is_not_for_sale_is_left_to_verification() -> None:
     shop = Shop(REJECTED)
     shop.order(items=[{"name": "Book A", "quantity": 1}, {"name": "Nobody wrote this", "quantity": 1}])
     (priced,) = shop.verifier.orders
@@ -136,16 +136,16 @@ def test_a_book_that_is_not_for_sale_is_verification_s_to_judge() -> None:
     assert priced.request.items[1] == OrderItem("Nobody wrote this", 1)
 
 
-def test_an_order_that_comes_to_too_much_is_refused() -> None:
+def test_an_order_above_the_payment_limit_is_refused() -> None:
     shop = Shop()
     shop.checkout._prices = FakePrices(**{"Book A": 10**9, "Book B": 1})
-    with pytest.raises(RequestInvalid, match="more than can be paid"):
+    with pytest.raises(RequestInvalid, match="limit for a single payment"):
         shop.order(items=[{"name": "Book A", "quantity": 10_000}])
     assert shop.verifier.orders == []
 
 
 @pytest.mark.parametrize("key", [None, "key"])
-def test_a_rejection_is_kept_before_it_is_told(key: str | None) -> None:
+def test_a_rejection_is_recorded_before_it_is_returned(key: str | None) -> None:
     shop = Shop(REJECTED)
     record = shop.order(key)
     assert (record.state, record.reasons, record.risk_score) == (OrderState.REJECTED, REJECTED.reasons, 9)
@@ -153,8 +153,8 @@ def test_a_rejection_is_kept_before_it_is_told(key: str | None) -> None:
     assert "enqueue" not in shop.queue.calls
 
 
-@pytest.mark.parametrize("error", [GONE, DeadlineExceeded("late"), ResourceExhausted("full")])
-def test_a_rejection_with_a_key_is_not_told_unless_it_is_kept(error: Exception) -> None:
+@pytest.mark.parametrize("error", [UNAVAILABLE, DeadlineExceeded("late"), ResourceExhausted("full")])
+def test_a_rejection_with_a_key_is_not_returned_unless_it_is_recorded(error: Exception) -> None:
     shop = Shop(REJECTED)
     shop.queue.before = fail_first(1, "record_rejection", error)
     with pytest.raises(ComponentUnavailable):
@@ -162,16 +162,16 @@ def test_a_rejection_with_a_key_is_not_told_unless_it_is_kept(error: Exception) 
     assert shop.order("key").reasons == REJECTED.reasons
 
 
-def test_a_rejection_without_a_key_is_told_even_if_the_queue_is_away() -> None:
+def test_a_rejection_without_a_key_is_returned_even_if_the_queue_is_unavailable() -> None:
     shop = Shop(REJECTED)
-    shop.queue.before = fail_first(1, "record_rejection", GONE)
+    shop.queue.before = fail_first(1, "record_rejection", UNAVAILABLE)
     record = shop.order()
     assert (record.state, record.reasons, record.order) == (OrderState.REJECTED, REJECTED.reasons, None)
 
 
-def test_what_could_not_be_verified_is_neither_accepted_nor_remembered() -> None:
+def test_an_unverified_order_is_neither_accepted_nor_recorded() -> None:
     shop = Shop()
-    shop.verifier.failure = ComponentUnavailable("fraud detection is away")
+    shop.verifier.failure = ComponentUnavailable("fraud detection is unavailable")
     with pytest.raises(ComponentUnavailable):
         shop.order("key")
     assert shop.queue.records == {}
@@ -179,29 +179,29 @@ def test_what_could_not_be_verified_is_neither_accepted_nor_remembered() -> None
     assert shop.order("key").state is OrderState.PENDING
 
 
-def test_an_order_is_carried_over_the_restart_of_a_service_that_verifies() -> None:
+def test_an_order_survives_the_restart_of_a_verification_service() -> None:
     shop = Shop()
 
-    def is_back_after_a_second() -> None:
-        gone = sum(shop.pauses) < 1
-        shop.verifier.failure = ComponentUnavailable("fraud detection is away") if gone else None
+    def recovers_after_a_second() -> None:
+        unavailable = sum(shop.pauses) < 1
+        shop.verifier.failure = ComponentUnavailable("fraud detection is unavailable") if unavailable else None
 
-    shop.verifier.meanwhile = is_back_after_a_second
+    shop.verifier.meanwhile = recovers_after_a_second
     assert shop.order("key").state is OrderState.PENDING
     assert len(shop.verifier.orders) == 3
 
 
-def test_a_service_that_stays_away_is_waited_for_while_enough_is_left_for_the_queue() -> None:
+def test_verification_is_retried_only_while_time_is_left_for_the_queue() -> None:
     # Checkout stops retrying 3.5 s before the deadline, to leave time for one delay and one call to the queue.
     shop = Shop(accept_s=3.6)
-    shop.verifier.failure = ComponentUnavailable("fraud detection is away")
+    shop.verifier.failure = ComponentUnavailable("fraud detection is unavailable")
     with pytest.raises(ComponentUnavailable):
         shop.order()
     assert len(shop.verifier.orders) > 1
     assert "enqueue" not in shop.queue.calls
 
 
-@pytest.mark.parametrize("error", [GONE, DeadlineExceeded("late")])
+@pytest.mark.parametrize("error", [UNAVAILABLE, DeadlineExceeded("late")])
 def test_an_enqueue_of_unknown_outcome_is_sent_again_and_makes_one_order(error: Exception) -> None:
     shop = Shop()
     shop.queue.after = fail_first(2, "enqueue", error)
@@ -211,23 +211,25 @@ def test_an_enqueue_of_unknown_outcome_is_sent_again_and_makes_one_order(error: 
     assert len(shop.pauses) == 2
 
 
-def test_an_enqueue_that_stays_unknown_is_told_as_that_with_the_order_s_id(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_enqueue_that_stays_unknown_is_reported_as_unconfirmed_with_the_order_id(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     shop = Shop()
     shop.use_virtual_time(monkeypatch)
-    shop.queue.after = fail_first(10**9, "enqueue", GONE)
-    with pytest.raises(OrderUnconfirmed) as told:
+    shop.queue.after = fail_first(10**9, "enqueue", UNAVAILABLE)
+    with pytest.raises(OrderUnconfirmed) as raised:
         shop.order("key")
-    assert told.value.status == 503
-    assert told.value.retry_after_s
-    assert list(shop.queue.records) == [told.value.order_id]
-    assert "reject" not in told.value.message
+    assert raised.value.status == 503
+    assert raised.value.retry_after_s
+    assert list(shop.queue.records) == [raised.value.order_id]
+    assert "reject" not in raised.value.message
     # The client retries as the error advised. The order is already in the queue, so it is not verified again.
     shop.queue.after = lambda _method, _number: None
-    assert shop.order("key").order_id == told.value.order_id
+    assert shop.order("key").order_id == raised.value.order_id
     assert len(shop.verifier.orders) == 1
 
 
-def test_a_full_queue_is_told_at_once() -> None:
+def test_a_full_queue_is_reported_immediately() -> None:
     shop = Shop()
     shop.queue.before = fail_first(1, "enqueue", ResourceExhausted("full"))
     with pytest.raises(QueueFull):
@@ -240,14 +242,14 @@ def test_a_queue_that_fills_after_an_unknown_outcome_leaves_it_unknown(monkeypat
     shop.use_virtual_time(monkeypatch)
 
     def lost_then_full(_method: str, number: int) -> None:
-        raise GONE if number == 1 else ResourceExhausted("full")
+        raise UNAVAILABLE if number == 1 else ResourceExhausted("full")
 
     shop.queue.before = lost_then_full
     with pytest.raises(OrderUnconfirmed):
         shop.order()
 
 
-def test_a_defect_of_ours_is_not_retried() -> None:
+def test_an_internal_error_is_not_retried() -> None:
     shop = Shop()
     shop.queue.before = fail_first(1, "enqueue", InvalidArgument("what is this"))
     with pytest.raises(InvalidArgument):
@@ -263,7 +265,7 @@ def test_the_same_key_and_body_give_the_same_order_without_a_second_verification
     assert shop.queue.calls.count("enqueue") == 1
 
 
-def test_the_same_key_never_hears_that_nothing_was_ordered_if_something_was() -> None:
+def test_a_retry_of_an_accepted_order_never_reports_that_nothing_was_ordered() -> None:
     """The queue's new leader has not applied its whole log yet, and the book's price has risen meanwhile."""
     shop = Shop()
     first = shop.order("key", shownTotalCents=1999)
@@ -272,7 +274,7 @@ def test_the_same_key_never_hears_that_nothing_was_ordered_if_something_was() ->
     assert shop.order("key", shownTotalCents=1999) == first
 
 
-def test_the_same_key_never_hears_that_the_queue_is_full_if_it_has_the_order() -> None:
+def test_a_retry_of_an_accepted_order_never_reports_a_full_queue() -> None:
     """The node that reports a full queue is a deposed leader that has not noticed yet."""
     shop = Shop()
     first = shop.order("key")
@@ -294,37 +296,37 @@ def test_without_a_key_each_request_is_an_order() -> None:
     assert shop.order().order_id != shop.order().order_id
 
 
-def test_with_a_key_nothing_is_verified_while_the_queue_is_away() -> None:
+def test_with_a_key_nothing_is_verified_while_the_queue_is_unavailable() -> None:
     # Checkout stops retrying 3.5 s before the deadline, to leave time for one delay and one more call.
     shop = Shop(accept_s=3.6)
-    shop.queue.before = fail_first(10**9, "get_order", GONE)
+    shop.queue.before = fail_first(10**9, "get_order", UNAVAILABLE)
     with pytest.raises(ComponentUnavailable):
         shop.order("key")
     assert shop.pauses
     assert shop.verifier.orders == []
 
 
-def test_with_a_key_a_queue_that_comes_back_in_time_is_waited_for() -> None:
+def test_with_a_key_the_checkout_waits_for_the_queue_to_recover() -> None:
     shop = Shop()
-    shop.queue.before = fail_first(2, "get_order", GONE)
+    shop.queue.before = fail_first(2, "get_order", UNAVAILABLE)
     assert shop.order("key").state is OrderState.PENDING
     assert len(shop.pauses) == 2
 
 
 @pytest.mark.parametrize(("theirs", "ours"), [(REJECTED, PASSED), (PASSED, REJECTED)], ids=["rejected", "accepted"])
-def test_what_another_orchestrator_made_of_the_key_meanwhile_wins(theirs: Verdict, ours: Verdict) -> None:
+def test_the_first_recorded_verdict_for_a_key_wins_across_orchestrators(theirs: Verdict, ours: Verdict) -> None:
     """Two orchestrators reach opposite verdicts for one key. Both must return the verdict that was recorded first."""
     shop, other = Shop(ours), Shop(theirs)
     other.checkout._queue = shop.queue
-    told: list[OrderRecord] = []
-    shop.verifier.meanwhile = lambda: told.append(other.order("key"))
-    assert [shop.order("key")] == told
-    assert told[0].state is (OrderState.REJECTED if theirs.reasons else OrderState.PENDING)
+    result: list[OrderRecord] = []
+    shop.verifier.meanwhile = lambda: result.append(other.order("key"))
+    assert [shop.order("key")] == result
+    assert result[0].state is (OrderState.REJECTED if theirs.reasons else OrderState.PENDING)
     assert shop.queue.calls.count("enqueue") == shop.queue.calls.count("record_rejection") == 1
-    assert other.order("key") == shop.order("key") == told[0]
+    assert other.order("key") == shop.order("key") == result[0]
 
 
-def test_another_body_that_won_the_key_meanwhile_refuses_this_one() -> None:
+def test_a_request_is_refused_if_another_body_took_its_key_meanwhile() -> None:
     shop = Shop()
     ticket = shop.checkout.begin("key")
     theirs = OrderRecord(ticket.order_id, OrderState.PENDING, 1, b"theirs")
@@ -333,7 +335,7 @@ def test_another_body_that_won_the_key_meanwhile_refuses_this_one() -> None:
         shop.order("key")
 
 
-def test_requests_with_one_key_at_the_same_time_are_one_order() -> None:
+def test_concurrent_requests_with_one_key_are_one_order() -> None:
     shop = Shop()
     verifying, go_on = threading.Event(), threading.Event()
 
@@ -356,24 +358,24 @@ def test_requests_with_one_key_at_the_same_time_are_one_order() -> None:
     assert shop.queue.calls.count("enqueue") == 1
 
 
-def test_who_asks_for_the_outcome_of_a_lost_answer_hears_of_the_order() -> None:
+def test_an_outcome_request_returns_the_order_whose_response_was_lost() -> None:
     shop = Shop()
     record = shop.order("key")
     assert shop.checkout.outcome("key") == record
     assert shop.order("key") == record
 
 
-def test_what_was_not_accepted_when_its_outcome_was_asked_for_never_is() -> None:
+def test_an_outcome_request_withdraws_an_order_that_was_not_accepted() -> None:
     shop = Shop()
     for _ in range(2):
-        told = shop.checkout.outcome("key")
-        assert (told.state, [reason.code for reason in told.reasons]) == (OrderState.REJECTED, ["withdrawn"])
+        result = shop.checkout.outcome("key")
+        assert (result.state, [reason.code for reason in result.reasons]) == (OrderState.REJECTED, ["withdrawn"])
     with pytest.raises(KeyReused):
         shop.order("key")
-    assert list(shop.queue.records.values()) == [told]
+    assert list(shop.queue.records.values()) == [result]
 
 
-def test_a_request_that_is_verified_elsewhere_loses_against_the_question_for_its_outcome() -> None:
+def test_an_outcome_request_withdraws_an_order_that_another_orchestrator_is_verifying() -> None:
     shop, other = Shop(), Shop()
     other.checkout._queue = shop.queue
     shop.verifier.meanwhile = lambda: other.checkout.outcome("key")
@@ -382,32 +384,32 @@ def test_a_request_that_is_verified_elsewhere_loses_against_the_question_for_its
     assert [record.state for record in shop.queue.records.values()] == [OrderState.REJECTED]
 
 
-def test_the_question_for_the_outcome_waits_for_a_request_that_runs_here() -> None:
+def test_an_outcome_request_waits_for_a_checkout_in_the_same_process() -> None:
     shop = Shop()
     with ThreadPoolExecutor(1) as client:
-        asked = threading.Event()
+        requested = threading.Event()
         wait_for = shop.checkout._flights.wait_for
 
-        def ask_and_wait(order_id: str, *, timeout_s: float) -> None:
-            asked.set()
+        def signal_and_wait(order_id: str, *, timeout_s: float) -> None:
+            requested.set()
             wait_for(order_id, timeout_s=timeout_s)
 
-        shop.checkout._flights.wait_for = ask_and_wait
-        questions = []
+        shop.checkout._flights.wait_for = signal_and_wait
+        outcomes = []
 
         def meanwhile() -> None:
-            questions.append(client.submit(shop.checkout.outcome, "key"))
-            assert asked.wait(TIMEOUT_S)
+            outcomes.append(client.submit(shop.checkout.outcome, "key"))
+            assert requested.wait(TIMEOUT_S)
 
         shop.verifier.meanwhile = meanwhile
         record = shop.order("key")
-        assert questions[0].result(TIMEOUT_S) == record
+        assert outcomes[0].result(TIMEOUT_S) == record
     assert record.state is OrderState.PENDING
 
 
-def test_an_outcome_that_the_queue_does_not_tell_is_not_known() -> None:
+def test_the_outcome_is_unavailable_if_the_queue_fails() -> None:
     shop = Shop()
-    shop.queue.after = fail_first(1, "record_rejection", GONE)
+    shop.queue.after = fail_first(1, "record_rejection", UNAVAILABLE)
     with pytest.raises(ComponentUnavailable):
         shop.checkout.outcome("key")
 
@@ -420,39 +422,39 @@ def test_nobody_pays_more_than_was_shown(shown_cents: int | None, ordered: bool)
         assert record.order is not None
         assert record.order.amount_cents == 1999
     else:
-        with pytest.raises(TotalRaised) as told:
+        with pytest.raises(TotalRaised) as raised:
             shop.order("key", shownTotalCents=shown_cents)
-        assert told.value.total_cents == 1999
+        assert raised.value.total_cents == 1999
         assert shop.queue.records == {}
 
 
-def test_waiting_goes_on_while_the_queue_changes_its_leader() -> None:
+def test_polling_continues_while_the_queue_changes_its_leader() -> None:
     shop = Shop()
-    shop.queue.before = fail_first(3, "get_order", GONE)
-    assert shop.order_and_wait(ends_late=True).state is OrderState.APPROVED
+    shop.queue.before = fail_first(3, "get_order", UNAVAILABLE)
+    assert shop.order_and_wait(completes_late=True).state is OrderState.APPROVED
     assert len(shop.pauses) == 3
 
 
-def test_an_order_that_does_not_end_in_time_is_pending() -> None:
+def test_an_order_that_does_not_complete_in_time_is_pending() -> None:
     shop = Shop(wait_s=0.05)
     shop.queue.on_wait = lambda record: None
     assert shop.order_and_wait().state is OrderState.PENDING
 
 
-def test_an_accepted_order_is_pending_also_if_the_queue_is_gone_for_good() -> None:
+def test_an_accepted_order_is_pending_even_if_the_queue_never_recovers() -> None:
     shop = Shop(wait_s=0.05)
-    shop.queue.before = fail_first(10**9, "get_order", GONE)
-    assert shop.order_and_wait(ends_late=True).state is OrderState.PENDING
+    shop.queue.before = fail_first(10**9, "get_order", UNAVAILABLE)
+    assert shop.order_and_wait(completes_late=True).state is OrderState.PENDING
 
 
-def test_one_more_than_may_wait_is_told_at_once_that_it_is_pending() -> None:
+def test_a_request_without_a_long_poll_slot_returns_pending_immediately() -> None:
     shop = Shop(waiting_max=1)
     waiting, go_on = threading.Event(), threading.Event()
 
     def on_wait(record: OrderRecord) -> None:
         waiting.set()
         assert go_on.wait(TIMEOUT_S)
-        shop.queue.end(record.order_id, OrderState.APPROVED)
+        shop.queue.complete(record.order_id, OrderState.APPROVED)
 
     shop.queue.on_wait = on_wait
     with ThreadPoolExecutor(1) as client:
@@ -467,23 +469,23 @@ def test_one_more_than_may_wait_is_told_at_once_that_it_is_pending() -> None:
 
 
 @pytest.mark.parametrize("order_id", ["", "x", "0" * 31, "0" * 33, "A" * 32, "0" * 32 + "\n", "../" + "0" * 29])
-def test_a_malformed_id_is_unknown_and_reaches_nobody(order_id: str) -> None:
+def test_a_malformed_id_is_not_found_without_a_call_to_the_queue(order_id: str) -> None:
     shop = Shop()
     with pytest.raises(OrderNotFound):
         shop.checkout.order(order_id, wait_s=0)
     assert shop.queue.calls == []
 
 
-def test_an_unknown_order_is_not_found_and_a_queue_that_is_away_is_unavailable() -> None:
+def test_an_unknown_order_is_not_found_and_a_failed_queue_is_unavailable() -> None:
     shop = Shop()
     with pytest.raises(OrderNotFound):
         shop.checkout.order("0" * 32, wait_s=0)
-    shop.queue.before = fail_first(2, "get_order", GONE)
+    shop.queue.before = fail_first(2, "get_order", UNAVAILABLE)
     with pytest.raises(ComponentUnavailable):
         shop.checkout.order("0" * 32, wait_s=0)
 
 
-def test_a_ticket_knows_whether_it_can_be_repeated() -> None:
+def test_a_ticket_records_whether_it_has_an_idempotency_key() -> None:
     shop = Shop()
     tickets: list[Ticket] = [shop.checkout.begin(None), shop.checkout.begin("key")]
     assert [ticket.keyed for ticket in tickets] == [False, True]

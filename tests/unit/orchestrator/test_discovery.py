@@ -8,7 +8,7 @@ from orchestrator import discovery as module
 from orchestrator.discovery import Discovery
 from orchestrator.model.problems import ComponentUnavailable
 from tests.unit.orchestrator.fakes import FakeGuide
-from tests.unit.orchestrator.test_app import GONE, Shop
+from tests.unit.orchestrator.test_app import UNAVAILABLE, Shop
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ResourceExhausted, ServiceError
 
 SEARCH, RECOMMENDATIONS = "/books/search", "/books/recommendations"
@@ -20,22 +20,22 @@ def shop() -> Shop:
     return Shop()
 
 
-def test_books_are_found_and_the_ranking_is_told(shop: Shop) -> None:
-    answer = shop.get(f"{SEARCH}?q=%20white%20whale%20&limit=7", SEARCH)
-    assert answer.get_json() == {"books": BOOKS, "ranking": "semantic"}
+def test_a_search_returns_books_and_the_ranking(shop: Shop) -> None:
+    response = shop.get(f"{SEARCH}?q=%20white%20whale%20&limit=7", SEARCH)
+    assert response.get_json() == {"books": BOOKS, "ranking": "semantic"}
     shop.get(f"{SEARCH}?q={quote('Gödel')}", SEARCH)
-    assert shop.guide.asked == [("white whale", 7), ("Gödel", 20)]
+    assert shop.guide.queries == [("white whale", 7), ("Gödel", 20)]
 
 
 def test_books_are_recommended_for_every_title_of_the_basket(shop: Shop) -> None:
-    answer = shop.get(f"{RECOMMENDATIONS}?title=Dune&title=Release%20It%21&limit=20", RECOMMENDATIONS)
-    assert answer.get_json() == {"books": BOOKS, "source": "vectors"}
+    response = shop.get(f"{RECOMMENDATIONS}?title=Dune&title=Release%20It%21&limit=20", RECOMMENDATIONS)
+    assert response.get_json() == {"books": BOOKS, "source": "vectors"}
     shop.get(f"{RECOMMENDATIONS}?title=Dune", RECOMMENDATIONS)
-    assert shop.guide.asked == [(["Dune", "Release It!"], 20), (["Dune"], 5)]
+    assert shop.guide.queries == [(["Dune", "Release It!"], 20), (["Dune"], 5)]
 
 
 @pytest.mark.parametrize(
-    "question",
+    "query",
     [
         f"{SEARCH}",
         f"{SEARCH}?q=",
@@ -59,48 +59,46 @@ def test_books_are_recommended_for_every_title_of_the_basket(shop: Shop) -> None
         f"{RECOMMENDATIONS}?title=Dune&limit=21",
     ],
 )
-def test_questions_beyond_the_limits_are_refused_and_nobody_is_asked(shop: Shop, question: str) -> None:
-    answer = shop.get(question, question.partition("?")[0])
-    assert answer.status_code == 400
-    assert answer.get_json()["error"]["code"] == "query_invalid"
-    assert shop.guide.asked == []
+def test_invalid_queries_are_refused_without_a_call_to_suggestions(shop: Shop, query: str) -> None:
+    response = shop.get(query, query.partition("?")[0])
+    assert response.status_code == 400
+    assert response.get_json()["error"]["code"] == "query_invalid"
+    assert shop.guide.queries == []
 
 
-@pytest.mark.parametrize("failure", [GONE, DeadlineExceeded("late"), ResourceExhausted("full")])
-@pytest.mark.parametrize("question", [f"{SEARCH}?q=whale", f"{RECOMMENDATIONS}?title=Dune"])
-def test_suggestions_that_are_away_are_503_and_may_be_asked_again(
-    shop: Shop, question: str, failure: ServiceError
-) -> None:
+@pytest.mark.parametrize("failure", [UNAVAILABLE, DeadlineExceeded("late"), ResourceExhausted("full")])
+@pytest.mark.parametrize("query", [f"{SEARCH}?q=whale", f"{RECOMMENDATIONS}?title=Dune"])
+def test_unavailable_suggestions_are_503_and_can_be_retried(shop: Shop, query: str, failure: ServiceError) -> None:
     shop.guide.failure = failure
-    answer = shop.get(question, question.partition("?")[0])
-    assert (answer.status_code, answer.get_json()["error"]["code"]) == (503, "unavailable")
-    assert answer.headers["Retry-After"] == "2"
+    response = shop.get(query, query.partition("?")[0])
+    assert (response.status_code, response.get_json()["error"]["code"]) == (503, "unavailable")
+    assert response.headers["Retry-After"] == "2"
     shop.guide.failure = None
-    assert shop.get(question, question.partition("?")[0]).status_code == 200
+    assert shop.get(query, query.partition("?")[0]).status_code == 200
 
 
-def test_a_question_that_suggestions_cannot_read_is_our_defect(shop: Shop) -> None:
+def test_a_query_that_suggestions_finds_invalid_is_an_internal_error(shop: Shop) -> None:
     shop.guide.failure = InvalidArgument("no")
     assert shop.get(f"{SEARCH}?q=whale", SEARCH).status_code == 500
 
 
-def test_questions_beyond_the_bound_are_turned_away_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "QUESTIONS_MAX", 2)
+def test_queries_beyond_the_concurrency_limit_are_refused_immediately(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(module, "CONCURRENT_QUERIES_MAX", 2)
     guide = FakeGuide()
     discovery = Discovery(guide)
-    turned_away: list[str] = []
+    refusals: list[str] = []
 
-    def ask_more() -> None:
-        if len(guide.asked) < 2:
+    def query_again() -> None:
+        if len(guide.queries) < 2:
             discovery.search(["second"], [])
             return
         with pytest.raises(ComponentUnavailable) as refused:
             discovery.search(["third"], [])
-        turned_away.append(refused.value.message)
+        refusals.append(refused.value.message)
 
-    guide.meanwhile = ask_more
+    guide.meanwhile = query_again
     discovery.search(["first"], [])
-    assert [question for question, _ in guide.asked] == ["first", "second"]
-    assert len(turned_away) == 1
+    assert [query for query, _ in guide.queries] == ["first", "second"]
+    assert len(refusals) == 1
     guide.meanwhile = lambda: None
     assert discovery.search(["fourth"], []).ranking == "semantic"

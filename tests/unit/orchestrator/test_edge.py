@@ -18,10 +18,10 @@ LARGE = b" " * 32 * 1024
 
 def echo(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
     problem = environ.get(PROBLEM)
-    start_response(f"{problem.status if problem else 200} Told", [("Content-Type", "application/json")])
+    start_response(f"{problem.status if problem else 200} Status", [("Content-Type", "application/json")])
     body = environ["wsgi.input"].read().decode("latin-1")
-    told = {name: value for name, value in environ.items() if isinstance(value, str)}
-    return [json.dumps({**told, "body": body, "code": getattr(problem, "code", "")}).encode()]
+    echoed = {name: value for name, value in environ.items() if isinstance(value, str)}
+    return [json.dumps({**echoed, "body": body, "code": getattr(problem, "code", "")}).encode()]
 
 
 class Request:
@@ -70,28 +70,28 @@ async def edge() -> AsyncIterator[Edge]:
 
 
 async def test_the_application_gets_the_whole_body_and_its_length(edge: Edge) -> None:
-    status, told, headers = await Request(b"a", b"bc").through(edge)
-    assert (status, told["body"], told["CONTENT_LENGTH"]) == (200, "abc", "3")
-    assert "HTTP_TRANSFER_ENCODING" not in told
+    status, echoed, headers = await Request(b"a", b"bc").through(edge)
+    assert (status, echoed["body"], echoed["CONTENT_LENGTH"]) == (200, "abc", "3")
+    assert "HTTP_TRANSFER_ENCODING" not in echoed
     assert headers[b"content-type"] == b"application/json"
 
 
-async def test_a_header_cannot_pass_for_another_one(edge: Edge) -> None:
+async def test_a_header_cannot_spoof_another_one(edge: Edge) -> None:
     headers = [(b"content_length", b"7"), (b"idempotency_key", b"x"), (b"prefer", b"a"), (b"prefer", b"b")]
-    _, told, _ = await Request(b"abc", headers=headers).through(edge)
-    assert told["CONTENT_LENGTH"] == "3"
-    assert "HTTP_IDEMPOTENCY_KEY" not in told
-    assert told["HTTP_PREFER"] == "a,b"
+    _, echoed, _ = await Request(b"abc", headers=headers).through(edge)
+    assert echoed["CONTENT_LENGTH"] == "3"
+    assert "HTTP_IDEMPOTENCY_KEY" not in echoed
+    assert echoed["HTTP_PREFER"] == "a,b"
 
 
 async def test_a_path_keeps_its_bytes(edge: Edge) -> None:
-    _, told, _ = await Request(path=b"/a%2Fb/%C3%A9%ff").through(edge)
-    assert told["PATH_INFO"].encode("latin-1") == b"/a/b/\xc3\xa9\xff"
+    _, echoed, _ = await Request(path=b"/a%2Fb/%C3%A9%ff").through(edge)
+    assert echoed["PATH_INFO"].encode("latin-1") == b"/a/b/\xc3\xa9\xff"
 
 
-async def test_a_body_that_does_not_come_is_408_and_the_connection_ends(edge: Edge) -> None:
-    status, told, headers = await Request(b"{", ends=False).through(edge)
-    assert (status, told["code"], headers[b"connection"]) == (408, "body_too_slow", b"close")
+async def test_a_body_that_never_arrives_is_408_and_closes_the_connection(edge: Edge) -> None:
+    status, echoed, headers = await Request(b"{", ends=False).through(edge)
+    assert (status, echoed["code"], headers[b"connection"]) == (408, "body_too_slow", b"close")
 
 
 async def test_nothing_refers_to_a_request_that_was_refused() -> None:
@@ -123,23 +123,23 @@ async def test_nothing_refers_to_a_request_that_was_refused() -> None:
 async def test_a_body_that_ends_early_is_refused(edge: Edge) -> None:
     request = Request(b'{"items": []}', ends=False)
     request.leaves()
-    status, told, _ = await request.through(edge)
-    assert (status, told["code"]) == (400, "body_invalid")
+    status, echoed, _ = await request.through(edge)
+    assert (status, echoed["code"]) == (400, "body_invalid")
 
 
-async def test_a_body_is_bounded_whether_it_says_its_length_or_not(edge: Edge) -> None:
+async def test_the_body_size_is_limited_with_or_without_a_content_length(edge: Edge) -> None:
     announced = Request(ends=False, headers=[(b"content-length", str(BODY_BYTES_MAX + 1).encode())])
     for request in (Request(b" " * BODY_BYTES_MAX, b" "), announced):
-        status, told, _ = await request.through(edge)
-        assert (status, told["code"]) == (413, "body_too_large")
+        status, echoed, _ = await request.through(edge)
+        assert (status, echoed["code"]) == (413, "body_too_large")
     assert (await Request(b" " * BODY_BYTES_MAX).through(edge))[0] == 200
 
 
-async def test_large_bodies_that_never_end_leave_room_for_orders_and_give_their_places_back(edge: Edge) -> None:
+async def test_stalled_large_bodies_do_not_block_orders_and_release_their_slots(edge: Edge) -> None:
     large = [asyncio.create_task(Request(LARGE, ends=False).through(edge)) for _ in range(100)]
     await asyncio.sleep(0)
     assert (await Request(b"{}").through(edge))[0] == 200
-    answers = [(status, told["code"]) for status, told, _ in await asyncio.gather(*large)]
-    assert set(answers) == {(408, "body_too_slow"), (503, "overloaded")}
-    assert answers.count((408, "body_too_slow")) == 64
+    responses = [(status, echoed["code"]) for status, echoed, _ in await asyncio.gather(*large)]
+    assert set(responses) == {(408, "body_too_slow"), (503, "overloaded")}
+    assert responses.count((408, "body_too_slow")) == 64
     assert (await Request(LARGE, b"{}").through(edge))[0] == 200

@@ -7,7 +7,7 @@ import pytest
 
 from orchestrator.model.history import Claim, OrderHistory
 from tests.support.shiviz import parse
-from tests.unit.orchestrator.api import check_answer
+from tests.unit.orchestrator.api import check_response
 from tests.unit.orchestrator.fakes import INSTRUMENT
 from tests.unit.orchestrator.test_app import Shop
 from utils.clocks.history import HistoryEvent
@@ -60,58 +60,58 @@ def shop() -> Shop:
     return Shop()
 
 
-def trace(shop: Shop, story: OrderHistory) -> dict[str, Any]:
-    shop.stories.known[ORDER_ID] = story
-    answer = shop.get(f"/v2/orders/{ORDER_ID}/trace", "/v2/orders/{orderId}/trace")
-    assert answer.status_code == 200
-    told: dict[str, Any] = answer.get_json()
-    return told
+def trace(shop: Shop, history: OrderHistory) -> dict[str, Any]:
+    shop.histories.known[ORDER_ID] = history
+    response = shop.get(f"/v2/orders/{ORDER_ID}/trace", "/v2/orders/{orderId}/trace")
+    assert response.status_code == 200
+    payload: dict[str, Any] = response.get_json()
+    return payload
 
 
-def test_an_order_that_waits_says_for_what(shop: Shop) -> None:
-    told = trace(shop, PENDING)
-    assert (told["status"], told["queue"]["position"], told["queue"]["ended"]) == ("PENDING", 41, False)
-    assert told["pending"] == ["an executor takes the order", "the queue hears the result"]
-    assert [each["event"] for each in told["events"]] == ["received", "A", "enqueued"]
-    assert (told["attempts"], told["decision"], told["deliveries"]) == ([], None, {})
-    assert told["unrecorded"] == []
+def test_a_queued_order_lists_its_remaining_steps(shop: Shop) -> None:
+    payload = trace(shop, PENDING)
+    assert (payload["status"], payload["queue"]["position"], payload["queue"]["ended"]) == ("PENDING", 41, False)
+    assert payload["pending"] == ["an executor claims the order", "the queue records the result"]
+    assert [each["event"] for each in payload["events"]] == ["received", "A", "enqueued"]
+    assert (payload["attempts"], payload["decision"], payload["deliveries"]) == ([], None, {})
+    assert payload["unrecorded"] == []
 
 
-def test_an_attempt_under_way_and_one_given_up_are_told_with_their_votes(shop: Shop) -> None:
-    told = trace(shop, UNDER_WAY)
-    assert told["queue"]["claim"] == {"executor": "order_executor_2", "epoch": 3}
-    assert told["attempts"] == [
+def test_current_and_abandoned_attempts_are_listed_with_their_votes(shop: Shop) -> None:
+    payload = trace(shop, UNDER_WAY)
+    assert payload["queue"]["claim"] == {"executor": "order_executor_2", "epoch": 3}
+    assert payload["attempts"] == [
         {"epoch": 3, "number": 1, "state": "given up", "votes": {"database": "busy"}},
         {"epoch": 3, "number": 2, "state": "under way", "votes": {"database": "commit", "payment": "commit"}},
     ]
-    assert told["pending"] == ["attempt 3.2 is decided", "the queue hears the result"]
-    assert told["unrecorded"] == ["the beginning of attempt 3.1: only its leader knew of it"]
+    assert payload["pending"] == ["attempt 3.2 is decided", "the queue records the result"]
+    assert payload["unrecorded"] == ["the beginning of attempt 3.1: only its leader knew of it"]
 
 
-def test_a_decision_is_told_with_who_has_carried_it_out(shop: Shop) -> None:
-    told = trace(shop, COMMITTING)
-    assert told["decision"] == {"commit": True, "attempt": {"epoch": 3, "number": 2}}
-    assert told["deliveries"] == {"database": "committed"}
-    assert told["pending"] == ["payment carries the decision out", "the queue hears the result"]
-    assert [each["state"] for each in told["attempts"]] == ["given up", "committed"]
+def test_a_decision_is_listed_with_the_participants_that_applied_it(shop: Shop) -> None:
+    payload = trace(shop, COMMITTING)
+    assert payload["decision"] == {"commit": True, "attempt": {"epoch": 3, "number": 2}}
+    assert payload["deliveries"] == {"database": "committed"}
+    assert payload["pending"] == ["payment applies the decision", "the queue records the result"]
+    assert [each["state"] for each in payload["attempts"]] == ["given up", "committed"]
 
 
-def test_an_ended_order_has_nothing_pending(shop: Shop) -> None:
+def test_a_completed_order_has_nothing_pending(shop: Shop) -> None:
     record = OrderRecord(ORDER_ID, OrderState.APPROVED, 41, b"", order=ORDER, confirmation_code=CODE)
     ended = msgspec.structs.replace(COMMITTING, record=record, claim=None)
-    told = trace(shop, ended)
-    assert (told["pending"], told["confirmationCode"]) == ([], CODE)
-    assert "which executor claimed the order: only the queue's leader of that time knew" in told["unrecorded"]
+    payload = trace(shop, ended)
+    assert (payload["pending"], payload["confirmationCode"]) == ([], CODE)
+    assert "which executor claimed the order: only the queue's leader of that time knew" in payload["unrecorded"]
 
 
 @pytest.mark.parametrize("code", ["", "REF-1"])
-def test_a_refund_is_part_of_the_story(shop: Shop, code: str) -> None:
+def test_a_refund_is_part_of_the_event_history(shop: Shop, code: str) -> None:
     refund = Refund("ada", "The parcel was lost.", False, 1_900_000_000_000, refund_code=code)
     record = OrderRecord(ORDER_ID, OrderState.APPROVED, 41, b"", order=ORDER, confirmation_code=CODE, refund=refund)
-    told = trace(shop, msgspec.structs.replace(COMMITTING, record=record, claim=None))
-    assert told["status"] == "Order Approved"
-    assert told["pending"] == ([] if code else ["an executor carries the refund out"])
-    assert told["refund"] == {
+    payload = trace(shop, msgspec.structs.replace(COMMITTING, record=record, claim=None))
+    assert payload["status"] == "Order Approved"
+    assert payload["pending"] == ([] if code else ["an executor processes the refund"])
+    assert payload["refund"] == {
         "status": "REFUNDED" if code else "REQUESTED",
         "reason": "The parcel was lost.",
         "requestedAt": "2030-03-17T17:46:40+00:00",
@@ -119,21 +119,21 @@ def test_a_refund_is_part_of_the_story(shop: Shop, code: str) -> None:
     }
 
 
-def test_a_rejection_by_verification_has_a_story_too(shop: Shop) -> None:
+def test_an_order_rejected_by_verification_has_an_event_history(shop: Shop) -> None:
     reason = Reason("card_expired", "The card has expired.", "/creditCard/expirationDate")
     record = OrderRecord(ORDER_ID, OrderState.REJECTED, 5, b"", reasons=(reason,))
     kept = event("order_queue", "rejection recorded", orchestrator=1, transaction_verification=1, order_queue=1)
-    told = trace(shop, OrderHistory(record, (RECEIVED, A, kept)))
-    assert (told["status"], told["reasons"][0]["code"]) == ("Order Rejected", "card_expired")
-    assert [each["event"] for each in told["events"]] == ["received", "A", "rejection recorded"]
-    assert (told["pending"], told["unrecorded"], told["attempts"], told["decision"]) == ([], [], [], None)
+    payload = trace(shop, OrderHistory(record, (RECEIVED, A, kept)))
+    assert (payload["status"], payload["reasons"][0]["code"]) == ("Order Rejected", "card_expired")
+    assert [each["event"] for each in payload["events"]] == ["received", "A", "rejection recorded"]
+    assert (payload["pending"], payload["unrecorded"], payload["attempts"], payload["decision"]) == ([], [], [], None)
 
 
-def test_a_part_that_is_away_is_named_and_a_log_without_it_refused(shop: Shop) -> None:
-    away = msgspec.structs.replace(PENDING, missing={"order_executor": "no leader answered", "payment": "gone"})
-    told = trace(shop, away)
-    assert [part["part"] for part in told["missing"]] == ["order_executor", "payment"]
-    assert told["pending"] == ["the queue hears the result"]
+def test_an_unavailable_service_is_named_and_an_incomplete_shiviz_log_is_refused(shop: Shop) -> None:
+    incomplete = msgspec.structs.replace(PENDING, missing={"order_executor": "no leader answered", "payment": "gone"})
+    payload = trace(shop, incomplete)
+    assert [part["part"] for part in payload["missing"]] == ["order_executor", "payment"]
+    assert payload["pending"] == ["the queue records the result"]
     path = "/v2/orders/{orderId}/clock"
     assert shop.get(f"/v2/orders/{ORDER_ID}/clock", path).status_code == 200
     refused = shop.get(f"/v2/orders/{ORDER_ID}/clock?format=shiviz", path)
@@ -141,10 +141,10 @@ def test_a_part_that_is_away_is_named_and_a_log_without_it_refused(shop: Shop) -
     assert "order_executor, payment" in refused.get_json()["error"]["message"]
 
 
-def test_the_clocks_count_the_events_that_are_told_as_json_and_for_shiviz(shop: Shop) -> None:
-    shop.stories.known[ORDER_ID] = COMMITTING
-    answer = shop.get(f"/v2/orders/{ORDER_ID}/clock?format=json", "/v2/orders/{orderId}/clock")
-    counted = [(each["host"], each["clock"]) for each in answer.get_json()["events"]]
+def test_the_clocks_count_the_listed_events_in_json_and_shiviz_format(shop: Shop) -> None:
+    shop.histories.known[ORDER_ID] = COMMITTING
+    response = shop.get(f"/v2/orders/{ORDER_ID}/clock?format=json", "/v2/orders/{orderId}/clock")
+    counted = [(each["host"], each["clock"]) for each in response.get_json()["events"]]
     log = shop.client.get(f"/v2/orders/{ORDER_ID}/clock?format=shiviz")
     assert log.mimetype == "text/plain"
     events = parse(log.text)
@@ -156,12 +156,12 @@ def test_the_clocks_count_the_events_that_are_told_as_json_and_for_shiviz(shop: 
 @pytest.mark.parametrize("kind", ["trace", "clock"])
 @pytest.mark.parametrize("order_id", ["f" * 32, "F" * 32, "unknown"])
 def test_an_unknown_order_is_not_found(shop: Shop, kind: str, order_id: str) -> None:
-    answer = shop.get(f"/v2/orders/{order_id}/{kind}", f"/v2/orders/{{orderId}}/{kind}")
-    assert (answer.status_code, answer.get_json()["error"]["code"]) == (404, "order_not_found")
+    response = shop.get(f"/v2/orders/{order_id}/{kind}", f"/v2/orders/{{orderId}}/{kind}")
+    assert (response.status_code, response.get_json()["error"]["code"]) == (404, "order_not_found")
 
 
 def test_an_unknown_format_is_refused(shop: Shop) -> None:
-    shop.stories.known[ORDER_ID] = PENDING
-    answer = shop.client.get(f"/v2/orders/{ORDER_ID}/clock?format=png")
-    check_answer("get", "/v2/orders/{orderId}/clock", answer)
-    assert (answer.status_code, answer.get_json()["error"]["code"]) == (400, "request_invalid")
+    shop.histories.known[ORDER_ID] = PENDING
+    response = shop.client.get(f"/v2/orders/{ORDER_ID}/clock?format=png")
+    check_response("get", "/v2/orders/{orderId}/clock", response)
+    assert (response.status_code, response.get_json()["error"]["code"]) == (400, "request_invalid")

@@ -36,7 +36,7 @@ def test_a_fingerprint_depends_on_the_content_and_not_on_the_order_of_fields() -
     assert IDENTITIES.fingerprint(one) != Identities("another secret of some length").fingerprint(one)
 
 
-def test_a_fingerprint_holds_the_card_s_number_and_not_its_cvv() -> None:
+def test_a_fingerprint_depends_on_the_card_number_and_not_on_the_cvv() -> None:
     def card(number: str, cvv: str) -> bytes:
         return IDENTITIES.fingerprint(body(creditCard={"number": number, "expirationDate": "12/34", "cvv": cvv}))
 

@@ -32,7 +32,7 @@ def test_the_application_has_the_described_operations_and_no_others() -> None:
     assert served == operations()
 
 
-def test_every_reference_leads_somewhere_and_every_schema_is_one() -> None:
+def test_every_reference_resolves_and_every_schema_is_valid() -> None:
     assert API["openapi"].startswith("3.1")
     for name in API["components"]["schemas"]:
         Draft202012Validator.check_schema(API["components"]["schemas"][name])
@@ -41,15 +41,15 @@ def test_every_reference_leads_somewhere_and_every_schema_is_one() -> None:
     assert all(resolve({"$ref": reference}) for reference in references)
 
 
-def test_every_operation_says_how_its_errors_look() -> None:
+def test_every_operation_describes_its_errors() -> None:
     error = API["components"]["schemas"]["Error"]
     for method, path in operations():
-        answers = API["paths"][path][method]["responses"]
+        responses = API["paths"][path][method]["responses"]
         # The edge can refuse every request that needs a thread.
-        assert path == "/healthz" or {"429", "503"} <= answers.keys(), path
-        for status, answer in answers.items():
+        assert path == "/healthz" or {"429", "503"} <= responses.keys(), path
+        for status, response in responses.items():
             if int(status) >= 400:
-                described = resolve(answer)["content"]["application/json"]["schema"]
+                described = resolve(response)["content"]["application/json"]["schema"]
                 parts = [resolve(part) for part in described.get("allOf", [described])]
                 assert error in parts, f"{method} {path} {status}"
 
@@ -68,7 +68,7 @@ def test_limits_are_those_of_the_code() -> None:
     assert f"at most {WAIT_S_MAX}" in API["paths"]["/v2/orders/{orderId}"]["get"]["description"]
 
 
-def test_the_limits_of_a_visitor_s_questions_are_those_of_the_code() -> None:
+def test_the_search_and_recommendation_limits_are_those_of_the_code() -> None:
     def schemas(path: str) -> dict[str, Any]:
         return {parameter["name"]: parameter["schema"] for parameter in API["paths"][path]["get"]["parameters"]}
 
@@ -99,10 +99,10 @@ def test_the_page_s_order_is_as_described() -> None:
     schema("/components/schemas/CheckoutRequest").validate(body())
 
 
-def test_a_problem_s_code_is_named_where_clients_read() -> None:
-    told = FILE.read_text()
+def test_every_error_code_is_documented() -> None:
+    description = FILE.read_text()
     for problem in Problem.__subclasses__():
-        assert f"`{problem.code}`" in told, problem.code
+        assert f"`{problem.code}`" in description, problem.code
 
 
 def test_a_null_is_an_absent_field_as_the_description_says() -> None:

@@ -21,8 +21,8 @@ def may_read(origin: str, host: str, origins: tuple[str, ...]) -> bool:
     headers = {"Origin": origin, "Host": host}
     asked = {"Access-Control-Request-Method": "GET", "Access-Control-Request-Headers": "prefer"}
     client = Client(accept_host_aliases(app.wsgi_app, origins))
-    answers = [client.options("/", headers=headers | asked), client.get("/", headers=headers)]
-    (may,) = {answer.headers.get("Access-Control-Allow-Origin") in {origin, "*"} for answer in answers}
+    responses = [client.options("/", headers=headers | asked), client.get("/", headers=headers)]
+    (may,) = {response.headers.get("Access-Control-Allow-Origin") in {origin, "*"} for response in responses}
     return may
 
 
@@ -63,5 +63,5 @@ def may_read(origin: str, host: str, origins: tuple[str, ...]) -> bool:
         ("https://anybody.example", "api.example.org", ("*",), True),
     ],
 )
-def test_which_pages_may_read_answers(origin: str, host: str, origins: tuple[str, ...], may: bool) -> None:
+def test_which_origins_may_read_responses(origin: str, host: str, origins: tuple[str, ...], may: bool) -> None:
     assert may_read(origin, host, origins) is may

@@ -90,18 +90,18 @@ def test_the_page_s_order_is_understood() -> None:
     assert request.terms_accepted
 
 
-AS_MEANT: dict[str, tuple[dict[str, Any], Callable[[CheckoutRequest], object], object]] = {
+NORMALIZED: dict[str, tuple[dict[str, Any], Callable[[CheckoutRequest], object], object]] = {
     **{
-        f"the name {written!r}": ({"user": {"name": written}}, lambda it: it.customer.name, meant)
-        for written, meant in {
+        f"the name {written!r}": ({"user": {"name": written}}, lambda it: it.customer.name, expected)
+        for written, expected in {
             "Ada Lovelace\t\r\n": "Ada Lovelace",
             "Ada\tLovelace": "Ada Lovelace",
             "Jose\u0301 \u200fO’Brien": "José O’Brien",
         }.items()
     },
     **{
-        f"the contact {written!r}": ({"user": {"contact": written}}, lambda it: it.customer.contact, meant)
-        for written, meant in {
+        f"the contact {written!r}": ({"user": {"contact": written}}, lambda it: it.customer.contact, expected)
+        for written, expected in {
             "ａｄａ＠example.com": "ada@example.com",
             "mailto:ada@example.com": "ada@example.com",
             "Ada Lovelace <ada@example.com>,": "ada@example.com",
@@ -125,23 +125,23 @@ AS_MEANT: dict[str, tuple[dict[str, Any], Callable[[CheckoutRequest], object], o
     "a whole number with a fraction": ({"items": [item(quantity=2.0)]}, lambda it: it.items[0].quantity, 2),
     "a total with a fraction": ({"shownTotalCents": 1200.0}, lambda it: it.shown_total_cents, 1200),
     **{
-        f"shipping {written!r}": ({"shippingMethod": written}, lambda it: it.shipping_method, meant)
-        for written, meant in {
+        f"shipping {written!r}": ({"shippingMethod": written}, lambda it: it.shipping_method, expected)
+        for written, expected in {
             "": "Standard", "standard": "Standard", "EXPRESS": "Express", "Next Day": "Next-Day",
             "next_day": "Next-Day",
             "nextDay": "Next-Day", "Next‑Day": "Next-Day", "Overnight": "Next-Day",
         }.items()
     },
     **{
-        f"paid by {written!r}": ({"paymentMethod": written}, lambda it: it.payment_method, meant)
-        for written, meant in {
+        f"paid by {written!r}": ({"paymentMethod": written}, lambda it: it.payment_method, expected)
+        for written, expected in {
             "Card": PaymentMethod.CARD, "creditCard": PaymentMethod.CARD, "bank transfer": PaymentMethod.BANK_TRANSFER,
             "BANK_TRANSFER": PaymentMethod.BANK_TRANSFER,
         }.items()
     },
     **{
-        f"the book {written!r}": ({"items": [item(name=written)]}, lambda it: it.items[0].title, meant)
-        for written, meant in {
+        f"the book {written!r}": ({"items": [item(name=written)]}, lambda it: it.items[0].title, expected)
+        for written, expected in {
             "  book a\n": "Book A",
             "les miserables": "Les Misérables",
             "The Pragmatic Programmer": "Pragmatic Programmer",
@@ -157,14 +157,14 @@ AS_MEANT: dict[str, tuple[dict[str, Any], Callable[[CheckoutRequest], object], o
 }  # fmt: skip
 
 
-@pytest.mark.parametrize(("changes", "read", "meant"), AS_MEANT.values(), ids=AS_MEANT.keys())
-def test_what_people_type_is_read_as_they_meant_it(
-    changes: dict[str, Any], read: Callable[[CheckoutRequest], object], meant: object
+@pytest.mark.parametrize(("changes", "read", "expected"), NORMALIZED.values(), ids=NORMALIZED.keys())
+def test_typed_and_pasted_text_is_normalized(
+    changes: dict[str, Any], read: Callable[[CheckoutRequest], object], expected: object
 ) -> None:
     value = read(parse_checkout(body(**changes), Titles(load_catalogue())))
-    assert value == meant
+    assert value == expected
     # The value is forwarded and stored, so it must have exactly the plain type, not a subclass.
-    assert type(value) is type(meant)
+    assert type(value) is type(expected)
 
 
 @pytest.mark.parametrize(
@@ -180,12 +180,12 @@ def test_a_refusal_names_what_is_allowed(changes: dict[str, Any], allowed: str) 
         parse_checkout(body(**changes))
 
 
-def test_a_price_of_the_client_s_own_is_ignored() -> None:
+def test_a_price_sent_by_the_client_is_ignored() -> None:
     request = parse_checkout(body(items=[item(price=1, priceCents=1)], amountCents=1))
     assert request.items == (OrderItem("Book A", 1),)
 
 
-def test_titles_that_come_twice_are_added_up() -> None:
+def test_duplicate_titles_are_merged() -> None:
     request = parse_checkout(body(items=[item(quantity=2), item(name="Book B"), item(name=" Book A ", quantity=3)]))
     assert request.items == (OrderItem("Book A", 5), OrderItem("Book B", 1))
 
@@ -202,7 +202,9 @@ def test_what_is_missing_is_left_to_verification() -> None:
     ("api_name", "page_name", "accepted"),
     [(None, None, False), (None, True, True), (True, None, True), (False, True, False), (True, False, True)],
 )
-def test_the_api_s_name_of_the_terms_wins(api_name: bool | None, page_name: bool | None, accepted: bool) -> None:
+def test_the_documented_terms_field_takes_precedence_over_its_alias(
+    api_name: bool | None, page_name: bool | None, accepted: bool
+) -> None:
     names = {"termsAndConditionsAccepted": api_name, "termsAccepted": page_name}
     given = {name: value for name, value in names.items() if value is not None}
     assert parse_checkout(given).terms_accepted is accepted

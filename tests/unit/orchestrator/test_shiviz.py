@@ -27,13 +27,13 @@ class World:
         if is_recorded:
             self.recorded.append(HistoryEvent(host, f"event {len(self.recorded)}", clock))
 
-    def hear(self, host: str, sender: str) -> None:
+    def receive(self, host: str, sender: str) -> None:
         self.clocks[host] = self.clocks[host].merge(self.clocks[sender])
 
 
 hosts = st.sampled_from(HOSTS)
 happenings = st.tuples(st.just("happen"), hosts, st.sampled_from([0, 0, 0, 1 << 20]), st.booleans())
-hearings = st.tuples(st.just("hear"), hosts, hosts)
+receipts = st.tuples(st.just("receive"), hosts, hosts)
 
 
 def history(steps: list[tuple[str, ...]]) -> list[HistoryEvent]:
@@ -42,14 +42,14 @@ def history(steps: list[tuple[str, ...]]) -> list[HistoryEvent]:
         match step:
             case ("happen", host, skipping, is_recorded):
                 world.happen(host, skipping=int(skipping), is_recorded=bool(is_recorded))
-            case ("hear", host, sender):
-                world.hear(host, sender)
+            case ("receive", host, sender):
+                world.receive(host, sender)
     return world.recorded
 
 
 @settings(deadline=None)
-@given(st.lists(st.one_of(happenings, hearings), max_size=25), st.randoms())
-def test_the_log_keeps_to_the_rules_and_says_what_the_clocks_said(steps: list[tuple[str, ...]], chance: Random) -> None:
+@given(st.lists(st.one_of(happenings, receipts), max_size=25), st.randoms())
+def test_the_log_is_valid_and_preserves_happened_before(steps: list[tuple[str, ...]], chance: Random) -> None:
     recorded = history(steps)
     chance.shuffle(shuffled := [*recorded, *recorded[:3]])
     logged = {event.text: event for event in parse(shiviz_log(shuffled, lambda event: event.name))}
@@ -60,7 +60,7 @@ def test_the_log_keeps_to_the_rules_and_says_what_the_clocks_said(steps: list[tu
             assert logged[one.name].happened_before(logged[other.name]) == before
 
 
-def test_events_stand_after_all_that_happened_before_them() -> None:
+def test_events_are_in_causal_order() -> None:
     first = HistoryEvent("queue", "enqueued", VectorClock({"queue": 1}))
     second = HistoryEvent("executor", "prepare", VectorClock({"queue": 1, "executor": 7_340_033}))
     third = HistoryEvent("queue", "completed", VectorClock({"queue": 3, "executor": 7_340_033}))
@@ -83,6 +83,6 @@ def test_events_stand_after_all_that_happened_before_them() -> None:
         ('one\na {"a": 1}\n\nstray\n', "no event"),
     ],
 )
-def test_the_rules_find_what_shiviz_would_not_take(log: str, complaint: str) -> None:
+def test_the_checker_finds_logs_that_shiviz_would_refuse(log: str, complaint: str) -> None:
     with pytest.raises(AssertionError, match=complaint):
         parse(log)
