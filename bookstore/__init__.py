@@ -2,9 +2,7 @@
 
 import os
 
-from bookstore import moved
-
-moved.install()
+import utils.moved  # noqa: F401 it registers the released module paths, such as bookstore.system
 
 # The supervisor uses gRPC while it starts processes, and gRPC's fork handlers sometimes abort a child. Children that
 # only call exec do not need these handlers. gRPC reads the variable when it is first imported.

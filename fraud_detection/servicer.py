@@ -14,7 +14,8 @@ from utils.generative_ai.client import GenerativeAi
 from utils.generative_ai.errors import GenerativeAiError
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
-from utils.pb import convert, fraud_detection_pb2 as pb, fraud_detection_pb2_grpc as pb_grpc
+from utils.pb import fraud_detection_pb2 as pb, fraud_detection_pb2_grpc as pb_grpc
+from utils.rpc import convert
 from utils.rpc.errors import InvalidArgument
 from utils.verification.events import Event
 from utils.verification.peer import Check, VerificationPeer

@@ -7,16 +7,16 @@ from order_executor.retry_policy import OPERATION_TIMEOUT_S
 from utils.clocks.history import EventHistory
 from utils.domain.order_record import OrderResult
 from utils.pb import order_queue_pb2, refund_pb2
-from utils.pb.convert import (
+from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
+from utils.pb.refund_pb2_grpc import RefundServiceStub
+from utils.rpc.cluster import ClusterChannel
+from utils.rpc.convert import (
     packed_clock_from_proto,
     packed_clock_to_proto,
     priced_item_from_proto,
     queued_order_from_proto,
     reason_to_proto,
 )
-from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
-from utils.pb.refund_pb2_grpc import RefundServiceStub
-from utils.rpc.cluster import ClusterChannel
 from utils.two_phase_commit.messages import Compensation
 
 

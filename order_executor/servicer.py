@@ -5,10 +5,10 @@ from typing import Any
 from order_executor.executor import Executor
 from order_executor.ports import Election
 from utils.pb import order_executor_pb2, story_pb2, two_phase_commit_pb2
-from utils.pb.convert import history_to_proto, order_id_from_proto
 from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceServicer
 from utils.pb.story_pb2_grpc import StoryServiceServicer
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceServicer
+from utils.rpc.convert import history_to_proto, order_id_from_proto
 from utils.rpc.errors import InvalidArgument
 from utils.two_phase_commit.convert import attempt_from_proto, attempt_to_proto, resolution_to_proto
 

@@ -15,7 +15,7 @@ from order_queue.record_store import OrderFilter
 from utils.domain.order_record import OrderRecord, Sent
 from utils.observe.logging import get_logger
 from utils.pb import fulfilment_pb2 as pb, fulfilment_pb2_grpc
-from utils.pb.convert import order_record_to_proto
+from utils.rpc.convert import order_record_to_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import FailedPrecondition, NotFound, Unavailable
 

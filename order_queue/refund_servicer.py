@@ -17,7 +17,7 @@ from utils.domain.order_record import OrderRecord
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import refund_pb2 as pb, refund_pb2_grpc
-from utils.pb.convert import clock_to_proto, order_record_to_proto, packed_history_from_proto, priced_item_to_proto
+from utils.rpc.convert import clock_to_proto, order_record_to_proto, packed_history_from_proto, priced_item_to_proto
 from utils.rpc.errors import FailedPrecondition, NotFound
 
 log = get_logger()

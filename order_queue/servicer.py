@@ -13,7 +13,7 @@ from utils.domain.order_record import OrderRecord
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import order_queue_pb2 as pb, order_queue_pb2_grpc
-from utils.pb.convert import clock_to_proto, order_record_to_proto, packed_history_from_proto, queued_order_to_proto
+from utils.rpc.convert import clock_to_proto, order_record_to_proto, packed_history_from_proto, queued_order_to_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotFound, NotLeader
 

@@ -22,7 +22,8 @@ from utils.domain.order import (
     Reason,
 )
 from utils.domain.order_record import OrderResult
-from utils.pb import convert, order_pb2, order_queue_pb2
+from utils.pb import order_pb2, order_queue_pb2
+from utils.rpc import convert
 from utils.rpc.errors import InvalidArgument
 
 # These two limits keep the largest poll response well below the message size limit.

@@ -4,7 +4,7 @@ from typing import Any
 
 from payment.payments import Charge, Payments, PaymentState
 from utils.pb import payment_pb2 as pb, payment_pb2_grpc
-from utils.pb.convert import order_id_from_proto
+from utils.rpc.convert import order_id_from_proto
 from utils.rpc.errors import NotFound
 from utils.two_phase_commit.convert import attempt_to_proto
 from utils.two_phase_commit.io.journal import JournalledParticipant

@@ -11,7 +11,7 @@ from suggestions.searcher import Searcher
 from utils.domain.order import ITEMS_MAX, TITLE_LENGTH_MAX
 from utils.observe.logging import get_logger
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc
-from utils.pb.convert import book_to_proto
+from utils.rpc.convert import book_to_proto
 from utils.rpc.errors import InvalidArgument, Unavailable
 from utils.verification.events import Event
 from utils.verification.peer import Check, VerificationPeer

@@ -15,8 +15,8 @@ jobs:
       matrix:
         # Both runners come with Google Chrome.
         include:
-          - {os: ubuntu-24.04, must_run: chromium etcd}
-          - {os: macos-15, must_run: chromium loopback-aliases}
+          - {os: ubuntu-24.04, must_run: chromium etcd git-history}
+          - {os: macos-15, must_run: chromium git-history loopback-aliases}
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
     env:
@@ -25,6 +25,8 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # The upgrade test runs the code of an earlier commit.
+          fetch-depth: 0
       - uses: actions/setup-python@v6
         with:
           python-version: "3.13"

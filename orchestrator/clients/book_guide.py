@@ -7,9 +7,9 @@ import msgspec
 
 from utils.domain.order import Book
 from utils.pb import suggestions_pb2 as pb, suggestions_pb2_grpc
-from utils.pb.convert import book_from_proto
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
+from utils.rpc.convert import book_from_proto
 
 # Longer than the suggestions service's own timeouts for its text encoder and PostgreSQL.
 TIMEOUT_S: Final = 2.0

@@ -11,10 +11,10 @@ from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
 from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE
 from utils.domain.order_record import OrderState
 from utils.pb import story_pb2, story_pb2_grpc
-from utils.pb.convert import history_from_proto, order_record_from_proto
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.convert import history_from_proto, order_record_from_proto
 from utils.rpc.errors import NotFound, ServiceError
 
 _TIMEOUT_S: Final = 3.0

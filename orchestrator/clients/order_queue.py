@@ -9,9 +9,9 @@ from utils.clocks.history import EventHistory
 from utils.domain.order import QueuedOrder, Reason
 from utils.domain.order_record import OrderRecord
 from utils.pb import order_queue_pb2 as pb, order_queue_pb2_grpc
-from utils.pb.convert import order_record_from_proto, queued_order_to_proto, reason_to_proto
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.convert import order_record_from_proto, queued_order_to_proto, reason_to_proto
 
 
 class BlockingOrderQueue:

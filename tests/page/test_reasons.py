@@ -15,16 +15,16 @@ pytestmark = [pytest.mark.system, needs_chromium]
     [
         ("Name", "", "Tell us your name."),
         ("Email or phone", "", "Tell us your email address or phone number."),
-        ("Email or phone", "ada at home", "This is no email address or phone number."),
-        ("Email or phone", "ada@suspicious.ru", "We suspect fraud: we take no orders from suspicious.ru."),
+        ("Email or phone", "ada at home", "This is not a valid email address or phone number."),
+        ("Email or phone", "ada@suspicious.ru", "We suspect fraud: we do not accept orders from suspicious.ru."),
         (
             "Email or phone",
             "ada@mailinator.com",
-            "We suspect fraud: mailinator.com gives out throw-away addresses; please use another one.",
+            "We suspect fraud: mailinator.com is a disposable email provider; please use another address.",
         ),
         ("Street", "", "Your billing address has no street."),
         ("Postal code", "", "Your billing address has no postal code."),
-        ("Postal code", "SW1Y 4JH", "This is not how postal codes in Estonia look, for example 69501."),
+        ("Postal code", "SW1Y 4JH", "Enter a valid postal code for Estonia, for example 69501."),
         ("City", "", "Your billing address has no city."),
         ("Country", "", "Your billing address has no country."),
         ("Card number", "", "Tell us the number of your card."),
@@ -76,7 +76,7 @@ def test_unaccepted_terms_are_reported_at_their_checkbox(page: Page) -> None:
 def test_suspicious_quantity_is_reported_in_the_basket(browser: Browser, system: RunningSystem) -> None:
     page = open_shop(browser, system, {"Harry Potter": 100})
     order(page)
-    expect_rejected(page, "We suspect fraud: 100 or more copies of one book need a call first.")
+    expect_rejected(page, "We suspect fraud: 100 or more copies of one book cannot be ordered online; please call us.")
     expect(page.locator("#items-error")).to_contain_text("100 or more copies")
     page.context.close()
 

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import ITEMS_MAX, ORDER_ID, QUANTITY_MAX, TITLE_LENGTH_MAX, PricedItem
 from utils.pb import order_pb2, two_phase_commit_pb2 as pb
-from utils.pb.convert import (
+from utils.rpc.convert import (
     instrument_from_proto,
     instrument_to_proto,
     order_id_from_proto,

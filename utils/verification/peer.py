@@ -15,7 +15,7 @@ from utils.domain.order import REASONS_MAX, Reason
 from utils.observe import tracing
 from utils.observe.logging import get_logger
 from utils.pb import verification_pb2 as pb, verification_pb2_grpc
-from utils.pb.convert import clock_to_proto
+from utils.rpc.convert import clock_to_proto
 from utils.rpc.errors import InvalidArgument, ResourceExhausted, Unavailable
 from utils.rpc.server import RpcServer
 from utils.verification import wire

@@ -7,7 +7,7 @@ from typing import Final
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import ORDER_ID
 from utils.pb import vector_clock_pb2, verification_pb2
-from utils.pb.convert import clock_from_proto, clock_to_proto, reason_to_proto
+from utils.rpc.convert import clock_from_proto, clock_to_proto, reason_to_proto
 from utils.rpc.errors import InvalidArgument
 from utils.verification.events import SERVICES, Event
 from utils.verification.run_state import RunOutcome

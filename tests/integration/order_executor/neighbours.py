@@ -12,7 +12,6 @@ from tests.unit.db_node.fake_consensus import FakeConsensus
 from tests.unit.order_executor.world import ParticipantDouble, QueueDouble, World
 from utils.domain.order_record import OrderResult
 from utils.pb import order_queue_pb2, two_phase_commit_pb2
-from utils.pb.convert import queued_order_to_proto, reason_from_proto
 from utils.pb.decision_log_pb2_grpc import add_DecisionLogServiceServicer_to_server
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceServicer, add_OrderQueueServiceServicer_to_server
 from utils.pb.two_phase_commit_pb2_grpc import (
@@ -21,6 +20,7 @@ from utils.pb.two_phase_commit_pb2_grpc import (
     add_ParticipantServiceServicer_to_server,
 )
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.convert import queued_order_to_proto, reason_from_proto
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit.convert import (
     acknowledgement_to_proto,

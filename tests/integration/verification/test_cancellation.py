@@ -17,7 +17,7 @@ from bookstore.testing.shop_client import order_body
 from fraud_detection.rules import OrderFacts
 from orchestrator.clients import verification as client_module
 from orchestrator.clients.verification import Service, VerificationClient, VerificationRun
-from orchestrator.schemas import PricedCheckout, parse_checkout
+from orchestrator.model.schemas import PricedCheckout, parse_checkout
 from orchestrator.verification import Verification
 from suggestions.chooser import Chooser
 from tests.integration.generative_ai.real_client import client
@@ -179,7 +179,7 @@ def test_a_clock_beyond_the_final_one_is_an_error(opened: Callable[..., Shop], m
     monkeypatch.setattr("utils.verification.peer.log", log)
     shop = opened()
     seen = EventDroppingClient(shop.client, "fraud_detection")
-    monkeypatch.setattr(shop.verification, "_trio", seen)
+    monkeypatch.setattr(shop.verification, "_client", seen)
     assert not shop.verification.verify(order(), timeout_s=30).reasons
     shop.wait_until_gone()
     errors = [call.kwargs for call in log.calls if call.method_name == "error"]

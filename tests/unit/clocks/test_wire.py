@@ -5,8 +5,8 @@ import pytest
 
 from utils.clocks.history import HistoryEvent, pack
 from utils.clocks.vector_clock import VectorClock
-from utils.pb.convert import packed_clock_from_proto, packed_clock_to_proto, packed_history_from_proto
 from utils.pb.vector_clock_pb2 import VectorClock as ClockMessage
+from utils.rpc.convert import packed_clock_from_proto, packed_clock_to_proto, packed_history_from_proto
 from utils.rpc.errors import InvalidArgument
 
 GOOD = pack(

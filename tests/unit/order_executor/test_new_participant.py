@@ -15,7 +15,7 @@ from tests.unit.order_executor.world import (
     queued_order,
 )
 from utils.clocks.history import EVENTS_MAX, unpack
-from utils.pb.convert import packed_history_from_proto
+from utils.rpc.convert import packed_history_from_proto
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import RecordDecision, encode
 from utils.two_phase_commit.messages import Attempt, Transaction

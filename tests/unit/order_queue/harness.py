@@ -13,7 +13,7 @@ from tests.unit.db_node.fake_consensus import FakeConsensus
 from tests.unit.order_queue import words
 from utils.domain.order_record import OrderRecord
 from utils.pb import order_queue_pb2 as pb
-from utils.pb.convert import queued_order_to_proto, reason_to_proto
+from utils.rpc.convert import queued_order_to_proto, reason_to_proto
 
 WAIT_MS = 20_000
 

@@ -21,8 +21,8 @@ from tests.unit.order_queue.harness import (
     started,
 )
 from utils.pb import order_queue_pb2 as pb
-from utils.pb.convert import queued_order_to_proto
 from utils.raft.errors import OutcomeUnknownError
+from utils.rpc.convert import queued_order_to_proto
 from utils.rpc.errors import NotFound, NotLeader, ResourceExhausted, Unavailable
 
 

@@ -10,7 +10,7 @@ from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, Harness, approved, enqueue_request, rejected, rejection_request
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, REASONS_MAX, TEXT_LENGTH_MAX, TITLE_LENGTH_MAX
 from utils.pb import order_pb2, order_queue_pb2 as pb
-from utils.pb.convert import queued_order_to_proto
+from utils.rpc.convert import queued_order_to_proto
 from utils.rpc.errors import InvalidArgument
 
 

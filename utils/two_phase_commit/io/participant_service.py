@@ -7,8 +7,8 @@ from utils.clocks.history import EventHistory
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import story_pb2, story_pb2_grpc, two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
-from utils.pb.convert import history_to_proto, order_id_from_proto, packed_history_from_proto
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.convert import history_to_proto, order_id_from_proto, packed_history_from_proto
 from utils.rpc.errors import Internal, InvalidArgument
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit import convert

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.moved import MOVED
 from lab.faults.in_process import SLOW_DISK, arm, has_sprung
+from utils.moved import MOVED
 
 # Released names that were renamed, or are now defined in another module.
 RELOCATED = {

@@ -6,12 +6,18 @@ from importlib.machinery import ModuleSpec
 from typing import Final
 
 _LAUNCHER: Final = "certificates environment health memory ports postgres postgres_programs state supervisor system"
+_CLI: Final = "books cluster database hints nodes orders table up"
 MOVED: Final = {
     **{f"bookstore.{name}": f"bookstore.launcher.{name}" for name in _LAUNCHER.split()},
+    **{f"bookstore.{name}": f"bookstore.cli.{name}" for name in _CLI.split()},
+    "bookstore.book_lists": "bookstore.shop.book_lists",
+    "bookstore.faults": "lab.faults.injector",
+    "bookstore.packet_loss": "lab.faults.packet_loss",
     "bookstore.inner_faults": "lab.faults.in_process",
     "bookstore.protobuf": "utils.pb.generate",
     "bookstore.running": "bookstore.testing.running",
     "bookstore.shop_client": "bookstore.testing.shop_client",
+    "utils.pb.convert": "utils.rpc.convert",
 }
 
 # Importing an old path returns the new module object, so both paths share classes and state.
@@ -32,5 +38,4 @@ class _Aliases(importlib.abc.InspectLoader):
         return _ALIAS.format(MOVED[fullname])
 
 
-def install() -> None:
-    sys.meta_path.append(_Aliases())
+sys.meta_path.append(_Aliases())
