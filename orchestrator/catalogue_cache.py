@@ -53,7 +53,6 @@ class CatalogueCache:
         self._refresher = threading.Thread(target=self._keep_refreshing, name="catalogue-cache", daemon=True)
 
     def start(self) -> None:
-        """Starts the background refresh."""
         self._refresher.start()
 
     def close(self) -> None:
@@ -76,8 +75,7 @@ class CatalogueCache:
     def price_cents(self, title: str) -> int | None:
         """Returns None if the book is not for sale. Raises ComponentUnavailable.
 
-        A cache miss falls back to a linearizable read. A sample book without a price means that the database has not
-        been seeded yet.
+        A cache miss falls back to a linearizable read. An unpriced sample book means the database is not seeded yet.
         """
         if self._cached is not None:
             if title in self._cached.removed:

@@ -53,15 +53,10 @@ class Routes:
     """The Flask views. They set `g.order_id` for the request's log line and span."""
 
     def __init__(
-        self,
-        checkout: Checkout,
-        catalogue: CatalogueCache,
-        discovery: Discovery,
-        histories: HistoryClient,
-        probe: Probe,
+        self, checkout: Checkout, cache: CatalogueCache, discovery: Discovery, histories: HistoryClient, probe: Probe
     ) -> None:
         self._checkout = checkout
-        self._catalogue = catalogue
+        self._cache = cache
         self._discovery = discovery
         self._histories = histories
         self._probe = probe
@@ -148,7 +143,7 @@ class Routes:
 
     def list_books(self) -> Response:
         part = part_of(*(request.args.getlist(name) for name in ("offset", "limit", "title")))
-        return json_response(self._catalogue.books(part))
+        return json_response(self._cache.books(part))
 
     def search_books(self) -> Response:
         found = self._discovery.search(request.args.getlist("q"), request.args.getlist("limit"))
@@ -159,7 +154,7 @@ class Routes:
         return json_response({"books": books_response(recommended.books), "source": recommended.source})
 
     def get_stock(self, book: str) -> Response:
-        stock = self._catalogue.stock(book)
+        stock = self._cache.stock(book)
         body = {"book": book, "stock": stock.stock, "version": stock.version, "reserved": stock.reserved}
         return json_response(body)
 
@@ -168,7 +163,7 @@ class Routes:
 
     def get_readiness(self) -> Response:
         # "shelf" is the released name of the catalogue cache in this response.
-        components = {**self._probe(), "shelf": self._catalogue.component()}
+        components = {**self._probe(), "shelf": self._cache.component()}
         unready = [name for name, component in components.items() if not component.ready]
         body: dict[str, Any] = {"ready": not unready, "components": components}
         if not unready:

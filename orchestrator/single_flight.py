@@ -30,8 +30,7 @@ class SingleFlight:
     ) -> OrderRecord:
         """Calls `accept`, or shares the result or exception of a request for the same order that is in flight.
 
-        Raises KeyReused if that request has a different body, and ComponentUnavailable if it takes longer than
-        `timeout_s`.
+        Raises KeyReused if that request has a different body, and ComponentUnavailable after `timeout_s`.
         """
         own = _Flight(fingerprint)
         with self._lock:

@@ -85,8 +85,7 @@ class Finding(msgspec.Struct, frozen=True):
 class VerificationClient:
     """Calls the three verification services.
 
-    The services also call each other. Each request carries `addresses`, so that one order uses the same replicas
-    throughout.
+    The services also call each other. Each request carries `addresses`, so that an order stays on the same replicas.
     """
 
     def __init__(self, runtime: BlockingRuntime, addresses: Mapping[Service, str]) -> None:

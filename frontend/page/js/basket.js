@@ -3,8 +3,7 @@
 import { read, write } from "./storage.js";
 
 const STORAGE_KEY = "bookstore.basket";
-// How many ids of approved orders the basket keeps, so that a tab that learns of an order late does not remove its
-// books a second time.
+// The basket keeps this many approved order ids, so that a second tab does not remove an order's books again.
 const BOUGHT_MAX = 100;
 export const QUANTITY_MAX = 10_000;
 const FIRST_VISIT = [
