@@ -17,7 +17,6 @@ from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, Reason
 from utils.observe.logging import get_logger
 from utils.pb import (
-    convert,
     fraud_detection_pb2,
     fraud_detection_pb2_grpc,
     suggestions_pb2,
@@ -27,6 +26,7 @@ from utils.pb import (
     verification_pb2,
     verification_pb2_grpc,
 )
+from utils.rpc import convert
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
