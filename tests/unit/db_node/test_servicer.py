@@ -215,7 +215,7 @@ async def test_the_log_keeps_nothing_of_the_payment(primary: Primary) -> None:
 async def test_a_call_holds_a_bounded_number_of_orders(primary: Primary, size: int) -> None:
     servicer = ParticipantServicer(primary.participant)
     request = two_phase_commit_pb2.DecideRequest(decisions=[two_phase_commit_pb2.Decision()] * size)
-    with pytest.raises(InvalidArgument, match="a call holds"):
+    with pytest.raises(InvalidArgument, match="a request must have 1 to"):
         await servicer.Decide(request, Context())
 
 

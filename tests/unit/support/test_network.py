@@ -136,5 +136,5 @@ async def test_held_bytes_arrive_when_tcp_would_retransmit_them(pair: Pair) -> N
 
 async def test_a_partition_fails_if_traffic_bypasses_the_proxies(pair: Pair) -> None:
     pair.network.settings_of("caller")
-    with pytest.raises(RuntimeError, match="past the proxies"):
+    with pytest.raises(RuntimeError, match="bypass their proxies"):
         pair.network.cut(["caller"], ["caller"])
