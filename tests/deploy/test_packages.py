@@ -116,4 +116,4 @@ def test_the_audit_reports_an_unreachable_vulnerability_database() -> None:
     # No server listens on port 9.
     audit = make("audit", "OSV_URL=http://127.0.0.1:9/")
     assert audit.returncode == 0
-    assert "Nothing is known about vulnerabilities" in audit.stdout
+    assert "Vulnerabilities were not checked" in audit.stdout
