@@ -85,8 +85,6 @@ class CompleteRefund(msgspec.Struct, frozen=True, tag=True):
 
 
 class MarkSent(msgspec.Struct, frozen=True, tag=True):
-    """Marks an order as shipped."""
-
     order_id: str
     # The state machine fills in `sent_index`.
     sent: Sent

@@ -49,7 +49,6 @@ class NodeServicer:
         self._archive = archive
 
     async def _propose(self, command: commands.Command, context: CallContext | None) -> Any:
-        """Commits the command, and returns the state machine's result."""
         with raft_errors():
             return await self._node.propose(commands.encode(command), timeout_s=_raft_timeout_s(context))
 

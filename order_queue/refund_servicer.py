@@ -66,7 +66,6 @@ class RefundServicer(NodeServicer, refund_pb2_grpc.RefundServiceServicer):
         return pb.CompleteRefundResponse()
 
     async def _requested(self, request: pb.RequestRefundRequest, context: Any) -> OrderRecord:
-        """Commits the refund request, and returns the order's record."""
         order_id = validation.order_id(request.order_id)
         operator = validation.required_text("operator", request.operator)
         reason = validation.required_text("reason", request.reason, TEXT_LENGTH_MAX)

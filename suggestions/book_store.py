@@ -56,7 +56,6 @@ class StoreUnavailableError(Exception):
 
 
 def text_of(book: CatalogueBook) -> str:
-    """Returns the text that a book's vector is computed from."""
     return f"{book.title} by {book.author}. {', '.join(book.subjects)}. {book.description}"
 
 

@@ -15,4 +15,3 @@ class EncoderError(Exception):
 class Encoder(Protocol):
     def encode(self, texts: Sequence[str]) -> list[list[float]]:
         """Returns a unit vector for each text, in order. Blocks the calling thread."""
-        ...

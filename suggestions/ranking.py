@@ -41,5 +41,4 @@ def arranged(books: Sequence[Book], sold_out: Collection[str]) -> tuple[Book, ..
 
 
 def in_stock_first(books: Iterable[Book], sold_out: Collection[str]) -> tuple[Book, ...]:
-    """Moves the books whose titles are in `sold_out` to the end."""
     return tuple(sorted(books, key=lambda book: book.title in sold_out))

@@ -68,7 +68,6 @@ class Recommender:
         sold_out: Callable[[], Collection[str]],
         chooser: Chooser | None = None,
     ) -> None:
-        """`sold_out` returns the titles that are known to be sold out."""
         self._store = store
         self._catalogue = catalogue
         self._sold_out = sold_out

@@ -46,8 +46,6 @@ def decode_header(payload: bytes, kind: type[T], *, what: str, known: int, path:
 
 
 class Format(Generic[T]):
-    """Encodes and decodes one kind of stored value."""
-
     def __init__(self, what: str, kind: Any, *, version: int) -> None:
         """`what` names the value in errors, `kind` is its type, and `version` is the version that `encode` writes."""
         assert VERSION_WITHOUT_BYTE < version < _WITHOUT_VERSION_MIN

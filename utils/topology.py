@@ -20,7 +20,6 @@ CLUSTER_NODES_MAX: Final = 5
 
 
 def nodes_of(cluster: str, count: int = CLUSTER_NODES) -> tuple[str, ...]:
-    """Returns the names of the cluster's first `count` nodes."""
     return tuple(f"{NODE_PREFIXES[cluster]}{number}" for number in range(1, count + 1))
 
 

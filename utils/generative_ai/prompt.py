@@ -33,7 +33,6 @@ class Prompt(Generic[ResponseT]):
         return f"{self.instructions}\n\n{_DATA_ONLY.format(marker=marker)}"
 
     def schema(self) -> dict[str, Any]:
-        """Returns the JSON Schema of the response."""
         _, components = msgspec.json.schema_components((self.response_type,))
         assert list(components) == [self.response_type.__name__], "the response type must be one flat struct"
         schema: dict[str, Any] = components[self.response_type.__name__]

@@ -15,5 +15,4 @@ def count(name: str, amount: int = 1) -> None:
 
 
 def counters() -> dict[str, int]:
-    """Returns a copy of all counters."""
     return dict(_counters)

@@ -148,7 +148,6 @@ class Coordinator:
         return [] if self.is_recorded else self._adopt(decision)
 
     def acknowledged(self, action: SendDecision, acknowledgement: Acknowledgement) -> list[Action]:
-        """Handles a participant's response to a decision."""
         if not self._delivers(action):
             return []
         if acknowledgement.finished:
@@ -240,7 +239,6 @@ class Coordinator:
         return self._send_decisions(0)
 
     def _decision_message(self) -> Decision:
-        """Returns the decision in the form that is sent to the participants."""
         assert self.decision is not None
         if self.decision.commit:
             return Decision(self.decision.attempt, commit=True)

@@ -95,8 +95,6 @@ class Record(msgspec.Struct, Generic[Work], frozen=True):
 
 
 class Records(Protocol[Work]):
-    """The storage for a participant's records."""
-
     @property
     def finished_below(self) -> int:
         """All orders below this position of the queue's log are fully acknowledged."""

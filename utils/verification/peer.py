@@ -49,7 +49,6 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         self._notifier = Notifier()
 
     def add_to(self, server: RpcServer) -> None:
-        """Registers the RPCs that the peers and the orchestrator call."""
         verification_pb2_grpc.add_VerificationPeerServicer_to_server(self, server)  # type: ignore[arg-type]
 
     async def perform(self, start: pb.RunStart, checks: Sequence[Check]) -> RunOutcome:

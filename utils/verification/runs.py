@@ -143,7 +143,6 @@ class RunTable:
         return clock
 
     def close(self) -> None:
-        """Stops all started runs."""
         for run in self._started.values():
             run.stop("shutdown")
         if self._sweeper is not None:

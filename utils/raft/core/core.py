@@ -152,7 +152,6 @@ class RaftCore:
     # Input
 
     def tick(self) -> None:
-        """Advances the logical clock by one tick."""
         timer = self._state.timer
         timer.tick()
         if self._state.leader_state is not None:

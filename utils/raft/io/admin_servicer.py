@@ -18,8 +18,6 @@ _LATEST_TERMS = 10
 
 
 class AdministeredNode(Protocol):
-    """The part of RaftNode that operators use."""
-
     @property
     def cluster_id(self) -> str: ...
     @property

@@ -20,13 +20,10 @@ from utils.rpc.gate import certificate_of, check_sender
 
 log = get_logger()
 
-# The message types that a node accepts from non-members.
 _ALLOWED_FROM_NON_MEMBERS = Response | PreVoteRequest
 
 
 class MessageReceiver(Protocol):
-    """The part of RaftNode that the servicer uses."""
-
     @property
     def status(self) -> RaftStatus: ...
     def receive(self, messages: list[RaftMessage], address: str = "") -> None: ...

@@ -20,7 +20,6 @@ class Suspicion:
         self._checks: set[asyncio.Task[None]] = set()
 
     def stream_ended(self, peer: str, address: str) -> None:
-        """Starts a probe of `address` in the background."""
         check = asyncio.create_task(self._check(peer, address))
         self._checks.add(check)
         check.add_done_callback(self._checks.discard)

@@ -40,7 +40,6 @@ class LogWriter:
 
     @property
     def is_idle(self) -> bool:
-        """True if no write is queued or in progress."""
         return not self._writing and not len(self._outbox)
 
     def start(self) -> None:
