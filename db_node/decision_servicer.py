@@ -59,12 +59,12 @@ class DecisionLogServicer(decision_log_pb2_grpc.DecisionLogServiceServicer):
         decisions = self._machine.executors.decisions
         page = decisions.page(request.after, PAGE)
         response = pb.ReadDecisionsResponse(decisions=[convert.order_decision_to_proto(decision) for decision in page])
-        if request.after + len(page) < decisions.remembered_count:
+        if request.after + len(page) < decisions.retained_count:
             response.more = True
         else:
             response.unfinished_order_ids.extend(decision.order_id for decision in decisions.unfinished())
             response.finished_below = decisions.finished_below
-            response.forgotten_count = decisions.forgotten_count
+            response.forgotten_count = decisions.evicted_count
         return response
 
     async def _confirm(self, context: Any) -> None:

@@ -146,7 +146,7 @@ class BullyElection:
         try:
             epoch = await until_answered("acquire the epoch", partial(self._begin, secrets.token_hex(16)))
             if epoch is not None:
-                log.info("this node leads and is ready", epoch=epoch.number, decisions=self.decisions.remembered_count)
+                log.info("this node leads and is ready", epoch=epoch.number, decisions=self.decisions.retained_count)
                 self._epoch, self._epoch_seen = epoch, max(self._epoch_seen, epoch.number)
                 self._publish()
                 await self._watch(epoch)

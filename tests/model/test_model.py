@@ -103,19 +103,19 @@ def aborts_only_the_rejected_attempt(patch: pytest.MonkeyPatch) -> None:
 
 
 MUTANTS = (
-    mutants_commit.presumes_abort_of_its_own_epoch.plant,
-    mutants_commit.an_abort_leaves_no_mark.plant,
-    mutants_commit.counts_late_votes.plant,
+    mutants_commit.presumes_abort_of_its_own_epoch.apply,
+    mutants_commit.an_abort_leaves_no_mark.apply,
+    mutants_commit.counts_late_votes.apply,
     lowers_the_fence,
     aborts_only_the_rejected_attempt,
 )
 
 
-@pytest.mark.parametrize("plant", MUTANTS, ids=lambda plant: plant.__name__)
+@pytest.mark.parametrize("apply", MUTANTS, ids=lambda apply: apply.__name__)
 def test_the_model_checker_kills_a_mutant_of_the_code(
-    plant: Callable[[pytest.MonkeyPatch], None], monkeypatch: pytest.MonkeyPatch
+    apply: Callable[[pytest.MonkeyPatch], None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    plant(monkeypatch)
+    apply(monkeypatch)
     example = next(filter(None, (explore(scenario).counter_example for scenario in SHORT)), None)
     assert example is not None
     # The fault must come from the mutation, not from a patch that no longer matches the original's signature.

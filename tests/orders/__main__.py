@@ -4,13 +4,13 @@ import argparse
 import sys
 
 from tests.orders.mutants import MUTANTS
-from tests.simulation.mutation import plant_all
+from tests.simulation.mutation import run_mutants
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.orders", description=__doc__)
     parser.add_argument("names", nargs="*", help="the mutants to run (default: all)")
-    kills = plant_all(MUTANTS, parser.parse_args().names)
+    kills = run_mutants(MUTANTS, parser.parse_args().names)
     return 0 if all(kill.is_killed for kill in kills) else 1
 
 

@@ -1,6 +1,6 @@
 """All mutants of the order-processing code."""
 
 from tests.orders import mutants_commit, mutants_queue, mutants_refunds
-from tests.simulation.mutation import bugs_in
+from tests.simulation.mutation import mutants_in
 
-MUTANTS = bugs_in(mutants_queue, mutants_commit, mutants_refunds)
+MUTANTS = mutants_in(mutants_queue, mutants_commit, mutants_refunds)

@@ -50,7 +50,7 @@ def hands_out_without_leading(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_SERVICER}only_a_confirmed_leader_reports_pending_or_unknown_but_any_node_reports_completed")
 def responds_to_waiters_without_leading(patch: pytest.MonkeyPatch) -> None:
     """A deposed queue leader wrongly tells a waiting customer that the order is pending or unknown."""
-    hands_out_without_leading.plant(patch)
+    hands_out_without_leading.apply(patch)
 
 
 @mutant(killer=f"{_DEQUEUE}a_poll_that_outlives_its_leaders_term_hands_out_nothing")

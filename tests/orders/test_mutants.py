@@ -22,7 +22,7 @@ def test_every_mutant_names_an_existing_test() -> None:
     assert mutation.missing_killers([renamed]) == [renamed.killer]
     moved = dataclasses.replace(renamed, killer="tests/unit/raft/core/test_nowhere.py::test_nothing")
     with pytest.raises(AssertionError, match=r"these tests are missing, renamed perhaps: .*test_nothing"):
-        mutation.plant_all([moved])
+        mutation.run_mutants([moved])
 
 
 @pytest.mark.slow

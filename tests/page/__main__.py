@@ -1,6 +1,6 @@
 """Runs a random customer against a temporary shop and checks invariants: python -m tests.page --seconds 300 --seed N.
 
-With --planted, it runs mutation tests on the page's scripts and reports how soon each mutant is killed.
+With --mutants, it runs mutation tests on the page's scripts and reports how soon each mutant is killed.
 """
 
 import argparse
@@ -44,14 +44,14 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.page", description=__doc__)
     parser.add_argument("--seconds", type=float, default=300, help="how long to run, or to try to kill each mutant")
     parser.add_argument("--seed", type=int, default=random.randrange(10**6))
-    parser.add_argument("--planted", action="store_true", help="run mutation tests")
+    parser.add_argument("--mutants", "--planted", action="store_true", help="run mutation tests")
     arguments = parser.parse_args()
     with (
         tempfile.TemporaryDirectory() as directory,
         RunningSystem(Path(directory), {"PAYMENT_CARD_SUCCESS_RATE": "1"}) as system,
         launched_chromium() as browser,
     ):
-        if arguments.planted:
+        if arguments.mutants:
             return _run_mutants(browser, system, arguments.seed, arguments.seconds)
         _time(browser, system)
         wrong = _play(browser, system, arguments.seed, arguments.seconds)

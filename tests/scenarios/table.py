@@ -36,7 +36,7 @@ class Node(Bench):
             sent += self.sent
             if self.needs_snapshot:
                 self.needs_snapshot = False
-                self.core.bring_snapshot(self.snapshot)
+                self.core.provide_snapshot(self.snapshot)
         return sent
 
     def take_snapshot(self) -> None:

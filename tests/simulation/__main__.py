@@ -27,7 +27,7 @@ def main() -> int:
     arguments = parser.parse_args()
     campaign.silence_logs()
     if arguments.mutants is not None:
-        kills = mutation.plant_all(MUTANTS, arguments.mutants)
+        kills = mutation.run_mutants(MUTANTS, arguments.mutants)
         return 0 if all(kill.is_killed for kill in kills) else 1
     if arguments.seeds is None and not arguments.new_base:
         print(Simulation(arguments.seed).run())
@@ -42,7 +42,7 @@ def _run_all(first_seed: int, seeds: int) -> int:
         print(f"{count:10d} {what}")
     print(f"{findings}; {findings.tried} seeds run, {findings.cpu_s / findings.tried:.3f} s of CPU each")
     scenarios = mutation.run_scenarios()
-    kills = mutation.plant_all(MUTANTS)
+    kills = mutation.run_mutants(MUTANTS)
     result = {
         "seeds": findings.counted,
         "simulated_hours": round(findings.simulated_s / 3600, 2),

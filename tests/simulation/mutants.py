@@ -7,6 +7,6 @@ from tests.simulation import (
     mutants_runtime,
     mutants_storage,
 )
-from tests.simulation.mutation import bugs_in
+from tests.simulation.mutation import mutants_in
 
-MUTANTS = bugs_in(mutants_elections, mutants_replication, mutants_membership, mutants_storage, mutants_runtime)
+MUTANTS = mutants_in(mutants_elections, mutants_replication, mutants_membership, mutants_storage, mutants_runtime)

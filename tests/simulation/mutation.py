@@ -19,29 +19,29 @@ _TIMEOUT_S = 60
 
 @dataclasses.dataclass(frozen=True)
 class Mutant:
-    """`plant` patches one small bug into the code for the duration of a test. Its docstring describes the effect.
+    """`apply` patches one small bug into the code for the duration of a test. Its docstring describes the effect.
 
     `killer` is the pytest node id, relative to the project root, of the test that must then fail.
     """
 
-    plant: Callable[[pytest.MonkeyPatch], None]
+    apply: Callable[[pytest.MonkeyPatch], None]
     killer: str
 
     @property
     def name(self) -> str:
-        return self.plant.__name__
+        return self.apply.__name__
 
     @property
     def breaks(self) -> str:
-        assert self.plant.__doc__, f"{self.name} does not say what it breaks"
-        return self.plant.__doc__.strip()
+        assert self.apply.__doc__, f"{self.name} does not say what it breaks"
+        return self.apply.__doc__.strip()
 
 
 def mutant(*, killer: str) -> Callable[[Callable[[pytest.MonkeyPatch], None]], Mutant]:
-    return lambda plant: Mutant(plant, killer)
+    return lambda apply: Mutant(apply, killer)
 
 
-def bugs_in(*modules: ModuleType) -> tuple[Mutant, ...]:
+def mutants_in(*modules: ModuleType) -> tuple[Mutant, ...]:
     """Returns the mutants defined in these modules, in source order."""
     return tuple(value for module in modules for value in vars(module).values() if isinstance(value, Mutant))
 
@@ -93,7 +93,7 @@ class _MutantRunner:
             self._tally = Tally()
             # A killer id without parameters selects every parametrization of the test.
             killers = [item for item in session.items if f"{item.nodeid}[".startswith(f"{mutant.killer}[")]
-            self._run_killers(killers, mutant.plant)
+            self._run_killers(killers, mutant.apply)
             kill = _kill(mutant, self._tally)
             self.kills.append(kill)
             verdict = "killed  " if kill.is_killed else "SURVIVES"
@@ -101,11 +101,11 @@ class _MutantRunner:
             print(what, file=self._output, flush=True)
         return True
 
-    def _run_killers(self, killers: Sequence[pytest.Item], plant: Callable[[pytest.MonkeyPatch], None]) -> None:
+    def _run_killers(self, killers: Sequence[pytest.Item], apply: Callable[[pytest.MonkeyPatch], None]) -> None:
         """Runs each test with the mutant applied, including during fixture setup and teardown."""
         for killer in killers:
             with pytest.MonkeyPatch.context() as patch:
-                plant(patch)
+                apply(patch)
                 killer.ihook.pytest_runtest_protocol(item=killer, nextitem=None)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
@@ -131,7 +131,7 @@ def _kill(mutant: Mutant, tally: Tally) -> Kill:
     return Kill(mutant, is_killed, how if error else f"it survives {tally.passed} tests")
 
 
-def plant_all(mutants: Sequence[Mutant], names: Sequence[str] = ()) -> list[Kill]:
+def run_mutants(mutants: Sequence[Mutant], names: Sequence[str] = ()) -> list[Kill]:
     """Tests all mutants, or only the named ones. Prints and returns whether each was killed."""
     unknown = set(names) - {mutant.name for mutant in mutants}
     assert not unknown, f"there is no mutant called {', '.join(sorted(unknown))}"

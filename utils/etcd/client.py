@@ -54,8 +54,8 @@ class _EtcdMember:
             self._closing.add(task)
             task.add_done_callback(self._closing.discard)
             self._open()
-        if trouble := self._own.trouble():
-            raise EtcdUnavailableError(trouble)
+        if expired := self._own.expiry_error():
+            raise EtcdUnavailableError(expired)
 
     async def close(self) -> None:
         await asyncio.gather(self._channel.close(), *self._closing)

@@ -17,7 +17,7 @@ class Certificate:
     not_after: datetime
     issuer: str
 
-    def trouble(self, now: datetime, where: str = "") -> str | None:
+    def expiry_error(self, now: datetime, where: str = "") -> str | None:
         """Returns an error message with renewal instructions if the certificate has expired, else None."""
         if now < self.not_after:
             return None

@@ -40,8 +40,8 @@ class TlsFiles:
         self._lock = threading.Lock()
         self._stamp = self._stamp_now()
         self._material = self._read()
-        if trouble := self.trouble():
-            raise ConfigError(trouble)
+        if expired := self.expiry_error():
+            raise ConfigError(expired)
 
     def current(self) -> TlsMaterial:
         """Returns the latest consistent set of files. During a renewal, that is still the previous set."""
@@ -51,9 +51,9 @@ class TlsFiles:
                 self._read_again(stamp)
         return self._material
 
-    def trouble(self) -> str | None:
+    def expiry_error(self) -> str | None:
         """Returns the reason why peers would reject the certificate that `current` last returned, or None."""
-        return self._material.certificate.trouble(datetime.now(UTC), f" in {self._directory}")
+        return self._material.certificate.expiry_error(datetime.now(UTC), f" in {self._directory}")
 
     def _read_again(self, stamp: tuple[tuple[int, int], ...]) -> None:
         self._stamp = stamp

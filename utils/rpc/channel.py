@@ -64,8 +64,8 @@ class Channel(StubChannel):
         silent = self._stream is not None and self._stream.fell_silent
         if silent or self._version is not self._credentials.version:
             self._replace()
-        if trouble := self._credentials.trouble():
-            raise Unavailable(f"{method} was not called: {trouble}")
+        if expired := self._credentials.expiry_error():
+            raise Unavailable(f"{method} was not called: {expired}")
         if self._stream is None or self._stream.closed:
             self._stream = _Stream(self.address, self._exchange())
         return await self._stream.call(method, request, timeout_s)

@@ -43,8 +43,8 @@ def check_caller(own: Identity | None, caller: Certificate | None, method: str) 
         return
     if caller is None:
         raise Unauthenticated("calls need a certificate")
-    if trouble := caller.trouble(datetime.now(UTC)):
-        raise Unauthenticated(trouble)
+    if expired := caller.expiry_error(datetime.now(UTC)):
+        raise Unauthenticated(expired)
     if not may_call(caller.identity, own, method):
         count("rpc.server.denied")
         log.warning("a call was refused", method=method, caller=caller.identity.uri)

@@ -56,7 +56,7 @@ class Credentials:
     def server(self) -> grpc.ServerCredentials | None:
         return None
 
-    def trouble(self) -> str | None:
+    def expiry_error(self) -> str | None:
         """Returns the reason why peers would reject these credentials, or None if they are valid."""
         return None
 
@@ -83,8 +83,8 @@ class MutualTls(Credentials):
         """gRPC reads the certificate again for each new connection."""
         return grpc.dynamic_ssl_server_credentials(self._server(), self._server, require_client_authentication=True)
 
-    def trouble(self) -> str | None:
-        return self._files.trouble()
+    def expiry_error(self) -> str | None:
+        return self._files.expiry_error()
 
     def _server(self) -> grpc.ServerCertificateConfiguration:
         now = self._files.current()

@@ -58,7 +58,7 @@ class DecisionLog:
         self._decisions: dict[str, OrderDecision] = {}
         # Used as an insertion-ordered set.
         self._unfinished: dict[str, None] = {}
-        self.forgotten_count = 0
+        self.evicted_count = 0
         # Every order below this position of the queue's log is fully acknowledged.
         self.finished_below = 0
 
@@ -76,7 +76,7 @@ class DecisionLog:
 
     @property
     def finished_count(self) -> int:
-        return self.forgotten_count + len(self._decisions) - len(self._unfinished)
+        return self.evicted_count + len(self._decisions) - len(self._unfinished)
 
     def apply(self, index: int, command: bytes) -> list[OrderDecision | None]:
         """Applies a batch of commands, and returns the result of `record` for each."""
@@ -96,7 +96,7 @@ class DecisionLog:
             case PublishFinished(ended_below):
                 below = self.finished_below = self.all_finished_below(ended_below)
                 kept = {order_id: one for order_id, one in self._decisions.items() if one.position >= below}
-                self.forgotten_count += len(self._decisions) - len(kept)
+                self.evicted_count += len(self._decisions) - len(kept)
                 self._decisions = kept
                 return None
 
@@ -105,21 +105,21 @@ class DecisionLog:
         return list(itertools.islice(self._decisions.values(), after, after + decisions_max))
 
     @property
-    def remembered_count(self) -> int:
+    def retained_count(self) -> int:
         return len(self._decisions)
 
     def replace(
-        self, decisions: Sequence[OrderDecision], unfinished: Iterable[str], finished_below: int, forgotten_count: int
+        self, decisions: Sequence[OrderDecision], unfinished: Iterable[str], finished_below: int, evicted_count: int
     ) -> None:
         """Replaces the whole state with that of another log. `unfinished` holds order ids."""
         self._decisions = {decision.order_id: decision for decision in decisions}
         self._unfinished = dict.fromkeys(unfinished)
         self.finished_below = finished_below
-        self.forgotten_count = forgotten_count
+        self.evicted_count = evicted_count
 
     def snapshot(self) -> bytes:
         decisions, unfinished = tuple(self._decisions.values()), tuple(self._unfinished)
-        return SNAPSHOT.encode(_DecisionState(decisions, unfinished, self.finished_below, self.forgotten_count))
+        return SNAPSHOT.encode(_DecisionState(decisions, unfinished, self.finished_below, self.evicted_count))
 
     def restore(self, snapshot: bytes) -> None:
         state = SNAPSHOT.decode(snapshot)

@@ -119,7 +119,7 @@ async def test_a_restarted_node_does_not_reuse_its_old_epoch(cluster: ElectionCl
     # The old process is still running and has not noticed the new epoch.
     with pytest.raises(NotLeader):
         await old.election.record([RecordDecision(commit(1, held.number))], epoch=held.number)
-    assert cluster.log.decisions.remembered_count == 0
+    assert cluster.log.decisions.retained_count == 0
     await old.crash()
 
 

@@ -32,7 +32,7 @@ def test_a_raised_epoch_exceeds_the_given_lower_bound(log: FencedLog) -> None:
 def test_an_epoch_that_differs_in_any_field_records_nothing(log: FencedLog, wrong: Epoch) -> None:
     log.raise_epoch(0, "a", "a1", above=0)
     assert log.record(wrong, [RecordDecision(commit(1, 1))]) == log.epoch
-    assert log.decisions.remembered_count == 0
+    assert log.decisions.retained_count == 0
 
 
 def test_pages_hold_every_decision_in_its_order(log: FencedLog) -> None:
@@ -51,6 +51,6 @@ def test_a_log_that_takes_over_another_one_is_the_same(log: FencedLog) -> None:
     mine, theirs = DecisionLog(), log.decisions
     mine.record(RecordDecision(commit(99, 1)))
     unfinished = [decision.order_id for decision in theirs.unfinished()]
-    mine.replace(theirs.page(0, 100), unfinished, theirs.finished_below, theirs.forgotten_count)
+    mine.replace(theirs.page(0, 100), unfinished, theirs.finished_below, theirs.evicted_count)
     assert mine.snapshot() == theirs.snapshot()
-    assert (mine.finished_below, mine.forgotten_count) == (4, 3)
+    assert (mine.finished_below, mine.evicted_count) == (4, 3)

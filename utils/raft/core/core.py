@@ -29,7 +29,7 @@ from utils.raft.core.messages import (
     Response,
     TimeoutNowRequest,
 )
-from utils.raft.core.ready import ConfigurationChanged, HardState, PeerForgot, RaftRole, Ready, TransferGivenUp
+from utils.raft.core.ready import ConfigurationChanged, HardState, PeerLostLog, RaftRole, Ready, TransferTimedOut
 from utils.raft.core.replication import CoreLimits, Replication
 from utils.raft.core.state import ElectionTimer, NodeState
 from utils.raft.errors import NotLeaderError
@@ -141,7 +141,7 @@ class RaftCore:
         leader_state = self._state.leader_state
         return self._state.timer.ticks_left if leader_state is None else leader_state.ticks_to_heartbeat
 
-    def is_stranger(self, sender: str) -> bool:
+    def is_known_non_member(self, sender: str) -> bool:
         """Returns True if `sender` is not a member and this node has recently heard from a different leader.
 
         Without a leader, a node accepts any sender, because its configuration may be stale (dissertation, section 4.1).
@@ -176,7 +176,7 @@ class RaftCore:
                     self._become_leader()
                 return
             case RequestVoteRequest() | AppendEntriesRequest() | InstallSnapshotRequest() | TimeoutNowRequest() if (
-                self.is_stranger(sender)
+                self.is_known_non_member(sender)
             ):
                 return
             # A node with a current leader ignores RequestVote and its term (dissertation, section 4.2.3), unless the
@@ -219,7 +219,7 @@ class RaftCore:
     def transfer_leadership(self, to: str | None = None) -> str:
         """Starts a leadership transfer to the voter `to` (default: the most up-to-date one), and returns its id.
 
-        Either this node steps down, or it reports TransferGivenUp after the maximum election timeout. Raises
+        Either this node steps down, or it reports TransferTimedOut after the maximum election timeout. Raises
         NotLeaderError, or TransferFailedError if there is no such voter.
         """
         return self._leader_state().start_transfer(to, 2 * self._election_ticks)
@@ -245,10 +245,10 @@ class RaftCore:
         """Discards the log up to `index`, which a durable snapshot must cover."""
         self._state.log.compact(index if self.replication is None else self.replication.compactable_index(index))
 
-    def bring_snapshot(self, snapshot: RaftSnapshot) -> None:
+    def provide_snapshot(self, snapshot: RaftSnapshot) -> None:
         """Supplies the latest durable snapshot, in response to a Ready with `needs_snapshot`."""
         if self.replication is not None:
-            self.replication.bring_snapshot(snapshot)
+            self.replication.provide_snapshot(snapshot)
 
     # Output
 
@@ -317,14 +317,14 @@ class RaftCore:
                 if leader_state is None or body.term != leader_state.term:
                     return
                 if not leader_state.handle_response(sender, body):
-                    self._state.events.append(PeerForgot(peer=sender))
+                    self._state.events.append(PeerLostLog(peer=sender))
                 self._step_down_if_removed(leader_state)
 
     def _tick_as_leader(self, leader_state: LeaderState) -> None:
         state = self._state
         target = leader_state.tick()
         if target is not None:
-            state.events.append(TransferGivenUp(target=target))
+            state.events.append(TransferTimedOut(target=target))
         if state.timer.is_minimum_over:
             state.timer.restart()
             if not leader_state.replication.take_majority_activity():

@@ -11,7 +11,7 @@ The owner handles each Ready in these steps. It may pipeline Readies, if every s
    entries are durable on a majority.
 5. Then serve the reads in `confirmed_reads`. The core drops unconfirmed reads when the leader steps down, so the owner
    must fail them.
-6. If `needs_snapshot`, call `core.bring_snapshot(snapshot)` soon, with the latest durable snapshot.
+6. If `needs_snapshot`, call `core.provide_snapshot(snapshot)` soon, with the latest durable snapshot.
 
 Between Readies the owner may snapshot the state machine. Once the snapshot is durable, the owner calls
 `core.compact(index)` with an index that it covers. Later entries are kept for lagging followers.
@@ -70,13 +70,13 @@ class SnapshotInstalled(msgspec.Struct, frozen=True, tag=True):
     last_included_term: int
 
 
-class TransferGivenUp(msgspec.Struct, frozen=True, tag=True):
+class TransferTimedOut(msgspec.Struct, frozen=True, tag=True):
     """The leadership transfer to `target` timed out, so this node remains the leader."""
 
     target: str
 
 
-class PeerForgot(msgspec.Struct, frozen=True, tag=True):
+class PeerLostLog(msgspec.Struct, frozen=True, tag=True):
     """A follower has lost entries that it had acknowledged, so its disk was lost. The leader resends the whole log."""
 
     peer: str
@@ -89,7 +89,7 @@ class ConfigurationChanged(msgspec.Struct, frozen=True, tag=True):
     index: int
 
 
-CoreEvent = ConfigurationChanged | RoleChanged | LogTruncated | SnapshotInstalled | TransferGivenUp | PeerForgot
+CoreEvent = ConfigurationChanged | RoleChanged | LogTruncated | SnapshotInstalled | TransferTimedOut | PeerLostLog
 
 
 class Ready(msgspec.Struct, frozen=True):

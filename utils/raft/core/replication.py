@@ -45,7 +45,7 @@ class Replication:
         # Maps each removed node to the index of the entry that removes it. The leader keeps replicating until the node
         # has that entry, so that the node stops starting elections.
         self._departing: dict[str, int] = {}
-        # The snapshot being sent to followers, supplied by `bring_snapshot`.
+        # The snapshot being sent to followers, supplied by `provide_snapshot`.
         self._snapshot: RaftSnapshot | None = None
         self._is_snapshot_requested = False
         self.follow_configuration()
@@ -158,14 +158,14 @@ class Replication:
         return min(index, self._snapshot.last_included_index) if self._snapshot is not None and is_needed else index
 
     def needs_snapshot(self) -> bool:
-        """Returns True, once per request, when the owner must supply a snapshot with `bring_snapshot`."""
+        """Returns True, once per request, when the owner must supply a snapshot with `provide_snapshot`."""
         has_one = self._snapshot is not None and self._snapshot.last_included_index >= self._log.base.index
         if has_one or self._is_snapshot_requested or not self._is_sending_snapshot():
             return False
         self._is_snapshot_requested = True
         return True
 
-    def bring_snapshot(self, snapshot: RaftSnapshot) -> None:
+    def provide_snapshot(self, snapshot: RaftSnapshot) -> None:
         self._is_snapshot_requested = False
         self._snapshot = snapshot
 

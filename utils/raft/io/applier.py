@@ -85,7 +85,7 @@ class Applier:
                 raise ProposalRefusedError("there is no space for a snapshot")
         return self.snapshot_index
 
-    def bring_snapshot(self) -> None:
+    def provide_snapshot(self) -> None:
         """Reads the newest durable snapshot and gives it to the core."""
         self._start(self._read())
 
@@ -125,7 +125,7 @@ class Applier:
 
     async def _read(self) -> None:
         snapshot = await self._in_thread(self._storage.read_snapshot)
-        self._tell(lambda core: core.bring_snapshot(snapshot))
+        self._tell(lambda core: core.provide_snapshot(snapshot))
 
     async def _in_thread(self, action: Callable[..., Any], *arguments: Any) -> Any:
         try:

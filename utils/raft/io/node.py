@@ -209,10 +209,10 @@ class RaftNode:
                 self._addresses.heard(message.sender, address)
         self._owner.receive(messages)
 
-    def is_stranger(self, sender: str) -> bool:
-        """See `RaftCore.is_stranger`."""
+    def is_known_non_member(self, sender: str) -> bool:
+        """See `RaftCore.is_known_non_member`."""
         core = self._owner.core
-        return core is not None and core.is_stranger(sender)
+        return core is not None and core.is_known_non_member(sender)
 
     def stream_ended(self, peer: str) -> None:
         """Called when an incoming stream from `peer` closes. If `peer` is the leader, checks whether it has crashed."""

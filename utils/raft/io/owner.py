@@ -21,12 +21,12 @@ from utils.raft.core.ready import (
     ConfigurationChanged,
     CoreEvent,
     LogTruncated,
-    PeerForgot,
+    PeerLostLog,
     RaftRole,
     Ready,
     RoleChanged,
     SnapshotInstalled,
-    TransferGivenUp,
+    TransferTimedOut,
 )
 from utils.raft.core.replication import CoreLimits
 from utils.raft.errors import MembershipBusyError, NotLeaderError
@@ -236,7 +236,7 @@ class Owner:
             if (read := self.reads.pop(read_id, None)) is not None and not read.done():
                 read.set_result(None)
         if ready.needs_snapshot:
-            self.applier.bring_snapshot()
+            self.applier.provide_snapshot()
 
     def _on_event(self, event: CoreEvent) -> None:
         match event:
@@ -254,9 +254,9 @@ class Owner:
                 log.info("the leader replaced entries of this node", first=first_index, last=last_index, term=term)
             case SnapshotInstalled(index, term):
                 log.info("this node has installed a snapshot from the leader", index=index, term=term)
-            case TransferGivenUp(target):
+            case TransferTimedOut(target):
                 log.warning("the leadership transfer timed out", target=target)
-            case PeerForgot(peer):
+            case PeerLostLog(peer):
                 log.error("a follower has lost entries that it had acknowledged, so the leader resends them", peer=peer)
 
     def _stop_leading(self, term: int) -> None:

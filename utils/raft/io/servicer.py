@@ -20,14 +20,14 @@ from utils.rpc.gate import certificate_of, check_sender
 
 log = get_logger()
 
-_ALLOWED_FROM_NON_MEMBERS = Response | PreVoteRequest
+_OPEN_TO_NON_MEMBERS = Response | PreVoteRequest
 
 
 class MessageReceiver(Protocol):
     @property
     def status(self) -> RaftStatus: ...
     def receive(self, messages: list[RaftMessage], address: str = "") -> None: ...
-    def is_stranger(self, sender: str) -> bool: ...
+    def is_known_non_member(self, sender: str) -> bool: ...
     def stream_ended(self, peer: str) -> None: ...
 
 
@@ -88,8 +88,8 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
         Raises ValueError if one is malformed or is not for this node. Raises PermissionDenied if the certificate `peer`
         has expired or is not the sender's.
         """
-        if peer is not None and (trouble := peer.trouble(datetime.now(UTC))):
-            raise PermissionDenied(trouble)
+        if peer is not None and (expired := peer.expiry_error(datetime.now(UTC))):
+            raise PermissionDenied(expired)
         messages = [message_from_proto(proto) for proto in batch.messages]
         if batch.cluster_id != self._cluster_id:
             raise ValueError(f"a message for cluster {batch.cluster_id!r} was sent to {self._cluster_id!r}")
@@ -100,7 +100,7 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
                 raise ValueError(f"a message for {message.recipient!r} was sent to {self._node_id!r}")
             if message.sender == self._node_id or not is_node_id(message.sender):
                 raise ValueError(f"{message.sender!r} is not a peer of {self._node_id!r}")
-            if not isinstance(message.body, _ALLOWED_FROM_NON_MEMBERS) and self._node.is_stranger(message.sender):
+            if not isinstance(message.body, _OPEN_TO_NON_MEMBERS) and self._node.is_known_non_member(message.sender):
                 raise ValueError(f"{message.sender!r} is not a member of {self._cluster_id!r}")
             check_message(message)
         if batch.sender_address and not is_address(batch.sender_address):

@@ -137,7 +137,7 @@ class _PeerLink:
             except Exception as error:  # noqa: BLE001 gRPC raises many error types, and each needs a new stream
                 attempts, self._failures, self._has_written = attempts + 1, self._failures + 1, False
                 if self._failures == 1:
-                    why = self._credentials.trouble() or _why(error)
+                    why = self._credentials.expiry_error() or _why(error)
                     log.warning("this node cannot reach a peer", peer=self._peer, address=address, why=why)
             finally:
                 stream.cancel()

@@ -7,7 +7,7 @@ from utils.raft.core.messages import (
     RequestVoteRequest,
     RequestVoteResponse,
 )
-from utils.raft.core.ready import HardState, PeerForgot
+from utils.raft.core.ready import HardState, PeerLostLog
 from utils.raft.core.replication import CoreLimits
 
 
@@ -34,7 +34,7 @@ def reject(bench: Bench, request: AppendEntriesRequest) -> bool:
         probe_id=request.probe_id,
     )
     bench.receive("c", response)
-    return PeerForgot("c") in bench.events
+    return PeerLostLog("c") in bench.events
 
 
 def test_a_follower_that_lost_its_disk_gets_everything_again() -> None:

@@ -21,7 +21,7 @@ def leader_of_a_new_node(*, limits: CoreLimits = CHUNKS_OF_FOUR) -> Bench:
     bench.campaign_and_win()
     bench.accept("b", 9)
     bench.reject("c", rejected_index=8, conflict_index=1)
-    bench.core.bring_snapshot(OF_FIVE)
+    bench.core.provide_snapshot(OF_FIVE)
     bench.drain()
     return bench
 
@@ -141,7 +141,7 @@ def test_compaction_does_not_wait_for_an_unavailable_follower() -> None:
     # Compaction has passed the snapshot that was being sent, so the follower needs a newer one.
     assert bench.needs_snapshot
     newer = RaftSnapshot(8, 1, b"", b"abcdef")
-    bench.core.bring_snapshot(newer)
+    bench.core.provide_snapshot(newer)
     bench.drain()
     assert (chunk(bench).last_included_index, chunk(bench).offset) == (8, 0)
 
@@ -159,6 +159,6 @@ def test_compaction_overtakes_a_follower_that_lags_7() -> None:
 
 def test_an_empty_snapshot_is_one_chunk() -> None:
     bench = leader_of_a_new_node()
-    bench.core.bring_snapshot(RaftSnapshot(6, 1, b"", b""))
+    bench.core.provide_snapshot(RaftSnapshot(6, 1, b"", b""))
     bench.drain()
     assert (chunk(bench).last_included_index, chunk(bench).data, chunk(bench).done) == (6, b"", True)

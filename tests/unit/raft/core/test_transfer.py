@@ -11,7 +11,7 @@ from utils.raft.core.messages import (
     RequestVoteResponse,
     TimeoutNowRequest,
 )
-from utils.raft.core.ready import HardState, RaftRole, TransferGivenUp
+from utils.raft.core.ready import HardState, RaftRole, TransferTimedOut
 from utils.raft.errors import NotLeaderError, TransferFailedError
 
 
@@ -79,7 +79,7 @@ def test_a_transfer_is_aborted_after_the_maximum_election_timeout_3_10() -> None
     assert not bench.is_ready()
     bench.core.tick()
     [ready] = bench.drain()
-    assert ready.events == (TransferGivenUp("b"),)
+    assert ready.events == (TransferTimedOut("b"),)
     assert bench.is_ready()
     assert bench.core.propose([b"x"]) == range(2, 3)
 

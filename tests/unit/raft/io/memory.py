@@ -66,7 +66,6 @@ class MemoryNetwork:
 
     def __init__(self) -> None:
         self._receivers: dict[str, Callable[[list[RaftMessage]], None]] = {}
-        self.cut_off: set[str] = set()
 
     def transport(self, node_id: str) -> "MemoryTransport":
         return MemoryTransport(self, node_id)
@@ -79,12 +78,10 @@ class MemoryNetwork:
         self._receivers.pop(node_id, None)
 
     def carry(self, message: RaftMessage) -> None:
-        """Schedules the delivery. The message is dropped if its sender or recipient is partitioned or down by then."""
+        """Schedules the delivery. The message is dropped if its recipient is down by then."""
         asyncio.get_running_loop().call_soon(self._deliver, message)
 
     def _deliver(self, message: RaftMessage) -> None:
-        if self.cut_off & {message.sender, message.recipient}:
-            return
         if receive := self._receivers.get(message.recipient):
             receive([message])
 

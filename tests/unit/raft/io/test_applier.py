@@ -23,9 +23,9 @@ class Harness:
     """An applier with a mock core. A snapshot is due every 20 entries."""
 
     def __init__(self, storage: Storage) -> None:
-        # The arguments of the core's calls: compact(index) or bring_snapshot(snapshot).
+        # The arguments of the core's calls: compact(index) or provide_snapshot(snapshot).
         self.core_calls: asyncio.Queue[int | RaftSnapshot] = asyncio.Queue()
-        core = mock.Mock(compact=self.core_calls.put_nowait, bring_snapshot=self.core_calls.put_nowait)
+        core = mock.Mock(compact=self.core_calls.put_nowait, provide_snapshot=self.core_calls.put_nowait)
         tell: Callable[[Callable[[RaftCore], None]], None] = lambda call: call(core)  # noqa: E731
         schedule = SnapshotSchedule(entries=20, log_bytes=2**20)
         self.machine = Journal()
@@ -65,7 +65,7 @@ async def test_one_snapshot_at_a_time_is_saved_and_then_the_log_may_be_compacted
     held.let.release()
     assert await harness.core_calls.get() == 49
     assert held.snapshot.last_included_index == 51
-    harness.applier.bring_snapshot()
+    harness.applier.provide_snapshot()
     assert await harness.core_calls.get() == held.snapshot
 
 

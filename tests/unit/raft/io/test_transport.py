@@ -40,7 +40,7 @@ class Inbox:
         for message in messages:
             self.messages.put_nowait(message)
 
-    def is_stranger(self, sender: str) -> bool:
+    def is_known_non_member(self, sender: str) -> bool:
         return sender == "node_8"
 
     def stream_ended(self, peer: str) -> None:
