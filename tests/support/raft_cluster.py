@@ -29,14 +29,14 @@ _M = TypeVar("_M", bound=StateMachine)
 
 
 class PartitionedTransport(GrpcTransport):
-    """A real gRPC transport that drops the messages to the peers in `cut_off`."""
+    """A real gRPC transport that drops the messages to the peers in `partitioned_from`."""
 
     def __init__(self, config: RaftConfig) -> None:
         super().__init__(cluster_id=config.cluster_id, node_id=config.node_id)
-        self.cut_off: set[str] = set()
+        self.partitioned_from: set[str] = set()
 
     def send(self, messages: Sequence[RaftMessage]) -> None:
-        super().send([message for message in messages if message.recipient not in self.cut_off])
+        super().send([message for message in messages if message.recipient not in self.partitioned_from])
 
 
 class _Watched:
@@ -158,11 +158,11 @@ class RaftCluster(Generic[_M]):
         for group in groups:
             inside = {member.config.node_id for member in group}
             for member in group:
-                member.transport.cut_off = set(self.configs) - inside
+                member.transport.partitioned_from = set(self.configs) - inside
 
     def heal(self) -> None:
         for member in self.members.values():
-            member.transport.cut_off = set()
+            member.transport.partitioned_from = set()
 
     async def applied(self, index: int) -> None:
         """Waits until every running node has applied the command at `index`."""

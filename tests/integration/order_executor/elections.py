@@ -113,7 +113,7 @@ class RaftMember(Member):
         await self.server.stop(grace_s=0)
 
     def receive_only_from(self, node_ids: Iterable[str]) -> None:
-        self._transport.cut_off = set(self._peers) - set(node_ids)
+        self._transport.partitioned_from = set(self._peers) - set(node_ids)
 
 
 class BullyMember(Member):
