@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import functools
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, Self, TypeVar
 
@@ -26,12 +27,27 @@ _ERRORS: Final = {
 _T = TypeVar("_T")
 
 
+def _requires(argument: str) -> Any:
+    """Returns a class attribute that raises ShopError, unless the instance has replaced it with a client."""
+
+    def missing(_: object) -> None:
+        raise ShopError(f"this operation needs a Shop that was created with {argument}", argument=argument)
+
+    return functools.cached_property(missing)
+
+
 class Shop:
     """The first argument of every operation. Create one per process, after any fork, and share it between threads.
 
     Addresses are host:port. Pass only the services that you use: `database_nodes` for books, `queue_nodes` for orders,
     and `suggestions_node` for the search index. `credentials` default to those of the process.
     """
+
+    database: DatabaseClient = _requires("database_nodes")
+    queue: Any = _requires("queue_nodes")
+    fulfilment: Any = _requires("queue_nodes")
+    refunds: Any = _requires("queue_nodes")
+    suggestions: Any = _requires("suggestions_node")
 
     def __init__(
         self,
@@ -82,13 +98,13 @@ class Shop:
         if queue:
             channel: Any = ClusterChannel(queue, credentials)
             self._clients.push_async_callback(channel.aclose)
-            self.queue: Any = order_queue_pb2_grpc.OrderQueueServiceStub(channel)
-            self.fulfilment: Any = fulfilment_pb2_grpc.FulfilmentServiceStub(channel)
-            self.refunds: Any = refund_pb2_grpc.RefundServiceStub(channel)
+            self.queue = order_queue_pb2_grpc.OrderQueueServiceStub(channel)
+            self.fulfilment = fulfilment_pb2_grpc.FulfilmentServiceStub(channel)
+            self.refunds = refund_pb2_grpc.RefundServiceStub(channel)
         if suggestions:
             channel = Channel(suggestions, credentials)
             self._clients.push_async_callback(channel.aclose)
-            self.suggestions: Any = introspection_pb2_grpc.IntrospectionServiceStub(channel)
+            self.suggestions = introspection_pb2_grpc.IntrospectionServiceStub(channel)
 
     async def _disconnect(self) -> None:
         # Calls are still in flight after Ctrl-C, and would otherwise retry on closed channels.

@@ -1,0 +1,25 @@
+"""A Shop that was not given the address of a service."""
+
+from collections.abc import Callable
+
+import pytest
+
+from bookstore.shop import catalogue, imports, orders, packing, refunds
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import ShopError
+
+
+@pytest.mark.parametrize(
+    ("operation", "argument"),
+    [
+        (catalogue.list_books, "database_nodes"),
+        (lambda shop: orders.get_order(shop, "first"), "queue_nodes"),
+        (lambda shop: packing.mark_not_shipped(shop, ["first"], operator="ada"), "queue_nodes"),
+        (lambda shop: refunds.refund_order(shop, "first", operator="ada", reason="Lost."), "queue_nodes"),
+        (imports.wait_until_indexed, "suggestions_node"),
+    ],
+)
+def test_the_error_names_the_missing_argument(operation: Callable[[Shop], object], argument: str) -> None:
+    with Shop() as shop, pytest.raises(ShopError, match=argument) as raised:
+        operation(shop)
+    assert raised.value.argument == argument
