@@ -140,9 +140,9 @@ def _description(change: Change) -> str:
         return f"new: “{after.title}” by {author}, {_price(after)}, {after.copies} copies"
     values = [("price", _price(before), _price(after)), ("copies", str(before.copies), str(after.copies))]
     for name in ("author", "isbn", "year", "subjects", "description"):
-        values += [(name, getattr(before.details, name) or "none", getattr(after.details, name) or "none")]
+        values += [(name, getattr(before.details, name), getattr(after.details, name))]
     parts = [
-        f"new {name}" if name in ("subjects", "description") else f"{name} {old} → {new}"
+        f"new {name}" if name in ("subjects", "description") else f"{name} {old or 'none'} → {new or 'none'}"
         for name, old, new in values
         if old != new
     ]

@@ -149,3 +149,11 @@ def test_the_command_adds_hints_to_errors(tmp_path: Path, database: FakeDatabase
     database.is_dying = True
     with pytest.raises(SystemExit, match="repeat the command to resume"):
         run(tmp_path, "import", str(file), "--yes")
+
+
+def test_an_edit_reports_a_description_that_is_the_word_none(
+    tmp_path: Path, shop: Shop, capsys: pytest.CaptureFixture[str]
+) -> None:
+    catalogue.add_book(shop, "Solaris", price="12.50", copies="5")
+    run(tmp_path, "edit", "Solaris", "--description", "none", "--copies", "0", "--year", "1961")
+    assert capsys.readouterr().out == "changed: “Solaris”: copies 5 → 0, year none → 1961, new description\n"
