@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import time
 from collections import deque
 from collections.abc import Collection, Mapping
 from typing import Any, Final
@@ -10,6 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from lab.board import Board
+from lab.timing import now_ms
 from utils.node_status import ask_status
 from utils.pb import order_queue_pb2, order_queue_pb2_grpc, raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
@@ -125,7 +125,7 @@ class ClusterWatch:
 
     def _note_silence(self, name: str) -> None:
         node = self._latest.get(name, NodeView())
-        self._show(name, msgspec.structs.replace(node, silent_since_ms=node.silent_since_ms or _now_ms()))
+        self._show(name, msgspec.structs.replace(node, silent_since_ms=node.silent_since_ms or now_ms()))
 
     def _add_news(self, news: News) -> None:
         if news not in self._news:
@@ -156,10 +156,6 @@ def _node(response: raft_pb2.WatchNodeResponse, last: raft_pb2.NodeChange) -> No
             member.node_id: member.match_index for member in response.cluster.members if member.HasField("match_index")
         },
     )
-
-
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000
 
 
 async def watch_queue(board: Board, addresses: Collection[str]) -> None:

@@ -2,7 +2,6 @@
 
 import asyncio
 import secrets
-import time
 from collections import Counter, deque
 from collections.abc import Callable
 from typing import Any, Final
@@ -10,6 +9,7 @@ from typing import Any, Final
 import httpx
 import msgspec
 
+from lab.timing import now_ms
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import LAB_EDITION, price_key, stock_key
 from utils.sample_order import order_body
@@ -135,9 +135,9 @@ class Customers:
 
     def _begin(self, title: str, copies: int, card: str) -> Purchase:
         if not self.open:
-            self._last_completion_ms = _now_ms()
+            self._last_completion_ms = now_ms()
         self.count += 1
-        purchase = Purchase(self.count, title, copies, _now_ms())
+        purchase = Purchase(self.count, title, copies, now_ms())
         self.open.append(purchase)
         self._latest.append(purchase)
         task = asyncio.create_task(self._buy(purchase, card))
@@ -184,7 +184,7 @@ class Customers:
         else:
             purchase.state = "waiting"
         if purchase.is_completed:
-            purchase.ended_ms = _now_ms()
+            purchase.ended_ms = now_ms()
             self.longest_gap_ms = max(self.longest_gap_ms, purchase.ended_ms - self._last_completion_ms)
             self._last_completion_ms = purchase.ended_ms
             self._outcomes[purchase.state] += 1
@@ -193,7 +193,3 @@ class Customers:
             self.open.remove(purchase)
             self.unchecked.append(purchase)
         self._on_change()
-
-
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000

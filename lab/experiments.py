@@ -1,7 +1,6 @@
 """Eight experiments that inject a fault at a chosen moment. Their explanations are in page/js/experiments.js."""
 
 import asyncio
-import time
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from typing import Final
 
@@ -10,10 +9,10 @@ import msgspec
 from lab.board import Board
 from lab.customers import Customers, Purchase
 from lab.faults.injector import WAITS, Fault, FaultKind, Faults
+from lab.timing import now_ms, until
 from utils.rpc.errors import ServiceError
 from utils.topology import PAYMENT
 
-_POLL_S: Final = 0.01
 # The time limit of an experiment. None of its faults lasts longer.
 _TIMEOUT_S: Final = 60.0
 _PROMISES: Final = ("lost", "stock", "charges")
@@ -69,16 +68,16 @@ class Experiments:
             self._show(state="failed")
 
     async def _run(self, name: str) -> None:
-        self._progress = ExperimentProgress(name, "running", time.time_ns() // 1_000_000)
+        self._progress = ExperimentProgress(name, "running", now_ms())
         self._show()
         try:
             async with asyncio.timeout(_TIMEOUT_S):
                 await self.actions[name]()
                 self._add_step("Now every order must complete, and every promise must hold.")
-                await self._until(lambda: not self._customers.open and not self._customers.unchecked)
+                await until(lambda: not self._customers.open and not self._customers.unchecked)
                 # Each promise is checked once a second.
                 await asyncio.sleep(2.5)
-                await self._until(lambda: not any(promise["unknown"] for promise in self._promises()))
+                await until(lambda: not any(promise["unknown"] for promise in self._promises()))
             is_kept = not any(promise["broken"] for promise in self._promises())
             self._add_step("All promises are kept." if is_kept else "A promise is broken.")
             self._show(state="done" if is_kept else "failed")
@@ -151,14 +150,14 @@ class Experiments:
         other = next(name for name in self._clusters["order_queue"] if name != leader)
         self._add_step("Five customers order, and then two of the three nodes of the queue stop.")
         accepted = [await self._customers.order() for _ in range(5)]
-        await self._until(lambda: all(purchase.order_id for purchase in accepted))
+        await until(lambda: all(purchase.order_id for purchase in accepted))
         self._inject(FaultKind.DOWN, leader, 12)
         self._inject(FaultKind.DOWN, other, 6)
         await asyncio.sleep(1)
         late = await self._customers.order()
         await asyncio.sleep(3)
         self._add_step(f"The shop is unavailable to a new customer, who is still {late.state}.")
-        await self._until(lambda: bool(late.order_id))
+        await until(lambda: late.order_id)
         self._add_step(f"{other} has recovered. Two of three are a majority, and the customer's order is accepted.")
 
     async def _slow_verification(self) -> None:
@@ -169,7 +168,7 @@ class Experiments:
         await asyncio.sleep(2)
         self._add_step("A and B have happened. D has not, and C, E and F wait for it.")
         await self._until_completed(purchase)
-        self._link_order(purchase)
+        self._show(order_id=purchase.order_id)
         self._add_step(
             "Fraud detection resumes, and the others follow. The vector clocks show the same order as always."
         )
@@ -180,17 +179,17 @@ class Experiments:
         await self._until_completed(await self._customers.order())
         self._add_step(f"{process} is restarted with a crash point for the next order.")
         self._inject(kind, process, _TIMEOUT_S, point)
-        await self._until(lambda: self._effect(process) == WAITS)
+        await until(lambda: self._effect(process) == WAITS)
         purchase = await self._customers.order()
-        await self._until(lambda: self._effect(process) not in ("", WAITS))
-        self._link_order(purchase)
+        await until(lambda: self._effect(process) not in ("", WAITS))
+        self._show(order_id=purchase.order_id)
         return purchase
 
     def _effect(self, process: str) -> str:
         return next((str(fault["effect"]) for fault in self._board["faults"] if fault["process"] == process), "")
 
     async def _until_completed(self, *purchases: Purchase) -> None:
-        await self._until(lambda: all(purchase.is_completed for purchase in purchases))
+        await until(lambda: all(purchase.is_completed for purchase in purchases))
 
     async def _leader(self, cluster: str, *, other_than: str = "") -> str:
         """Waits for a leader and returns its name. If two nodes claim to lead, the one with the higher term wins."""
@@ -203,24 +202,15 @@ class Experiments:
                 if node["role"] == "leader" and not node["silent_since_ms"] and name != other_than
             ]
 
-        await self._until(lambda: bool(leaders()))
+        await until(leaders)
         return max(leaders())[1]
-
-    @staticmethod
-    async def _until(condition: Callable[[], bool]) -> None:
-        while not condition():  # noqa: ASYNC110 the conditions have no event in common
-            await asyncio.sleep(_POLL_S)
 
     def _inject(self, kind: FaultKind, process: str, duration_s: float, point: str = "") -> None:
         self._faults.begin(Fault(kind, process, duration_s, point=point))
 
     def _add_step(self, step: str) -> None:
-        self._progress = msgspec.structs.replace(self._progress, steps=(*self._progress.steps, step))
-        self._show()
+        self._show(steps=(*self._progress.steps, step))
 
-    def _link_order(self, purchase: Purchase) -> None:
-        self._progress = msgspec.structs.replace(self._progress, order_id=purchase.order_id)
-
-    def _show(self, *, state: str = "") -> None:
-        self._progress = msgspec.structs.replace(self._progress, state=state or self._progress.state)
+    def _show(self, **changes: object) -> None:
+        self._progress = msgspec.structs.replace(self._progress, **changes)
         self._board.put("experiment", self._progress)

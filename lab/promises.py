@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import time
 from collections import Counter
 from typing import Any, Final, cast
 
@@ -10,6 +9,7 @@ import msgspec
 
 from lab.board import Board
 from lab.customers import Customers, Purchase
+from lab.timing import now_ms
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import STOCK_PREFIX, stock_key
 from utils.pb import payment_pb2, payment_pb2_grpc
@@ -46,22 +46,18 @@ class Promises:
         async with contextlib.aclosing(Channel(self._payment_address)) as channel:
             payment = payment_pb2_grpc.PaymentServiceStub(channel)  # type: ignore[arg-type]
             while True:
-                self._put("lost", self._check_lost())
-                self._put("stock", await self._check_stock())
-                self._put("charges", await self._check_charges(payment))
+                self._board.put("promise lost", self._check_lost())
+                self._board.put("promise stock", await self._check_stock())
+                self._board.put("promise charges", await self._check_charges(payment))
                 await asyncio.sleep(INTERVAL_S)
-
-    def _put(self, name: str, promise: Promise) -> None:
-        self._board.put(f"promise {name}", promise)
 
     def _check_lost(self) -> Promise:
         customers = self._customers
-        now_ms = time.time_ns() // 1_000_000
         accepted = [purchase for purchase in customers.open if purchase.order_id]
         lost = [
             purchase.order_id
             for purchase in accepted
-            if purchase.state == "lost" or now_ms - purchase.began_ms > WAIT_S_MAX * 1_000
+            if purchase.state == "lost" or now_ms() - purchase.began_ms > WAIT_S_MAX * 1_000
         ]
         completed = customers.count - len(customers.open)
         return Promise(

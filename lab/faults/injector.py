@@ -17,6 +17,7 @@ import psutil
 from lab.faults import in_process
 from lab.faults.packet_loss import PacketLoss
 from lab.process import Process
+from lab.timing import until
 from utils import portability
 from utils.node_status import ask_status
 from utils.pb import raft_pb2, raft_pb2_grpc
@@ -111,6 +112,7 @@ class Faults:
 
     async def _run(self, fault: Fault) -> None:
         process = self.processes[fault.process]
+        others = [other for other in self.processes.values() if other is not process]
         fault = msgspec.structs.replace(fault, ends_at_ms=round((time.time() + fault.duration_s) * 1_000))
         try:
             self._show(fault, "")
@@ -118,7 +120,7 @@ class Faults:
                 async with asyncio.timeout(fault.duration_s):
                     end = _AT_POINTS.get(fault.kind)
                     inject = _INJECTIONS[fault.kind] if end is None else _end_at(fault.point, end)
-                    await inject(process, self._others(process), lambda effect: self._show(fault, effect))
+                    await inject(process, others, lambda effect: self._show(fault, effect))
         except (OSError, psutil.Error) as error:
             self._show(fault, f"no effect: {error}")
             await asyncio.sleep(fault.duration_s)
@@ -131,9 +133,6 @@ class Faults:
         self.active[fault.process] = msgspec.structs.replace(fault, effect=effect)
         self._on_change()
 
-    def _others(self, process: Process) -> list[Process]:
-        return [other for other in self.processes.values() if other is not process]
-
 
 _Show = Callable[[str], None]
 _Injection = Callable[[Process, list[Process], _Show], Coroutine[Any, Any, None]]
@@ -143,8 +142,7 @@ async def _kill(process: Process, others: list[Process], show: _Show) -> None:
     """Kills the process, and returns when its replacement is healthy."""
     await _end(process, show)
     process.may_run.set()
-    while not process.healthy:  # noqa: ASYNC110 the supervisor has one event for all processes
-        await asyncio.sleep(0.05)
+    await until(lambda: process.healthy)
 
 
 async def _keep_down(process: Process, others: list[Process], show: _Show) -> None:
@@ -157,16 +155,14 @@ async def _end(process: Process, show: _Show) -> None:
     process.may_run.clear()
     killed = process.pid
     process.send_signal(signal.SIGKILL)
-    while process.pid is not None:  # noqa: ASYNC110
-        await asyncio.sleep(0.01)
+    await until(lambda: process.pid is None)
     show(f"process {killed} was killed")
 
 
 async def _pause(process: Process, others: list[Process], show: _Show) -> None:
     try:
         process.send_signal(signal.SIGSTOP)
-        while process.pid is not None and psutil.Process(process.pid).status() != psutil.STATUS_STOPPED:  # noqa: ASYNC110
-            await asyncio.sleep(0.01)
+        await until(lambda: process.pid is None or psutil.Process(process.pid).status() == psutil.STATUS_STOPPED)
         show(f"the kernel says that process {process.pid} is stopped")
         await asyncio.Event().wait()
     finally:
@@ -195,7 +191,7 @@ async def _slow_disk(process: Process, others: list[Process], show: _Show) -> No
             await _transfer_leadership(process, others)
         in_process.arm(folder, in_process.SLOW_DISK)
         show("waiting for its next write")
-        await _until_triggered(folder)
+        await until(lambda: in_process.has_sprung(folder))
         show(f"process {process.pid} takes {in_process.SLOW_SYNC_S} s longer for each fsync")
         await asyncio.Event().wait()
 
@@ -209,7 +205,7 @@ def _end_at(point: str, end: signal.Signals) -> _Injection:
             process.may_run.clear()
             in_process.arm(folder, point, end)
             show(WAITS)
-            await _until_triggered(folder)
+            await until(lambda: in_process.has_sprung(folder))
             show(f"process {pid} {'died' if end is signal.SIGKILL else 'is paused'} at the crash point")
             await asyncio.Event().wait()
 
@@ -229,11 +225,6 @@ async def _restarted_with_hooks(process: Process) -> AsyncIterator[Path]:
             yield Path(folder)
         finally:
             process.send_signal(signal.SIGCONT)
-
-
-async def _until_triggered(folder: Path) -> None:
-    while not in_process.has_sprung(folder):  # noqa: ASYNC110 another process creates the file
-        await asyncio.sleep(0.01)
 
 
 async def _is_leader(process: Process) -> bool:
