@@ -52,12 +52,16 @@ class _Application(Flask):
         # Health checks and requests that the edge refused are not traced, because they would flood the traces.
         if request.path in _HEALTH_PATHS or PROBLEM in request.environ:
             return super().full_dispatch_request()
-        attributes: dict[str, Any] = {"http.request.method": _method(), "http.route": _route()}
+        attributes = _labels()
         with tracing.request(f"{_method()} {_route()}", request.headers.get("traceparent", ""), attributes):
             response = super().full_dispatch_request()
             attributes["http.response.status_code"] = response.status_code
             attributes["bookstore.order_id"] = g.get("order_id")
             return response
+
+
+def _labels() -> dict[str, Any]:
+    return {"http.request.method": _method(), "http.route": _route()}
 
 
 def _method() -> str:
@@ -97,11 +101,7 @@ def _finish(response: Response) -> Response:
     # Nothing is cacheable: order states, stock and errors can all change at any moment.
     response.headers.setdefault("Cache-Control", "no-store")
     duration_s = time.monotonic() - g.get("began_at", time.monotonic())
-    labels: dict[str, str | int] = {
-        "http.request.method": _method(),
-        "http.route": _route(),
-        "http.response.status_code": response.status_code,
-    }
+    labels = _labels() | {"http.response.status_code": response.status_code}
     metrics.record("http.server.request.duration", duration_s, labels)
     # The edge logs only how many requests it refuses, so that a flood does not fill the log.
     if PROBLEM in request.environ:

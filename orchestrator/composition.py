@@ -1,6 +1,6 @@
 """Builds the Flask application and its gRPC clients from the configuration."""
 
-import contextlib
+from contextlib import ExitStack, closing
 
 from flask import Flask
 
@@ -26,37 +26,30 @@ from utils.rpc.blocking import BlockingRuntime
 from utils.sealing import Sealer
 
 
-def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Flask, contextlib.ExitStack]:
+def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Flask, ExitStack]:
     """Returns the application and an ExitStack to close after the last request has completed."""
-    closing = contextlib.ExitStack()
-    runtime = BlockingRuntime()
-    closing.callback(runtime.close)
+    stack = ExitStack()
+    runtime = stack.enter_context(closing(BlockingRuntime()))
     verifiers = {
         Service.TRANSACTION_VERIFICATION: config.transaction_verification,
         Service.FRAUD_DETECTION: config.fraud_detection,
         Service.SUGGESTIONS: config.suggestions,
     }
     clusters = {ORDER_QUEUE: config.order_queue, ORDER_EXECUTOR: config.order_executor, DATABASE: config.db_nodes}
-    verification_client = VerificationClient(runtime, verifiers)
-    closing.callback(verification_client.close)
-    guide = BookGuideClient(runtime, config.suggestions)
-    closing.callback(guide.close)
-    queue = BlockingOrderQueue(runtime, config.order_queue)
-    closing.callback(queue.close)
-    database = BlockingDatabase(runtime, config.db_nodes)
-    closing.callback(database.close)
+    verification_client = stack.enter_context(closing(VerificationClient(runtime, verifiers)))
+    guide = stack.enter_context(closing(BookGuideClient(runtime, config.suggestions)))
+    queue = stack.enter_context(closing(BlockingOrderQueue(runtime, config.order_queue)))
+    database = stack.enter_context(closing(BlockingDatabase(runtime, config.db_nodes)))
     participants = {"payment": config.payment_service, **(config.participants or {})}
     # PostgreSQL needs no probe: the suggestions service is healthy only once PostgreSQL has the books.
-    prober = ReadinessProber(
-        runtime, clusters, {**{str(name): address for name, address in verifiers.items()}, **participants}
-    )
-    closing.callback(prober.close)
+    services = {str(name): address for name, address in verifiers.items()} | participants
+    prober = stack.enter_context(closing(ReadinessProber(runtime, clusters, services)))
     titles = Titles(load_catalogue())
     catalogue = CatalogueCache(database, sample_books(), titles)
     catalogue.start()
-    closing.callback(catalogue.close)
+    stack.callback(catalogue.close)
     verification = Verification(verification_client, node_id=config.node_id, timeout_s=config.verification_timeout_s)
-    closing.callback(verification.close)
+    stack.callback(verification.close)
     checkout = Checkout(
         identities=Identities(config.order_id_key),
         titles=titles,
@@ -71,7 +64,6 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         ),
         shutdown=shutdown,
     )
-    histories = HistoryClient(runtime, clusters, participants)
-    closing.callback(histories.close)
+    histories = stack.enter_context(closing(HistoryClient(runtime, clusters, participants)))
     routes = Routes(checkout, catalogue, Discovery(guide), histories, prober)
-    return create_app(routes, cors_origins=config.cors_origins), closing
+    return create_app(routes, cors_origins=config.cors_origins), stack

@@ -20,7 +20,7 @@ class Deadline:
         self._at = time.monotonic() + timeout_s
         self._shutdown = shutdown
 
-    def remaining_s(self, at_most: float | None = None) -> float:
+    def remaining_s(self, at_most: float = math.inf) -> float:
         """Returns the seconds that are left, from zero to `at_most`."""
         remaining = max(0.0, min(self._at, self._shutdown.at) - time.monotonic())
-        return remaining if at_most is None else min(remaining, at_most)
+        return min(remaining, at_most)

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
-from flask import Blueprint, Request, Response, g, request
+from flask import Blueprint, Response, g, request
 
 from orchestrator.catalogue_cache import CatalogueCache
 from orchestrator.checkout import Checkout, Ticket
@@ -107,7 +107,7 @@ class Routes:
             raise _rejected(record)
         headers = {"Location": order_location(record.order_id)}
         status = 200
-        if "respond-async" in _preferences(request):
+        if "respond-async" in _preferences():
             status = 202
             headers["Preference-Applied"] = "respond-async"
         # A retry gets the same response, even if the order has completed since.
@@ -124,7 +124,7 @@ class Routes:
         return json_response(order_response(record))
 
     def get_order(self, order_id: str) -> Response:
-        return json_response(order_response(self._checkout.order(order_id, wait_s=_wait_s(request))))
+        return json_response(order_response(self._checkout.order(order_id, wait_s=_wait_s())))
 
     def get_trace(self, order_id: str) -> Response:
         return json_response(trace_response(self._history(order_id)))
@@ -174,7 +174,7 @@ class Routes:
     def _accepted(self, *, waits: bool) -> tuple[Ticket, OrderRecord]:
         ticket = self._checkout.begin(request.headers.get("Idempotency-Key"), waits=waits)
         g.order_id = ticket.order_id
-        return ticket, self._checkout.accept(ticket, _body(request))
+        return ticket, self._checkout.accept(ticket, _body())
 
     def _history(self, order_id: str) -> OrderHistory:
         if not ORDER_ID.fullmatch(order_id):
@@ -183,24 +183,24 @@ class Routes:
         return self._histories.history(order_id)
 
 
-def _body(http_request: Request) -> dict[str, Any]:
+def _body() -> dict[str, Any]:
     """Raises UnsupportedMediaType, BodyInvalid."""
-    if http_request.mimetype not in _MEDIA_TYPES:
+    if request.mimetype not in _MEDIA_TYPES:
         raise UnsupportedMediaType("The body should be application/json (or text/plain that holds JSON).")
-    if http_request.mimetype_params.get("charset", "utf-8").lower() not in _CHARSETS:
+    if request.mimetype_params.get("charset", "utf-8").lower() not in _CHARSETS:
         raise UnsupportedMediaType("The body should be in UTF-8.")
-    if http_request.headers.get("Content-Encoding", "identity").lower() != "identity":
+    if request.headers.get("Content-Encoding", "identity").lower() != "identity":
         raise UnsupportedMediaType("The body should not be compressed.")
-    return decode_object(http_request.get_data())
+    return decode_object(request.get_data())
 
 
-def _preferences(http_request: Request) -> set[str]:
+def _preferences() -> set[str]:
     """Returns the tokens of the Prefer header (RFC 7240) in lower case, such as "respond-async" and "wait=10"."""
-    return {part.strip().lower() for part in http_request.headers.get("Prefer", "").split(",")}
+    return {part.strip().lower() for part in request.headers.get("Prefer", "").split(",")}
 
 
-def _wait_s(http_request: Request) -> float:
-    waits = [int(match[1]) for part in _preferences(http_request) if (match := _WAIT.fullmatch(part))]
+def _wait_s() -> float:
+    waits = [int(match[1]) for part in _preferences() if (match := _WAIT.fullmatch(part))]
     return float(min([*waits, WAIT_S_MAX])) if waits else 0.0
 
 

@@ -5,7 +5,7 @@ Across processes, the queue's log deduplicates them.
 
 import threading
 from collections.abc import Callable
-from concurrent.futures import Future, TimeoutError as FutureTimeoutError, wait
+from concurrent.futures import Future, wait
 from dataclasses import dataclass, field
 
 from orchestrator.model.problems import ComponentUnavailable, KeyReused
@@ -15,7 +15,7 @@ from utils.domain.order_record import OrderRecord
 @dataclass(frozen=True)
 class _Flight:
     fingerprint: bytes
-    result: "Future[OrderRecord]" = field(default_factory=Future)
+    result: Future[OrderRecord] = field(default_factory=Future)
 
 
 class SingleFlight:
@@ -61,7 +61,7 @@ class SingleFlight:
             raise KeyReused("This Idempotency-Key is in use for another order.")
         try:
             return flight.result.result(timeout_s)
-        except FutureTimeoutError:
+        except TimeoutError:
             raise ComponentUnavailable(
                 "The first request with this Idempotency-Key is still in progress. Please try again."
             ) from None

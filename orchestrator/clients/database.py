@@ -50,20 +50,20 @@ class BlockingDatabase:
 
     def price_cents(self, title: str) -> int | None:
         """Returns the current price (linearizable), or None if the book is not for sale."""
-        entry = self._runtime.run(self._read(price_key(title)))
+        entry = self._read(price_key(title))
         return None if entry is None else int(entry.value)
 
     def stock(self, title: str) -> Stock | None:
         """Returns the current stock (linearizable), or None if there is no such book."""
-        entry = self._runtime.run(self._read(stock_key(title)))
+        entry = self._read(stock_key(title))
         return None if entry is None else _stock(entry)
 
     def close(self) -> None:
         self._runtime.run(self._client.close())
 
-    async def _read(self, key: str) -> DatabaseEntry | None:
+    def _read(self, key: str) -> DatabaseEntry | None:
         try:
-            return await self._client.read(key, timeout_s=TIMEOUT_S)
+            return self._runtime.run(self._client.read(key, timeout_s=TIMEOUT_S))
         except NotFound:
             return None
 

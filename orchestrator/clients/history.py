@@ -40,10 +40,8 @@ class HistoryClient:
         return self._runtime.run(self._history(order_id))
 
     def close(self) -> None:
-        self._runtime.run(self._close())
-
-    async def _close(self) -> None:
-        await asyncio.gather(*(channel.close() for channel in (self._queue, *self._others.values())))
+        for channel in (self._queue, *self._others.values()):
+            self._runtime.run(channel.close())
 
     async def _history(self, order_id: str) -> OrderHistory:
         # Query the queue first, so that the later responses include every event that happened before the queue's.

@@ -1,6 +1,7 @@
 """Probes the readiness of every node and service."""
 
 import asyncio
+import itertools
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -32,11 +33,8 @@ class ReadinessProber:
         return self._runtime.run(self._probe())
 
     def close(self) -> None:
-        self._runtime.run(self._close())
-
-    async def _close(self) -> None:
-        channels = [*self._services.values(), *(channel for nodes in self._nodes.values() for channel in nodes)]
-        await asyncio.gather(*(channel.close() for channel in channels))
+        for channel in itertools.chain(self._services.values(), *self._nodes.values()):
+            self._runtime.run(channel.close())
 
     async def _probe(self) -> dict[str, Component]:
         components = await asyncio.gather(
