@@ -15,6 +15,7 @@ import argparse
 import asyncio
 import contextlib
 import sys
+import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -156,8 +157,8 @@ class _Cluster:
 
     async def call_leader(self, method: str, request: Any) -> Any:
         """Sends the request to the leader, and retries across leader changes. Exits on timeout."""
-        deadline = asyncio.get_running_loop().time() + TIMEOUT_S
-        while asyncio.get_running_loop().time() < deadline:
+        deadline = time.monotonic() + TIMEOUT_S
+        while time.monotonic() < deadline:
             leader_id = self.newest.status.leader_id
             if leader_id in self.nodes:
                 # Retrying is safe because the admin requests are idempotent.
@@ -169,8 +170,8 @@ class _Cluster:
 
     async def next_leader(self) -> str:
         """Waits for a leader in a later term and returns its id. Exits on timeout."""
-        term, deadline = self.newest.status.term, asyncio.get_running_loop().time() + TIMEOUT_S
-        while asyncio.get_running_loop().time() < deadline:
+        term, deadline = self.newest.status.term, time.monotonic() + TIMEOUT_S
+        while time.monotonic() < deadline:
             await self.refresh()
             status = self.newest.status
             if status.leader_id and status.term > term:
@@ -240,11 +241,11 @@ async def _show_leader(cluster: _Cluster, addresses: Sequence[str]) -> None:
 
 async def _until_voter(cluster: _Cluster, arguments: argparse.Namespace) -> None:
     """Waits until `arguments.node` is a voter. Exits on timeout."""
-    deadline = asyncio.get_running_loop().time() + arguments.wait
+    deadline = time.monotonic() + arguments.wait
     # The cached membership predates the change.
     await cluster.refresh()
     while not any(member.node_id == arguments.node and member.voter for member in cluster.newest.members):
-        if asyncio.get_running_loop().time() > deadline:
+        if time.monotonic() > deadline:
             sys.exit(
                 f"{arguments.node} is not a voter after {arguments.wait:.0f} s: check its log. It must run with its "
                 f"existing data directory, or with an empty one and RAFT_JOIN={cluster.leader_address}. "

@@ -24,35 +24,24 @@ class Prober:
 
     async def healthy(self, spec: ProcessSpec) -> bool:
         """Returns whether the process passes its health check within about PROBE_TIMEOUT_S. Never raises."""
-        if spec.probe == "grpc":
-            return await self._grpc(spec)
-        if spec.probe == "http":
-            path = "/readyz" if spec.name == ORCHESTRATOR else "/healthz"
-            return await self._http_get(f"http://{HOST}:{spec.port}{path}")
-        return await self._postgres()
+        try:
+            if spec.probe == "grpc":
+                return await self._is_serving(spec)
+            if spec.probe == "http":
+                path = "/readyz" if spec.name == ORCHESTRATOR else "/healthz"
+                return (await self._http.get(f"http://{HOST}:{spec.port}{path}")).status_code == httpx.codes.OK
+            async with await psycopg.AsyncConnection.connect(self._database_url, connect_timeout=2) as connection:
+                await connection.execute("SELECT 1")
+        except (ServiceError, httpx.HTTPError, psycopg.Error, TimeoutError):
+            return False
+        return True
 
     async def close(self) -> None:
         await asyncio.gather(self._http.aclose(), *(channel.close() for channel in self._channels.values()))
 
-    async def _grpc(self, spec: ProcessSpec) -> bool:
-        channel = self._channels.setdefault(spec.name, Channel(f"{HOST}:{spec.port}"))
-        stub: Any = health_pb2_grpc.HealthStub(channel)
-        try:
-            response = await stub.Check(health_pb2.HealthCheckRequest(), timeout=PROBE_TIMEOUT_S)
-        except ServiceError:
-            return False
+    async def _is_serving(self, spec: ProcessSpec) -> bool:
+        if spec.name not in self._channels:
+            self._channels[spec.name] = Channel(f"{HOST}:{spec.port}")
+        stub: Any = health_pb2_grpc.HealthStub(self._channels[spec.name])
+        response = await stub.Check(health_pb2.HealthCheckRequest(), timeout=PROBE_TIMEOUT_S)
         return bool(response.status == health_pb2.HealthCheckResponse.SERVING)
-
-    async def _http_get(self, url: str) -> bool:
-        try:
-            return (await self._http.get(url)).status_code == httpx.codes.OK
-        except httpx.HTTPError:
-            return False
-
-    async def _postgres(self) -> bool:
-        try:
-            async with await psycopg.AsyncConnection.connect(self._database_url, connect_timeout=2) as connection:
-                await connection.execute("SELECT 1")
-        except (psycopg.Error, TimeoutError):
-            return False
-        return True

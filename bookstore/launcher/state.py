@@ -94,8 +94,6 @@ def is_locked(data_directory: Path) -> bool:
     """Returns whether a bookstore runs in this data directory."""
     if not (data_directory / LOCK_FILE).exists():
         return False
-    held = _try_lock(data_directory)
-    if held is None:
-        return True
-    held.close()
-    return False
+    if held := _try_lock(data_directory):
+        held.close()
+    return held is None

@@ -32,8 +32,6 @@ _EXIT_OUTPUT_BYTES = 64 * 1024
 
 @dataclass
 class Supervised:
-    """The current state of a supervised process."""
-
     spec: ProcessSpec
     pid: int | None = None
     healthy: bool = False

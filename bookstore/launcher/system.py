@@ -161,7 +161,7 @@ def processes(
         *(_service(name, name, ports, {}) for name in VERIFICATION_SERVICES),
     ]
     # The orchestrator and the frontend start last, because they call the other services.
-    origins = {"CORS_ORIGINS": ",".join(page_origins(ports))}
+    origins = {"CORS_ORIGINS": f"http://localhost:{ports[PAGE]},http://127.0.0.1:{ports[PAGE]}"}
     specs.append(_service(ORCHESTRATOR, ORCHESTRATOR, ports, origins, "http"))
     specs.append(_service(PAGE, PAGE, ports, {"ORCHESTRATOR_PORT": str(ports[ORCHESTRATOR])}, "http"))
     shared = {
@@ -194,11 +194,6 @@ def processes(
         )
         for spec in specs
     ]
-
-
-def page_origins(ports: Mapping[str, int]) -> tuple[str, str]:
-    """Returns the storefront's origins, for CORS."""
-    return f"http://localhost:{ports[PAGE]}", f"http://127.0.0.1:{ports[PAGE]}"
 
 
 def _addresses(nodes: tuple[str, ...], ports: Mapping[str, int]) -> str:

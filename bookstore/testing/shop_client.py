@@ -32,8 +32,6 @@ async def with_channel(make: Callable[[], Channel | DatabaseClient], use: Callab
 
 
 def set_stock(system: RunningSystem, copies: dict[str, int]) -> None:
-    """Sets the stock of each title in `copies`."""
-
     async def write(database: DatabaseClient) -> None:
         for title, count in copies.items():
             await database.write(stock_key(title), count, timeout_s=RPC_TIMEOUT_S)
