@@ -17,7 +17,7 @@ _NO_CENTS: Final = re.compile(r"(?<=\d[.,])-+$")
 _FOREIGN: Final = re.compile(r"[$£¥₽₹₺₩₴]|\b(usd|gbp|chf|sek|nok|dkk|kr|pln|zł|czk|huf|jpy|inr)\b", re.IGNORECASE)
 _PLAIN: Final = re.compile(r"[+-]?\d+")
 _EXPONENT: Final = re.compile(r"[+-]?\d+([.,]\d+)?e[+-]?\d{1,2}", re.IGNORECASE)
-_GROUPED: Final = re.compile(r"[+-]?\d{1,3}(?:([.,])\d{3})(?:\1\d{3})*")
+_GROUPED: Final = re.compile(r"[+-]?(?!0)\d{1,3}(?:([.,])\d{3})(?:\1\d{3})*")
 _DECIMAL: Final = re.compile(r"[+-]?(\d+|\d{1,3}(?:([.,])\d{3})(?:\2\d{3})*)?([.,])(\d+)")
 # Matches a space or apostrophe used as a thousands separator, as in 1 234 or 1'234.
 _THOUSANDS_GAP: Final = re.compile(r"(?<=\d)[ '](?=\d{3}(?!\d))")
@@ -31,10 +31,7 @@ def foreign_currency(text: str) -> str:
 
 def decimal_mark(cells: Iterable[Cell]) -> DecimalMark | None:
     """Returns the decimal separator that the cells use, or None if they have none or are inconsistent."""
-    marks: set[DecimalMark] = set()
-    for cell in cells:
-        if isinstance(cell, str) and (mark := _mark_of(_digits(cell))):
-            marks.add(mark)
+    marks = {_mark_of(_digits(cell)) for cell in cells if isinstance(cell, str)} - {None}
     return marks.pop() if len(marks) == 1 else None
 
 
@@ -49,7 +46,7 @@ def read_number(cell: Cell, mark: DecimalMark | None) -> Decimal:
         return Decimal(text)
     if _EXPONENT.fullmatch(text):
         return Decimal(text.replace(",", "."))
-    if (grouped := _GROUPED.fullmatch(text)) and not text.lstrip("+-").startswith("0"):
+    if grouped := _GROUPED.fullmatch(text):
         separator = grouped[1]
         if text.count(separator) > 1 or (mark is not None and mark != separator):
             return Decimal(text.replace(separator, ""))
@@ -68,7 +65,7 @@ def _digits(text: str) -> str:
 
 
 def _mark_of(text: str) -> DecimalMark | None:
-    if (grouped := _GROUPED.fullmatch(text)) and not text.lstrip("+-").startswith("0"):
+    if grouped := _GROUPED.fullmatch(text):
         # In 1.234.567 the point must be a thousands separator, whereas 1.234 is ambiguous.
         if text.count(grouped[1]) == 1:
             return None

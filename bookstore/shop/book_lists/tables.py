@@ -152,11 +152,9 @@ def _cell(value: Any) -> Cell:
             return str(value).lower()
         case int() | float():
             return Decimal(repr(value))
-        case Decimal() | str():
-            return value
         case dt.datetime():
             return value.date()
-        case dt.date():
+        case Decimal() | str() | dt.date():
             return value
         case list():
             return "; ".join(map(_as_text, value))
