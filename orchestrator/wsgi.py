@@ -7,8 +7,6 @@ from typing import Any, Final
 from urllib.parse import unquote_to_bytes
 from wsgiref.types import WSGIApplication, WSGIEnvironment
 
-from werkzeug.test import run_wsgi_app
-
 _CONSTANT_VARIABLES: Final[WSGIEnvironment] = {
     "SCRIPT_NAME": "",
     "SERVER_PROTOCOL": "HTTP/1.1",
@@ -58,5 +56,16 @@ def environ(scope: dict[str, Any], body: bytes) -> WSGIEnvironment:
 
 
 def run_app(app: WSGIApplication, variables: WSGIEnvironment) -> WsgiResponse:
-    parts, status, headers = run_wsgi_app(app, variables, buffered=True)
-    return WsgiResponse(int(status.split(" ", 1)[0]), list(headers), b"".join(parts))
+    started: list[tuple[str, list[tuple[str, str]]]] = []
+
+    def start_response(status: str, headers: list[tuple[str, str]], _error: Any = None) -> Any:
+        started.append((status, headers))
+
+    parts = app(variables, start_response)
+    try:
+        body = b"".join(parts)
+    finally:
+        if close := getattr(parts, "close", None):
+            close()
+    status, headers = started[-1]
+    return WsgiResponse(int(status.split(" ", 1)[0]), headers, body)
