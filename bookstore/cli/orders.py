@@ -19,6 +19,7 @@ It calls the local shop, or the order_queue nodes given by --nodes. Compose publ
 """
 
 import argparse
+import functools
 import getpass
 import sys
 from dataclasses import dataclass
@@ -136,8 +137,10 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
             if_empty = f"Packing list {arguments.again} has no parcels: `orders show` names an order's list."
             _show_packing(packing.reprint(shop, slips_folder, arguments.again), if_empty)
         case "pack":
-            result = packing.pack(shop, slips_folder, operator=_operator(arguments), only=arguments.order_id or None)
-            _show_packing(result, "There is nothing to pack.")
+            show = functools.partial(_show_packing, if_empty="There is nothing to pack.")
+            packing.pack(
+                shop, slips_folder, operator=_operator(arguments), only=arguments.order_id or None, deliver=show
+            )
         case "unsend":
             ids, name, operator = arguments.order_id, arguments.packing_list, _operator(arguments)
             if not packing.mark_not_shipped(shop, ids, packing_list=name, operator=operator, on_progress=_show_unsent):

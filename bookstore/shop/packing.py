@@ -45,8 +45,18 @@ class PackingResult(msgspec.Struct, frozen=True):
     notes: Sequence[str]
 
 
-def pack(shop: Shop, folder: Path, *, operator: str, only: Collection[str] | None = None) -> PackingResult:
-    """Packs all unshipped orders, or those in `only`. Raises RefusedError while another call uses `folder`."""
+def pack(
+    shop: Shop,
+    folder: Path,
+    *,
+    operator: str,
+    only: Collection[str] | None = None,
+    deliver: Callable[[PackingResult], None] = lambda _: None,
+) -> PackingResult:
+    """Packs all unshipped orders, or those in `only`. Raises RefusedError while another call uses `folder`.
+
+    The packing list stays resumable until `deliver` has returned, so a crash cannot hide slips from the packer.
+    """
     customers = shop.require_customers()
     with _open_packing_list(folder) as (name, is_resumed):
         notes = [f"Resumed the interrupted packing list {name}. Discard any earlier printout."] if is_resumed else []
@@ -65,7 +75,9 @@ def pack(shop: Shop, folder: Path, *, operator: str, only: Collection[str] | Non
                 # The order was refunded after it was listed.
                 notes.append(str(error))
         result = reprint(shop, folder, name)
-    return PackingResult(name, result.page, [*notes, *result.notes])
+        result = PackingResult(name, result.page, [*notes, *result.notes])
+        deliver(result)
+    return result
 
 
 def reprint(shop: Shop, folder: Path, packing_list: str) -> PackingResult:

@@ -111,6 +111,19 @@ def test_after_a_crash_the_next_run_finishes_the_list(shop: Shop, tmp_path: Path
     assert "Resumed the interrupted packing list" in result.notes[0]
 
 
+def test_a_list_whose_slips_never_reached_the_packer_is_resumed(shop: Shop, tmp_path: Path) -> None:
+    shop.fulfilment = Queue(record("first", "Ada"))
+
+    def crash(_: packing.PackingResult) -> None:
+        raise BrokenPipeError
+
+    with pytest.raises(BrokenPipeError):
+        packing.pack(shop, tmp_path, operator="ada", deliver=crash)
+    page = pack(shop, tmp_path).page
+    assert page is not None
+    assert "Ada" in page.read_text()
+
+
 def test_an_order_that_is_concurrently_packed_or_refunded_gets_no_slip(shop: Shop, tmp_path: Path) -> None:
     queue = shop.fulfilment = Queue(record("first", "Ada"), record("second", "Grace"), record("third", "Joan"))
     queue.failures[1] = FailedPrecondition("order first (refunded) need not be sent")
