@@ -24,13 +24,17 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13utils/pb/raft.proto\x12\x11\x62ookstore.v1.raft\"\xb7\x01\n\x05\x45ntry\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x0c\n\x04term\x18\x02 \x01(\x04\x12+\n\x04kind\x18\x03 \x01(\x0e\x32\x1d.bookstore.v1.raft.Entry.Kind\x12\x0c\n\x04\x64\x61ta\x18\x04 \x01(\x0c\"V\n\x04Kind\x12\x14\n\x10KIND_UNSPECIFIED\x10\x00\x12\x10\n\x0cKIND_COMMAND\x10\x01\x12\x0e\n\nKIND_NO_OP\x10\x02\x12\x16\n\x12KIND_CONFIGURATION\x10\x03\"M\n\x0ePreVoteRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x16\n\x0elast_log_index\x18\x02 \x01(\x04\x12\x15\n\rlast_log_term\x18\x03 \x01(\x04\"0\n\x0fPreVoteResponse\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x0f\n\x07granted\x18\x02 \x01(\x08\"n\n\x12RequestVoteRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x16\n\x0elast_log_index\x18\x02 \x01(\x04\x12\x15\n\rlast_log_term\x18\x03 \x01(\x04\x12\x1b\n\x13leadership_transfer\x18\x04 \x01(\x08\"4\n\x13RequestVoteResponse\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x0f\n\x07granted\x18\x02 \x01(\x08\"\xb8\x01\n\x14\x41ppendEntriesRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x16\n\x0eprev_log_index\x18\x02 \x01(\x04\x12\x15\n\rprev_log_term\x18\x03 \x01(\x04\x12)\n\x07\x65ntries\x18\x04 \x03(\x0b\x32\x18.bookstore.v1.raft.Entry\x12\x15\n\rleader_commit\x18\x05 \x01(\x04\x12\x0f\n\x07read_id\x18\x06 \x01(\x04\x12\x10\n\x08probe_id\x18\x07 \x01(\x04\"\xb5\x01\n\x15\x41ppendEntriesResponse\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x0f\n\x07success\x18\x02 \x01(\x08\x12\x13\n\x0bmatch_index\x18\x03 \x01(\x04\x12\x16\n\x0e\x63onflict_index\x18\x04 \x01(\x04\x12\x15\n\rconflict_term\x18\x05 \x01(\x04\x12\x0f\n\x07read_id\x18\x06 \x01(\x04\x12\x16\n\x0erejected_index\x18\x07 \x01(\x04\x12\x10\n\x08probe_id\x18\x08 \x01(\x04\"\xa2\x01\n\x16InstallSnapshotRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x1b\n\x13last_included_index\x18\x02 \x01(\x04\x12\x1a\n\x12last_included_term\x18\x03 \x01(\x04\x12\x15\n\rconfiguration\x18\x04 \x01(\x0c\x12\x0e\n\x06offset\x18\x05 \x01(\x04\x12\x0c\n\x04\x64\x61ta\x18\x06 \x01(\x0c\x12\x0c\n\x04\x64one\x18\x07 \x01(\x08\"b\n\x17InstallSnapshotResponse\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x1b\n\x13last_included_index\x18\x02 \x01(\x04\x12\x0e\n\x06offset\x18\x03 \x01(\x04\x12\x0c\n\x04\x64one\x18\x04 \x01(\x08\"!\n\x11TimeoutNowRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\"\xc1\x05\n\x07Message\x12\x0e\n\x06sender\x18\x01 \x01(\t\x12\x11\n\trecipient\x18\x02 \x01(\t\x12=\n\x10pre_vote_request\x18\x03 \x01(\x0b\x32!.bookstore.v1.raft.PreVoteRequestH\x00\x12?\n\x11pre_vote_response\x18\x04 \x01(\x0b\x32\".bookstore.v1.raft.PreVoteResponseH\x00\x12\x45\n\x14request_vote_request\x18\x05 \x01(\x0b\x32%.bookstore.v1.raft.RequestVoteRequestH\x00\x12G\n\x15request_vote_response\x18\x06 \x01(\x0b\x32&.bookstore.v1.raft.RequestVoteResponseH\x00\x12I\n\x16\x61ppend_entries_request\x18\x07 \x01(\x0b\x32\'.bookstore.v1.raft.AppendEntriesRequestH\x00\x12K\n\x17\x61ppend_entries_response\x18\x08 \x01(\x0b\x32(.bookstore.v1.raft.AppendEntriesResponseH\x00\x12M\n\x18install_snapshot_request\x18\t \x01(\x0b\x32).bookstore.v1.raft.InstallSnapshotRequestH\x00\x12O\n\x19install_snapshot_response\x18\n \x01(\x0b\x32*.bookstore.v1.raft.InstallSnapshotResponseH\x00\x12\x43\n\x13timeout_now_request\x18\x0b \x01(\x0b\x32$.bookstore.v1.raft.TimeoutNowRequestH\x00\x42\x06\n\x04\x62ody\"\x91\x01\n\x0cMessageBatch\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12,\n\x08messages\x18\x02 \x03(\x0b\x32\x1a.bookstore.v1.raft.Message\x12\x16\n\x0esender_address\x18\x03 \x01(\tJ\x04\x08\x04\x10\x05J\x04\x08\x05\x10\x06R\x0b\x64irect_portR\x0e\x64irect_version\"\x0b\n\tStreamEnd\"C\n\x0bJoinRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\"\x0e\n\x0cJoinResponse\"\x83\x01\n\x06Member\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\r\n\x05voter\x18\x03 \x01(\x08\x12\x18\n\x0bmatch_index\x18\x04 \x01(\x04H\x00\x88\x01\x01\x12\x13\n\x06\x61\x63tive\x18\x05 \x01(\x08H\x01\x88\x01\x01\x42\x0e\n\x0c_match_indexB\t\n\x07_active\"\x18\n\x16\x44\x65scribeClusterRequest\"\x97\x01\n\x17\x44\x65scribeClusterResponse\x12\x38\n\x06status\x18\x01 \x01(\x0b\x32(.bookstore.v1.raft.GetRaftStatusResponse\x12*\n\x07members\x18\x02 \x03(\x0b\x32\x19.bookstore.v1.raft.Member\x12\x16\n\x0esnapshot_index\x18\x03 \x01(\x04\"2\n\x0e\x41\x64\x64NodeRequest\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\"\x11\n\x0f\x41\x64\x64NodeResponse\"$\n\x11RemoveNodeRequest\x12\x0f\n\x07node_id\x18\x01 \x01(\t\"\x14\n\x12RemoveNodeResponse\",\n\x19TransferLeadershipRequest\x12\x0f\n\x07node_id\x18\x01 \x01(\t\"\x1c\n\x1aTransferLeadershipResponse\"\x15\n\x13TakeSnapshotRequest\"3\n\x14TakeSnapshotResponse\x12\x1b\n\x13last_included_index\x18\x01 \x01(\x04\"2\n\x10WatchNodeRequest\x12\r\n\x05\x61\x66ter\x18\x01 \x01(\x04\x12\x0f\n\x07wait_ms\x18\x02 \x01(\r\"m\n\nNodeChange\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\r\n\x05\x61t_ms\x18\x02 \x01(\x04\x12\x0c\n\x04role\x18\x03 \x01(\t\x12\x0c\n\x04term\x18\x04 \x01(\x04\x12\x11\n\tleader_id\x18\x05 \x01(\t\x12\x11\n\tvoted_for\x18\x06 \x01(\t\"\x96\x01\n\x11WatchNodeResponse\x12;\n\x07\x63luster\x18\x01 \x01(\x0b\x32*.bookstore.v1.raft.DescribeClusterResponse\x12.\n\x07\x63hanges\x18\x02 \x03(\x0b\x32\x1d.bookstore.v1.raft.NodeChange\x12\x14\n\x0clatest_terms\x18\x03 \x03(\x04\"\x16\n\x14GetRaftStatusRequest\"\xd6\x01\n\x15GetRaftStatusResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\x0c\n\x04role\x18\x03 \x01(\t\x12\x0c\n\x04term\x18\x04 \x01(\x04\x12\x11\n\tleader_id\x18\x05 \x01(\t\x12\x16\n\x0eleader_address\x18\x06 \x01(\t\x12\x14\n\x0c\x63ommit_index\x18\x07 \x01(\x04\x12\x14\n\x0clast_applied\x18\x08 \x01(\x04\x12\x16\n\x0elast_log_index\x18\t \x01(\x04\x12\r\n\x05ready\x18\n \x01(\x08\x32\xbd\x01\n\x0bRaftService\x12J\n\x07\x44\x65liver\x12\x1f.bookstore.v1.raft.MessageBatch\x1a\x1c.bookstore.v1.raft.StreamEnd(\x01\x12\x62\n\rGetRaftStatus\x12\'.bookstore.v1.raft.GetRaftStatusRequest\x1a(.bookstore.v1.raft.GetRaftStatusResponse2\x9e\x05\n\x10RaftAdminService\x12G\n\x04Join\x12\x1e.bookstore.v1.raft.JoinRequest\x1a\x1f.bookstore.v1.raft.JoinResponse\x12h\n\x0f\x44\x65scribeCluster\x12).bookstore.v1.raft.DescribeClusterRequest\x1a*.bookstore.v1.raft.DescribeClusterResponse\x12P\n\x07\x41\x64\x64Node\x12!.bookstore.v1.raft.AddNodeRequest\x1a\".bookstore.v1.raft.AddNodeResponse\x12Y\n\nRemoveNode\x12$.bookstore.v1.raft.RemoveNodeRequest\x1a%.bookstore.v1.raft.RemoveNodeResponse\x12q\n\x12TransferLeadership\x12,.bookstore.v1.raft.TransferLeadershipRequest\x1a-.bookstore.v1.raft.TransferLeadershipResponse\x12_\n\x0cTakeSnapshot\x12&.bookstore.v1.raft.TakeSnapshotRequest\x1a\'.bookstore.v1.raft.TakeSnapshotResponse\x12V\n\tWatchNode\x12#.bookstore.v1.raft.WatchNodeRequest\x1a$.bookstore.v1.raft.WatchNodeResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13utils/pb/raft.proto\x12\x11\x62ookstore.v1.raft\"\xb7\x01\n\x05\x45ntry\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x0c\n\x04term\x18\x02 \x01(\x04\x12+\n\x04kind\x18\x03 \x01(\x0e\x32\x1d.bookstore.v1.raft.Entry.Kind\x12\x0c\n\x04\x64\x61ta\x18\x04 \x01(\x0c\"V\n\x04Kind\x12\x14\n\x10KIND_UNSPECIFIED\x10\x00\x12\x10\n\x0cKIND_COMMAND\x10\x01\x12\x0e\n\nKIND_NO_OP\x10\x02\x12\x16\n\x12KIND_CONFIGURATION\x10\x03\"M\n\x0ePreVoteRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x16\n\x0elast_log_index\x18\x02 \x01(\x04\x12\x15\n\rlast_log_term\x18\x03 \x01(\x04\"0\n\x0fPreVoteResponse\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x0f\n\x07granted\x18\x02 \x01(\x08\"n\n\x12RequestVoteRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x16\n\x0elast_log_index\x18\x02 \x01(\x04\x12\x15\n\rlast_log_term\x18\x03 \x01(\x04\x12\x1b\n\x13leadership_transfer\x18\x04 \x01(\x08\"4\n\x13RequestVoteResponse\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x0f\n\x07granted\x18\x02 \x01(\x08\"\xb8\x01\n\x14\x41ppendEntriesRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x16\n\x0eprev_log_index\x18\x02 \x01(\x04\x12\x15\n\rprev_log_term\x18\x03 \x01(\x04\x12)\n\x07\x65ntries\x18\x04 \x03(\x0b\x32\x18.bookstore.v1.raft.Entry\x12\x15\n\rleader_commit\x18\x05 \x01(\x04\x12\x0f\n\x07read_id\x18\x06 \x01(\x04\x12\x10\n\x08probe_id\x18\x07 \x01(\x04\"\xb5\x01\n\x15\x41ppendEntriesResponse\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x0f\n\x07success\x18\x02 \x01(\x08\x12\x13\n\x0bmatch_index\x18\x03 \x01(\x04\x12\x16\n\x0e\x63onflict_index\x18\x04 \x01(\x04\x12\x15\n\rconflict_term\x18\x05 \x01(\x04\x12\x0f\n\x07read_id\x18\x06 \x01(\x04\x12\x16\n\x0erejected_index\x18\x07 \x01(\x04\x12\x10\n\x08probe_id\x18\x08 \x01(\x04\"\xa2\x01\n\x16InstallSnapshotRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x1b\n\x13last_included_index\x18\x02 \x01(\x04\x12\x1a\n\x12last_included_term\x18\x03 \x01(\x04\x12\x15\n\rconfiguration\x18\x04 \x01(\x0c\x12\x0e\n\x06offset\x18\x05 \x01(\x04\x12\x0c\n\x04\x64\x61ta\x18\x06 \x01(\x0c\x12\x0c\n\x04\x64one\x18\x07 \x01(\x08\"b\n\x17InstallSnapshotResponse\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x1b\n\x13last_included_index\x18\x02 \x01(\x04\x12\x0e\n\x06offset\x18\x03 \x01(\x04\x12\x0c\n\x04\x64one\x18\x04 \x01(\x08\"!\n\x11TimeoutNowRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\"\xc1\x05\n\x07Message\x12\x0e\n\x06sender\x18\x01 \x01(\t\x12\x11\n\trecipient\x18\x02 \x01(\t\x12=\n\x10pre_vote_request\x18\x03 \x01(\x0b\x32!.bookstore.v1.raft.PreVoteRequestH\x00\x12?\n\x11pre_vote_response\x18\x04 \x01(\x0b\x32\".bookstore.v1.raft.PreVoteResponseH\x00\x12\x45\n\x14request_vote_request\x18\x05 \x01(\x0b\x32%.bookstore.v1.raft.RequestVoteRequestH\x00\x12G\n\x15request_vote_response\x18\x06 \x01(\x0b\x32&.bookstore.v1.raft.RequestVoteResponseH\x00\x12I\n\x16\x61ppend_entries_request\x18\x07 \x01(\x0b\x32\'.bookstore.v1.raft.AppendEntriesRequestH\x00\x12K\n\x17\x61ppend_entries_response\x18\x08 \x01(\x0b\x32(.bookstore.v1.raft.AppendEntriesResponseH\x00\x12M\n\x18install_snapshot_request\x18\t \x01(\x0b\x32).bookstore.v1.raft.InstallSnapshotRequestH\x00\x12O\n\x19install_snapshot_response\x18\n \x01(\x0b\x32*.bookstore.v1.raft.InstallSnapshotResponseH\x00\x12\x43\n\x13timeout_now_request\x18\x0b \x01(\x0b\x32$.bookstore.v1.raft.TimeoutNowRequestH\x00\x42\x06\n\x04\x62ody\"\x9d\x01\n\x0cMessageBatch\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12,\n\x08messages\x18\x02 \x03(\x0b\x32\x1a.bookstore.v1.raft.Message\x12\x16\n\x0esender_address\x18\x03 \x01(\t\x12\x17\n\x0b\x64irect_port\x18\x04 \x01(\rB\x02\x18\x01\x12\x1a\n\x0e\x64irect_version\x18\x05 \x01(\rB\x02\x18\x01\"\x0b\n\tStreamEnd\"C\n\x0bJoinRequest\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\"\x0e\n\x0cJoinResponse\"\x83\x01\n\x06Member\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\r\n\x05voter\x18\x03 \x01(\x08\x12\x18\n\x0bmatch_index\x18\x04 \x01(\x04H\x00\x88\x01\x01\x12\x13\n\x06\x61\x63tive\x18\x05 \x01(\x08H\x01\x88\x01\x01\x42\x0e\n\x0c_match_indexB\t\n\x07_active\"\x18\n\x16\x44\x65scribeClusterRequest\"\x97\x01\n\x17\x44\x65scribeClusterResponse\x12\x38\n\x06status\x18\x01 \x01(\x0b\x32(.bookstore.v1.raft.GetRaftStatusResponse\x12*\n\x07members\x18\x02 \x03(\x0b\x32\x19.bookstore.v1.raft.Member\x12\x16\n\x0esnapshot_index\x18\x03 \x01(\x04\"2\n\x0e\x41\x64\x64NodeRequest\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\"\x11\n\x0f\x41\x64\x64NodeResponse\"$\n\x11RemoveNodeRequest\x12\x0f\n\x07node_id\x18\x01 \x01(\t\"\x14\n\x12RemoveNodeResponse\",\n\x19TransferLeadershipRequest\x12\x0f\n\x07node_id\x18\x01 \x01(\t\"\x1c\n\x1aTransferLeadershipResponse\"\x15\n\x13TakeSnapshotRequest\"3\n\x14TakeSnapshotResponse\x12\x1b\n\x13last_included_index\x18\x01 \x01(\x04\"2\n\x10WatchNodeRequest\x12\r\n\x05\x61\x66ter\x18\x01 \x01(\x04\x12\x0f\n\x07wait_ms\x18\x02 \x01(\r\"m\n\nNodeChange\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\r\n\x05\x61t_ms\x18\x02 \x01(\x04\x12\x0c\n\x04role\x18\x03 \x01(\t\x12\x0c\n\x04term\x18\x04 \x01(\x04\x12\x11\n\tleader_id\x18\x05 \x01(\t\x12\x11\n\tvoted_for\x18\x06 \x01(\t\"\x96\x01\n\x11WatchNodeResponse\x12;\n\x07\x63luster\x18\x01 \x01(\x0b\x32*.bookstore.v1.raft.DescribeClusterResponse\x12.\n\x07\x63hanges\x18\x02 \x03(\x0b\x32\x1d.bookstore.v1.raft.NodeChange\x12\x14\n\x0clatest_terms\x18\x03 \x03(\x04\"\x16\n\x14GetRaftStatusRequest\"\xd6\x01\n\x15GetRaftStatusResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\x0c\n\x04role\x18\x03 \x01(\t\x12\x0c\n\x04term\x18\x04 \x01(\x04\x12\x11\n\tleader_id\x18\x05 \x01(\t\x12\x16\n\x0eleader_address\x18\x06 \x01(\t\x12\x14\n\x0c\x63ommit_index\x18\x07 \x01(\x04\x12\x14\n\x0clast_applied\x18\x08 \x01(\x04\x12\x16\n\x0elast_log_index\x18\t \x01(\x04\x12\r\n\x05ready\x18\n \x01(\x08\x32\xbd\x01\n\x0bRaftService\x12J\n\x07\x44\x65liver\x12\x1f.bookstore.v1.raft.MessageBatch\x1a\x1c.bookstore.v1.raft.StreamEnd(\x01\x12\x62\n\rGetRaftStatus\x12\'.bookstore.v1.raft.GetRaftStatusRequest\x1a(.bookstore.v1.raft.GetRaftStatusResponse2\x9e\x05\n\x10RaftAdminService\x12G\n\x04Join\x12\x1e.bookstore.v1.raft.JoinRequest\x1a\x1f.bookstore.v1.raft.JoinResponse\x12h\n\x0f\x44\x65scribeCluster\x12).bookstore.v1.raft.DescribeClusterRequest\x1a*.bookstore.v1.raft.DescribeClusterResponse\x12P\n\x07\x41\x64\x64Node\x12!.bookstore.v1.raft.AddNodeRequest\x1a\".bookstore.v1.raft.AddNodeResponse\x12Y\n\nRemoveNode\x12$.bookstore.v1.raft.RemoveNodeRequest\x1a%.bookstore.v1.raft.RemoveNodeResponse\x12q\n\x12TransferLeadership\x12,.bookstore.v1.raft.TransferLeadershipRequest\x1a-.bookstore.v1.raft.TransferLeadershipResponse\x12_\n\x0cTakeSnapshot\x12&.bookstore.v1.raft.TakeSnapshotRequest\x1a\'.bookstore.v1.raft.TakeSnapshotResponse\x12V\n\tWatchNode\x12#.bookstore.v1.raft.WatchNodeRequest\x1a$.bookstore.v1.raft.WatchNodeResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'utils.pb.raft_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
+  _globals['_MESSAGEBATCH'].fields_by_name['direct_port']._loaded_options = None
+  _globals['_MESSAGEBATCH'].fields_by_name['direct_port']._serialized_options = b'\030\001'
+  _globals['_MESSAGEBATCH'].fields_by_name['direct_version']._loaded_options = None
+  _globals['_MESSAGEBATCH'].fields_by_name['direct_version']._serialized_options = b'\030\001'
   _globals['_ENTRY']._serialized_start=43
   _globals['_ENTRY']._serialized_end=226
   _globals['_ENTRY_KIND']._serialized_start=140
@@ -56,47 +60,47 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_MESSAGE']._serialized_start=1195
   _globals['_MESSAGE']._serialized_end=1900
   _globals['_MESSAGEBATCH']._serialized_start=1903
-  _globals['_MESSAGEBATCH']._serialized_end=2048
-  _globals['_STREAMEND']._serialized_start=2050
-  _globals['_STREAMEND']._serialized_end=2061
-  _globals['_JOINREQUEST']._serialized_start=2063
-  _globals['_JOINREQUEST']._serialized_end=2130
-  _globals['_JOINRESPONSE']._serialized_start=2132
-  _globals['_JOINRESPONSE']._serialized_end=2146
-  _globals['_MEMBER']._serialized_start=2149
-  _globals['_MEMBER']._serialized_end=2280
-  _globals['_DESCRIBECLUSTERREQUEST']._serialized_start=2282
-  _globals['_DESCRIBECLUSTERREQUEST']._serialized_end=2306
-  _globals['_DESCRIBECLUSTERRESPONSE']._serialized_start=2309
-  _globals['_DESCRIBECLUSTERRESPONSE']._serialized_end=2460
-  _globals['_ADDNODEREQUEST']._serialized_start=2462
-  _globals['_ADDNODEREQUEST']._serialized_end=2512
-  _globals['_ADDNODERESPONSE']._serialized_start=2514
-  _globals['_ADDNODERESPONSE']._serialized_end=2531
-  _globals['_REMOVENODEREQUEST']._serialized_start=2533
-  _globals['_REMOVENODEREQUEST']._serialized_end=2569
-  _globals['_REMOVENODERESPONSE']._serialized_start=2571
-  _globals['_REMOVENODERESPONSE']._serialized_end=2591
-  _globals['_TRANSFERLEADERSHIPREQUEST']._serialized_start=2593
-  _globals['_TRANSFERLEADERSHIPREQUEST']._serialized_end=2637
-  _globals['_TRANSFERLEADERSHIPRESPONSE']._serialized_start=2639
-  _globals['_TRANSFERLEADERSHIPRESPONSE']._serialized_end=2667
-  _globals['_TAKESNAPSHOTREQUEST']._serialized_start=2669
-  _globals['_TAKESNAPSHOTREQUEST']._serialized_end=2690
-  _globals['_TAKESNAPSHOTRESPONSE']._serialized_start=2692
-  _globals['_TAKESNAPSHOTRESPONSE']._serialized_end=2743
-  _globals['_WATCHNODEREQUEST']._serialized_start=2745
-  _globals['_WATCHNODEREQUEST']._serialized_end=2795
-  _globals['_NODECHANGE']._serialized_start=2797
-  _globals['_NODECHANGE']._serialized_end=2906
-  _globals['_WATCHNODERESPONSE']._serialized_start=2909
-  _globals['_WATCHNODERESPONSE']._serialized_end=3059
-  _globals['_GETRAFTSTATUSREQUEST']._serialized_start=3061
-  _globals['_GETRAFTSTATUSREQUEST']._serialized_end=3083
-  _globals['_GETRAFTSTATUSRESPONSE']._serialized_start=3086
-  _globals['_GETRAFTSTATUSRESPONSE']._serialized_end=3300
-  _globals['_RAFTSERVICE']._serialized_start=3303
-  _globals['_RAFTSERVICE']._serialized_end=3492
-  _globals['_RAFTADMINSERVICE']._serialized_start=3495
-  _globals['_RAFTADMINSERVICE']._serialized_end=4165
+  _globals['_MESSAGEBATCH']._serialized_end=2060
+  _globals['_STREAMEND']._serialized_start=2062
+  _globals['_STREAMEND']._serialized_end=2073
+  _globals['_JOINREQUEST']._serialized_start=2075
+  _globals['_JOINREQUEST']._serialized_end=2142
+  _globals['_JOINRESPONSE']._serialized_start=2144
+  _globals['_JOINRESPONSE']._serialized_end=2158
+  _globals['_MEMBER']._serialized_start=2161
+  _globals['_MEMBER']._serialized_end=2292
+  _globals['_DESCRIBECLUSTERREQUEST']._serialized_start=2294
+  _globals['_DESCRIBECLUSTERREQUEST']._serialized_end=2318
+  _globals['_DESCRIBECLUSTERRESPONSE']._serialized_start=2321
+  _globals['_DESCRIBECLUSTERRESPONSE']._serialized_end=2472
+  _globals['_ADDNODEREQUEST']._serialized_start=2474
+  _globals['_ADDNODEREQUEST']._serialized_end=2524
+  _globals['_ADDNODERESPONSE']._serialized_start=2526
+  _globals['_ADDNODERESPONSE']._serialized_end=2543
+  _globals['_REMOVENODEREQUEST']._serialized_start=2545
+  _globals['_REMOVENODEREQUEST']._serialized_end=2581
+  _globals['_REMOVENODERESPONSE']._serialized_start=2583
+  _globals['_REMOVENODERESPONSE']._serialized_end=2603
+  _globals['_TRANSFERLEADERSHIPREQUEST']._serialized_start=2605
+  _globals['_TRANSFERLEADERSHIPREQUEST']._serialized_end=2649
+  _globals['_TRANSFERLEADERSHIPRESPONSE']._serialized_start=2651
+  _globals['_TRANSFERLEADERSHIPRESPONSE']._serialized_end=2679
+  _globals['_TAKESNAPSHOTREQUEST']._serialized_start=2681
+  _globals['_TAKESNAPSHOTREQUEST']._serialized_end=2702
+  _globals['_TAKESNAPSHOTRESPONSE']._serialized_start=2704
+  _globals['_TAKESNAPSHOTRESPONSE']._serialized_end=2755
+  _globals['_WATCHNODEREQUEST']._serialized_start=2757
+  _globals['_WATCHNODEREQUEST']._serialized_end=2807
+  _globals['_NODECHANGE']._serialized_start=2809
+  _globals['_NODECHANGE']._serialized_end=2918
+  _globals['_WATCHNODERESPONSE']._serialized_start=2921
+  _globals['_WATCHNODERESPONSE']._serialized_end=3071
+  _globals['_GETRAFTSTATUSREQUEST']._serialized_start=3073
+  _globals['_GETRAFTSTATUSREQUEST']._serialized_end=3095
+  _globals['_GETRAFTSTATUSRESPONSE']._serialized_start=3098
+  _globals['_GETRAFTSTATUSRESPONSE']._serialized_end=3312
+  _globals['_RAFTSERVICE']._serialized_start=3315
+  _globals['_RAFTSERVICE']._serialized_end=3504
+  _globals['_RAFTADMINSERVICE']._serialized_start=3507
+  _globals['_RAFTADMINSERVICE']._serialized_end=4177
 # @@protoc_insertion_point(module_scope)

@@ -17,6 +17,11 @@ if sys.version_info >= (3, 11):
 else:
     from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
+if sys.version_info >= (3, 13):
+    from warnings import deprecated as _deprecated
+else:
+    from typing_extensions import deprecated as _deprecated
+
 DESCRIPTOR: _descriptor.FileDescriptor
 
 @_typing.final
@@ -404,10 +409,28 @@ class MessageBatch(_message.Message):
     CLUSTER_ID_FIELD_NUMBER: _builtins.int
     MESSAGES_FIELD_NUMBER: _builtins.int
     SENDER_ADDRESS_FIELD_NUMBER: _builtins.int
+    DIRECT_PORT_FIELD_NUMBER: _builtins.int
+    DIRECT_VERSION_FIELD_NUMBER: _builtins.int
     cluster_id: _builtins.str
     """The stream ends with INVALID_ARGUMENT if the receiver belongs to another cluster."""
     sender_address: _builtins.str
     """The sender's current host:port, which may differ from the one in the configuration."""
+    @_builtins.property
+    @_deprecated("""This field has been marked as deprecated using proto field options.""")
+    def direct_port(self) -> _builtins.int:
+        """Never set, and ignored. Earlier versions advertise a non-gRPC port here, and use gRPC with a peer that does not."""
+
+    @direct_port.setter
+    @_deprecated("""This field has been marked as deprecated using proto field options.""")
+    def direct_port(self, value: _builtins.int) -> None:
+        """Never set, and ignored. Earlier versions advertise a non-gRPC port here, and use gRPC with a peer that does not."""
+
+    @_builtins.property
+    @_deprecated("""This field has been marked as deprecated using proto field options.""")
+    def direct_version(self) -> _builtins.int: ...
+    @direct_version.setter
+    @_deprecated("""This field has been marked as deprecated using proto field options.""")
+    def direct_version(self, value: _builtins.int) -> None: ...
     @_builtins.property
     def messages(self) -> _containers.RepeatedCompositeFieldContainer[Global___Message]: ...
     def __init__(
@@ -416,10 +439,12 @@ class MessageBatch(_message.Message):
         cluster_id: _builtins.str = ...,
         messages: _abc.Iterable[Global___Message] | None = ...,
         sender_address: _builtins.str = ...,
+        direct_port: _builtins.int = ...,
+        direct_version: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cluster_id", b"cluster_id", "messages", b"messages", "sender_address", b"sender_address"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cluster_id", b"cluster_id", "direct_port", b"direct_port", "direct_version", b"direct_version", "messages", b"messages", "sender_address", b"sender_address"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
