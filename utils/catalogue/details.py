@@ -21,7 +21,7 @@ log = get_logger()
 
 VERSION: Final = 1
 # The descriptive fields of a book. They have the same names in imported lists, BookDetails and CatalogueBook.
-SAID: Final = ("author", "year", "subjects", "description", "isbn")
+DETAIL_FIELDS: Final = ("author", "year", "subjects", "description", "isbn")
 
 
 class BookDetails(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -101,11 +101,11 @@ def catalogue_with(samples: Sequence[CatalogueBook], details: Mapping[str, BookD
 
 
 def details_of(book: CatalogueBook) -> BookDetails:
-    return BookDetails(**{name: getattr(book, name) for name in SAID})
+    return BookDetails(**{name: getattr(book, name) for name in DETAIL_FIELDS})
 
 
 def _edited(book: CatalogueBook, details: BookDetails) -> CatalogueBook:
-    return msgspec.structs.replace(book, **{name: getattr(details, name) for name in SAID})
+    return msgspec.structs.replace(book, **{name: getattr(details, name) for name in DETAIL_FIELDS})
 
 
 def _new(title: str) -> CatalogueBook:

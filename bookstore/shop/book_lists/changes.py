@@ -8,7 +8,7 @@ import msgspec
 
 from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.rows import BookRow
-from utils.catalogue.details import SAID, BookDetails
+from utils.catalogue.details import DETAIL_FIELDS, BookDetails
 from utils.domain import spelling
 from utils.domain.order import TITLE_LENGTH_MAX
 
@@ -124,7 +124,7 @@ class Comparison:
 
 def merged(book: ShopBook, row: BookRow) -> ShopBook:
     """Returns the book updated from the row. Empty cells keep the book's current values."""
-    new = {name: value for name in SAID if (value := getattr(row, name))}
+    new = {name: value for name in DETAIL_FIELDS if (value := getattr(row, name))}
     details = msgspec.structs.replace(book.details, removed=False, **new)
     return ShopBook(
         book.title,

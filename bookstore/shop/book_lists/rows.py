@@ -127,7 +127,7 @@ class _RowReader:
         if not book.title and not book.isbn and len(self.problems) == problems:
             self.problems.append(RowProblem(number, "", "has neither a title nor an ISBN: add one, or delete the row"))
         if len(book.description) > DESCRIPTION_LENGTH_MAX:
-            self.notes.append(f"Row {number}: the description is cut off after {DESCRIPTION_LENGTH_MAX:,} characters.")
+            self.notes.append(f"Row {number}: the description is truncated to {DESCRIPTION_LENGTH_MAX:,} characters.")
             book = msgspec.structs.replace(book, description=book.description[: DESCRIPTION_LENGTH_MAX - 1] + "…")
         return book if len(self.problems) == problems else None
 
