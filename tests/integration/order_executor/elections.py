@@ -233,6 +233,9 @@ class ElectionCluster:
             chosen[:] = [member for member in members if member.election.status.ready]
             leaders = {member.election.status.leader_id for member in members}
             epochs = {member.election.status.epoch for member in members}
+            # With Bully, a node that led only briefly may have raised the epoch before anyone noticed.
+            if any(isinstance(member, BullyMember) for member in chosen) and epochs != {self.log.epoch.number}:
+                return False
             return len(chosen) == 1 and leaders == {chosen[0].node_id} and len(epochs) == 1
 
         await eventually_async(known, "one node leads, and all know it")
