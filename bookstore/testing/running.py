@@ -86,8 +86,11 @@ class RunningSystem:
         return f"http://{self.address(PAGE)}"
 
     def address(self, name: str) -> str:
-        """Returns the host:port of a process."""
-        return f"{HOST}:{self.state.process(name).port}"
+        """Returns the host:port of a process. Raises RuntimeError while the system is stopped or starting."""
+        system = self.state
+        if not system.processes:
+            raise RuntimeError("the system has not started its processes yet")
+        return f"{HOST}:{system.process(name).port}"
 
     def pid(self, name: str) -> int:
         """Returns the pid of a process, waiting for it if it is being restarted."""

@@ -1,5 +1,6 @@
 """One chaos run: clients place orders while scheduled faults are injected, then the result is checked."""
 
+import contextlib
 import math
 import secrets
 import threading
@@ -111,9 +112,9 @@ def play(
         finally:
             closing.set()
             finish_by = time.monotonic() + FINISH_S
-            for client in clients:
-                client.join(max(0.0, finish_by - time.monotonic()))
-            shop.close()
+            with contextlib.closing(shop):
+                for client in clients:
+                    client.join(max(0.0, finish_by - time.monotonic()))
         unrecovered = unrecovered or _why_not(injector.wait_until_healthy)
         history = recorder.history
         evidence = observer.gather(history.order_ids(), settle_s=END_S_MAX).since(before)
