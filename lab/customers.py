@@ -57,7 +57,7 @@ class Customers:
     def __init__(self, orchestrator_url: str, database: DatabaseClient, on_change: Callable[[], None]) -> None:
         # Purchases whose outcome is not known yet.
         self.open: list[Purchase] = []
-        # Completed purchases whose charge has not been checked. `Promises` removes them.
+        # Completed purchases whose charge has not been checked yet. `Promises` removes each purchase after checking it.
         self.unchecked: list[Purchase] = []
         # Copies in approved orders, by title.
         self.sold: Counter[str] = Counter()

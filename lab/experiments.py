@@ -13,7 +13,7 @@ from lab.timing import now_ms, until
 from utils.rpc.errors import ServiceError
 from utils.topology import PAYMENT
 
-# The time limit of an experiment. None of its faults lasts longer.
+# The time limit of an experiment. No fault that an experiment injects lasts longer than this limit.
 _TIMEOUT_S: Final = 60.0
 _PROMISES: Final = ("lost", "stock", "charges")
 
@@ -120,7 +120,7 @@ class Experiments:
         await asyncio.sleep(1)
 
     async def _lose_executor(self, kind: FaultKind, moment: str, step: str) -> tuple[str, str]:
-        """Stops the executors' leader during an order. Returns its name and that of the successor that completes it."""
+        """Stops the executors' leader during an order. Returns the names of the old leader and of its successor."""
         leader = await self._leader("order_executor")
         purchase = await self._order_until(kind, f"log-record-{moment}-executor", leader)
         self._add_step(f"{leader} {step}")
@@ -175,7 +175,7 @@ class Experiments:
 
     async def _order_until(self, kind: FaultKind, point: str, process: str) -> Purchase:
         """Places an order, and returns when `process` has crashed or paused at `point` while handling it."""
-        # A first order stocks the lab's title, so that the fault is not armed during that write.
+        # Place one order before arming the fault, so that the write that stocks the lab's title cannot trigger it.
         await self._until_completed(await self._customers.order())
         self._add_step(f"{process} is restarted with a crash point for the next order.")
         self._inject(kind, process, _TIMEOUT_S, point)

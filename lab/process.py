@@ -1,4 +1,4 @@
-"""What the lab needs of a supervised process, and what it shows of one."""
+"""The interface through which the lab controls a supervised process and reads its status."""
 
 import asyncio
 import signal

@@ -92,7 +92,7 @@ def _defect(error: Exception) -> Response:
 
 def _begin() -> None:
     g.began_at = time.monotonic()
-    # The edge forwards a request that it refused, so that all error responses have the same format and headers.
+    # The edge (edge.py) forwards the requests it refuses, so that Flask formats all error responses the same way.
     if (problem := request.environ.get(PROBLEM)) is not None:
         raise problem
 

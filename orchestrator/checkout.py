@@ -146,7 +146,7 @@ class Checkout:
                 try:
                     return self._run(ticket, request, fingerprint)
                 except (RequestInvalid, TotalRaised, ComponentUnavailable, QueueFull):
-                    # These errors say "nothing was ordered", so check that no earlier request with this key succeeded.
+                    # These errors tell the client that nothing was ordered, so look for an earlier order with this key.
                     earlier = self._earlier(ticket, may_be_stale=False)
                     if earlier is None:
                         raise
@@ -288,7 +288,7 @@ class Checkout:
                         order, delivery, fingerprint, history, wait_s=wait_s, timeout_s=timeout_s
                     )
                 except ResourceExhausted as error:
-                    # If an earlier attempt got no response, the order may already be in the full queue.
+                    # Report a full queue only on the first attempt: an unanswered attempt may have enqueued the order.
                     if attempt == 0:
                         raise QueueFull(
                             "We have too many orders right now; nothing was ordered. Please try again later."

@@ -33,7 +33,7 @@ class OrchestratorConfig:
     http_threads_per_address: int = variable("HTTP_THREADS_PER_ADDRESS", default=128, minimum=1, maximum=1024)
     # Connections beyond this limit wait for a free slot. A connection that sends nothing for 10 s is closed.
     http_connections: int = variable("HTTP_CONNECTIONS", default=2048, minimum=16, maximum=65536)
-    # Must be shorter than the drain timeout at shutdown (DRAIN_S).
+    # This timeout must be shorter than the drain timeout at shutdown (DRAIN_S).
     body_timeout_s: float = variable("BODY_TIMEOUT_S", default=5.0, minimum=0.1, maximum=6)
     # The connection is closed if the client reads nothing of the response for this long.
     response_timeout_s: float = variable("ANSWER_TIMEOUT_S", default=30.0, minimum=1, maximum=600)

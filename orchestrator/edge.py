@@ -71,7 +71,7 @@ class Edge:
         await asyncio.to_thread(self._threads.shutdown)
 
     async def __call__(self, scope: dict[str, Any], receive: Receive, send: Send) -> None:
-        """ASGI 3, for scopes of type "http"."""
+        """Handles one request as an ASGI 3 application. The scope must be of type "http"."""
         is_still_sending = False
         self._open += 1
         self._is_idle.clear()
@@ -81,7 +81,7 @@ class Edge:
             except Problem as problem:
                 is_still_sending = isinstance(problem, BodyTooLarge | Overloaded)
                 response = await self._refusal(scope, problem)
-                # Otherwise the rest of the body would be read as the next request.
+                # Close the connection, or the unread rest of the body would be parsed as the next request.
                 response.headers.append(("Connection", "close"))
             else:
                 response = await self._respond(scope, body)

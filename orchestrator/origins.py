@@ -66,7 +66,7 @@ def configured_origin(origin: str, host: str, origins: Sequence[str]) -> str | N
 
 
 def _is_local_name(name: str) -> bool:
-    """Whether the name is one that cannot be registered in public DNS, or this machine's own."""
+    """Returns whether the host name belongs to this machine or cannot be registered in public DNS."""
     try:
         ipaddress.ip_address(name)
     except ValueError:

@@ -115,7 +115,7 @@ class Routes:
         return json_response(body, status=status, headers=headers)
 
     def get_outcome(self) -> Response:
-        """Serves a client whose checkout response was lost."""
+        """Returns the outcome of an earlier checkout to a client that never received the response."""
         key = request.headers.get("Idempotency-Key")
         if key is None:
             raise KeyInvalid("Idempotency-Key is required: send the key of the checkout to look up.")
@@ -162,7 +162,7 @@ class Routes:
         return json_response({"status": "ok"})
 
     def get_readiness(self) -> Response:
-        # "shelf" is the released name of the catalogue cache in this response.
+        # The response calls the catalogue cache "shelf", because that name is part of the released API.
         components = {**self._probe(), "shelf": self._cache.component()}
         unready = [name for name, component in components.items() if not component.ready]
         body: dict[str, Any] = {"ready": not unready, "components": components}

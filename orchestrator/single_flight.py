@@ -50,7 +50,7 @@ class SingleFlight:
                 del self._flights[order_id]
 
     def wait_for(self, order_id: str, *, timeout_s: float) -> None:
-        """Waits up to `timeout_s` for the request for this order that is in flight in this process, if any."""
+        """Waits up to `timeout_s` until this process has finished any in-flight request for the order."""
         with self._lock:
             flight = self._flights.get(order_id)
         if flight is not None:

@@ -31,8 +31,9 @@ class Executor:
             status = self._election.status
             if status.ready and not self._is_retiring:
                 if status.epoch <= self._epoch_ended:
-                    # A briefly full disk can make a node lead the same epoch again. It no longer has its attempt
-                    # numbers, and reusing one would break fencing. A restart leads to a higher epoch.
+                    # A briefly full disk can make this node lead the same epoch again. The node has forgotten that
+                    # epoch's attempt numbers, and reusing one would break fencing. So crash: a restart leads to a
+                    # higher epoch.
                     raise RuntimeError(f"epoch {status.epoch} had already ended on this node, and cannot be led again")
                 await self._lead(status.epoch)
                 self._epoch_ended = status.epoch
@@ -46,7 +47,10 @@ class Executor:
             await self.leading.retire()
 
     def resolve(self, attempt: Attempt) -> Resolution:
-        """Responds to a participant in doubt. Call it only while this node's status is ready."""
+        """Responds to a participant that is in doubt about an order.
+
+        Call it only while this node is the ready leader.
+        """
         was_abandoned = self.leading is not None and self.leading.has_abandoned(attempt)
         epoch, decisions = self._election.status.epoch, self._election.decisions
         return resolve(attempt, epoch=epoch, log=decisions, was_abandoned=was_abandoned)
@@ -68,7 +72,10 @@ class Executor:
         log.info("no longer leading", epoch=epoch, leader=self._election.status.leader_id)
 
     async def _until_deposed(self, leading: LeaderEpoch) -> None:
-        """Waits until the epoch is lost. A leader is not ready during a handover, but continues if that fails."""
+        """Waits until this node loses the epoch.
+
+        Being unready during a handover does not count: the handover may fail.
+        """
         while True:
             status = self._election.status
             is_handing_over = leading.is_handing_over and status.leader_id == status.node_id

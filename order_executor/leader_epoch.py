@@ -46,8 +46,8 @@ from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, 
 
 log = get_logger()
 
-# Decided orders that wait for an unavailable participant do not block new orders. But once the leader holds this
-# multiple of `in_flight_max`, taking more would only make the outage worse.
+# The leader stops taking new orders once it holds this multiple of `in_flight_max`, because more would only make an
+# outage worse. Below that limit, decided orders that wait for an unavailable participant do not block new orders.
 HELD_FACTOR = 16
 # Decisions are garbage-collected in batches of this many queue positions. One order uses up to three positions.
 PUBLISH_POSITIONS = 256
@@ -163,7 +163,7 @@ class LeaderEpoch:
         publishable = self._decisions.all_finished_below(ended_below) - self._decisions.finished_below
         if publishable >= PUBLISH_POSITIONS:
             with contextlib.suppress(ServiceError):
-                # If this fails, the next poll retries it.
+                # If the proposal fails, it is retried after the next poll.
                 await self._records.submit(PublishFinished(ended_below))
 
     async def _rotate(self) -> None:
@@ -226,7 +226,7 @@ class LeaderEpoch:
     def _perform(self, order: _Order, actions: Sequence[Action]) -> None:
         coordinator = order.coordinator
         if self._orders.get(coordinator.order_id) is not order:
-            # This is a late response for an order that is already fully acknowledged.
+            # Ignore a late response for an order that is already fully acknowledged.
             return
         for action in actions:
             if isinstance(action, Alarm):
@@ -298,7 +298,7 @@ class LeaderEpoch:
                 count("executor.orders_finished")
                 return coordinator.finished()
             case ConfirmFinished():
-                # This no-op succeeds only on the current leader, so a deposed leader raises no false alarm.
+                # Submit a no-op, which fails on a deposed leader, so that only the current leader can raise the alarm.
                 await self._records.submit(PublishFinished(0))
                 following = coordinator.confirmed(self._decisions.finished_below)
                 if coordinator.is_finished:

@@ -43,8 +43,8 @@ def _elect(config: ExecutorConfig, database: ClusterChannel) -> tuple[Election, 
 class ExecutorNode:
     def __init__(self, config: ExecutorConfig) -> None:
         queue = ClusterChannel(config.order_queue)
-        # A rejection lists its reasons in this order. A single-process participant is treated as a one-node cluster, so
-        # that a call keeps reconnecting until its deadline.
+        # A rejection lists its reasons in the order of these participants. A single-process participant is treated as a
+        # one-node cluster, so that a call to it keeps reconnecting until the call's deadline.
         participants = {
             DATABASE: ClusterChannel(config.db_nodes),
             PAYMENT: ClusterChannel([config.payment_service]),

@@ -22,7 +22,7 @@ from utils.two_phase_commit.messages import Attempt
 
 # Larger than the number of events that one leader can create for one order.
 COUNTS_PER_EPOCH = 1 << 20
-# The queue refuses a result with more events than this (utils.rpc.convert), and the order would never complete.
+# An order's history must stay within this many events, or the queue refuses its result forever (utils.rpc.convert).
 RESULT_EVENTS_MAX = 64
 
 

@@ -40,7 +40,7 @@ class OrderQueue(Protocol):
     """Every method may raise ServiceError."""
 
     async def dequeue(self, epoch: int, held_order_ids: Sequence[str], max_orders: int, wait_s: float) -> Claimed:
-        """Claims exactly the held orders plus the returned ones. Waits up to `wait_s` if no order is available."""
+        """Replaces all claims with the held orders and the returned orders. Waits up to `wait_s` for an order."""
 
     async def complete(self, results: Sequence[OrderResult]) -> Sequence[None]:
         """Stores the results. The queue keeps only the first result for each order."""

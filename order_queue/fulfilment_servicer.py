@@ -94,7 +94,7 @@ class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         """Erases the order's personal data if its state allows that. Raises ServiceError."""
 
         def command(archived: OrderRecord | None) -> commands.Change:
-            # Keep personal data out of the log. An unshipped order keeps its data, so that the machine refuses it.
+            # Keep personal data out of the log. Leave an unshipped order as is, so that the state machine refuses it.
             if archived is not None and not archived.is_to_be_sent:
                 archived = without_personal_data(archived)
             return commands.ErasePersonalData(order_id, self._bounds, archived)

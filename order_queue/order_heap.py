@@ -5,7 +5,7 @@ import threading
 from bisect import bisect_left, insort
 from collections.abc import Collection
 
-# Rank, position, order id. The smallest entry has the highest priority.
+# A heap entry is (rank, position, order id). The smallest entry has the highest priority.
 _HeapEntry = tuple[int, int, str]
 
 # The heap is rebuilt when its removed entries outnumber its live entries by more than this.

@@ -29,7 +29,7 @@ from utils.formats import Format
 
 
 class _QueueState(msgspec.Struct, frozen=True):
-    # Sorted by position.
+    # The records of the pending orders, sorted by position.
     pending: list[OrderRecord]
     # The encoded records of completed orders, in order of completion or of reloading from PostgreSQL.
     ended: list[bytes]
@@ -78,7 +78,7 @@ class QueueMachine:
                 return self._change(index, change)
 
     def snapshot(self) -> bytes:
-        """Deterministic: equal states give equal bytes."""
+        """Serializes the state deterministically: equal states give equal bytes."""
         pending = sorted(self._pending.values(), key=lambda record: record.position)
         completed, unrecorded = list(self._completed.values()), list(self._unrecorded)
         return SNAPSHOT.encode(_QueueState(pending, completed, unrecorded, self._evicted.dump()))
@@ -302,7 +302,7 @@ class QueueMachine:
         self._heap.push(record.order_id, quantity=record.order.quantity, position=record.position)
 
     def _update_completed(self, record: OrderRecord) -> None:
-        # PostgreSQL needs only the latest change.
+        # Drop the order's earlier unrecorded change, because PostgreSQL needs only the latest one.
         self._unrecorded = deque(entry for entry in self._unrecorded if entry[1] != record.order_id)
         self._store_completed(record)
 

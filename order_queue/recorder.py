@@ -26,7 +26,7 @@ log = get_logger()
 
 BATCH_MAX: Final = 500
 PROPOSE_TIMEOUT_S: Final = 5.0
-# The limit per Evict command, because applying one blocks the event loop.
+# The maximum number of orders per Evict command. It is limited because applying the command blocks the event loop.
 EVICT_BATCH_MAX: Final = 500
 # The minimum interval between two searches for orders that are old enough to evict.
 _EVICT_INTERVAL_S: Final = 60.0
@@ -69,7 +69,7 @@ class OrderRecorder:
             # A PostgreSQL error that coincides with a cancellation hides the CancelledError, so check explicitly.
             while not task.cancelling():
                 if not self._node.status.ready:
-                    # A change of leadership wakes every topic.
+                    # This wait also ends when this node becomes the leader, because that wakes every topic.
                     await self._wakeups.wait(UNRECORDED)
                 elif not self._machine.unrecorded_count:
                     await self._wakeups.wait(UNRECORDED)

@@ -62,7 +62,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             await self._confirm_leadership(context)
             record = self._machine.record(order_id)
         if record is None:
-            # Check again: a restarted leader may have replayed the eviction while it confirmed its leadership.
+            # Check for eviction again: a restarted leader may have replayed an Evict while confirming its leadership.
             if not self._machine.is_evicted(order_id):
                 raise NotFound(f"order {order_id} is not known")
             record = await self._read_archived(order_id)
@@ -173,7 +173,10 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         raise queue_full(full)
 
     def _poll_response(self, records: Sequence[OrderRecord]) -> pb.DequeueResponse:
-        """Even a deposed leader's `ended_below` is safe: completion is final, and new orders get higher positions."""
+        """Builds the response to a poll.
+
+        Even a deposed leader's `ended_below` is safe: completion is final, and new orders get higher positions.
+        """
         first_pending = self._machine.first_pending_position()
         ended_below = first_pending if first_pending is not None else self._node.status.last_applied + 1
         return pb.DequeueResponse(orders=_claimed_orders(records), ended_below=ended_below)

@@ -26,7 +26,7 @@ from utils.pb import order_pb2, order_queue_pb2
 from utils.rpc import convert
 from utils.rpc.errors import InvalidArgument
 
-# These two limits keep the largest poll response well below the message size limit.
+# ORDER_BYTES_MAX and HANDED_OUT_MAX keep the largest poll response well below the message size limit.
 ORDER_BYTES_MAX: Final = 64 * 1024
 HANDED_OUT_MAX: Final = 128
 HELD_MAX: Final = 10_000

@@ -34,7 +34,7 @@ SCHEMA = (
     """,
     # This version adds the REFUNDED state. The empty migration stops older programs from opening the file.
     "",
-    # Splits `orders`, whose entries held both a record and a payment, into two tables.
+    # This migration splits the `orders` table, whose entries held both a record and a payment, into two tables.
     f"""
     ALTER TABLE finished RENAME TO finished_before;
     {RECORDS}
@@ -71,9 +71,9 @@ class Payment(msgspec.Struct, frozen=True):
     attempt: Attempt
     state: PaymentState
     charge: Charge
-    # Set from the capture onwards.
+    # The confirmation code is empty until the payment is captured.
     confirmation_code: str = ""
-    # Set only in the REFUNDED state.
+    # The refund code is set only in the REFUNDED state.
     refund_code: str = ""
 
     @property

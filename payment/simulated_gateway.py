@@ -46,11 +46,11 @@ class SimulatedGateway(msgspec.Struct, frozen=True):
         return None if drawn < rate else _DECLINED
 
     def confirmation_code(self, attempt: Attempt) -> str:
-        """Returns a 20-character code that is deterministic for the attempt."""
+        """Returns a 20-character confirmation code. The same attempt always gets the same code."""
         return f"PAY-{self._code('confirm', attempt)}"
 
     def refund_code(self, attempt: Attempt) -> str:
-        """Returns a 20-character code that is deterministic for the attempt."""
+        """Returns a 20-character refund code. The same attempt always gets the same code."""
         return f"REF-{self._code('refund', attempt)}"
 
     def _code(self, purpose: str, attempt: Attempt) -> str:

@@ -23,7 +23,7 @@ from utils.schema import migrate
 COMPONENT: Final = "books"
 # The schema migrations, which utils.schema applies.
 STEPS: Final = (Path(__file__).with_name("schema.sql").read_bytes(),)
-# Also limits the wait for a pooled connection. psycopg requires whole seconds, and at least two.
+# This timeout also limits the wait for a pooled connection. psycopg requires whole seconds, and at least two.
 _CONNECT_TIMEOUT_S: Final = 2
 _SETTINGS: Final[dict[str, Any]] = {
     "autocommit": True,
@@ -100,7 +100,7 @@ class BookStore:
 
         async def prepare(connection: _Connection) -> None:
             async with connection.transaction():
-                # This takes a lock, so other replicas that write the catalogue wait until the transaction ends.
+                # `migrate` takes a lock, so other replicas that write the catalogue wait until this transaction ends.
                 await migrate(connection, COMPONENT, STEPS)
                 if keep is not None:
                     await connection.execute("DELETE FROM books WHERE book_id <> ALL(%s)", (list(keep),))

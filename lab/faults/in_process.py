@@ -39,7 +39,7 @@ CALLS: Final = (
     ("database", "decide"),
     ("payment", "decide"),
     ("queue", "complete"),
-    # The remaining calls belong to a refund.
+    # The executor makes the calls below only during a refund.
     ("queue", "poll_refunds"),
     ("payment", "compensate"),
     ("database", "compensate"),
@@ -62,7 +62,7 @@ _ADDRESSES = {"queue": "ORDER_QUEUE", "database": "DB_NODES", "payment": "PAYMEN
 
 
 def points_of(cluster: str) -> list[Point]:
-    """Returns the crash points of a cluster, or of payment. The decision log runs in the executor and dies with it."""
+    """Returns the crash points of a cluster or of payment. The decision log's points belong to the executors."""
     if cluster == "order_executor":
         return [point for point in POINTS if point.victim == "executor"]
     return [point for point in POINTS if point.victim == "service" and _SERVICES.get(point.service) == cluster]

@@ -27,10 +27,10 @@ from utils.rpc.errors import ServiceError, Unimplemented
 from utils.topology import HOST, cluster_of
 
 DURATION_S_MAX: Final = 60
-# The `effect` of DIE_AT and PAUSE_AT until an order reaches the crash point.
+# A DIE_AT or PAUSE_AT fault shows this text as its `effect` until an order reaches the crash point.
 WAITS: Final = "waiting for an order to reach the crash point"
 LOST_PACKETS_WHEN_SLOW: Final = 0.25
-# How often packet loss is extended to the connections that the process has opened since.
+# The interval at which a packet-loss fault is applied to the process's newly opened connections.
 _SPREAD_INTERVAL_S: Final = 0.005
 
 
@@ -249,7 +249,7 @@ async def _transfer_leadership(process: Process, others: list[Process]) -> None:
             except Unimplemented:
                 return
             except ServiceError:
-                # There is no leader yet, or the process has not caught up.
+                # Retry the transfer: there is no leader yet, or the target process has not caught up.
                 await asyncio.sleep(0.05)
 
 

@@ -54,7 +54,7 @@ class PacketLoss:
         return self
 
     def __exit__(self, *_: object) -> None:
-        # Include new sockets, because an accepted connection inherits the filter of its listening socket.
+        # Detach the filter from new sockets too, because an accepted connection inherits its listener's filter.
         for end in itertools.chain(self._sockets, _tcp_sockets(self._pid, self._known)):
             with contextlib.suppress(OSError):
                 end.setsockopt(socket.SOL_SOCKET, _SO_DETACH_FILTER, 0)

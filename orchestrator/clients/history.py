@@ -44,7 +44,7 @@ class HistoryClient:
             self._runtime.run(channel.close())
 
     async def _history(self, order_id: str) -> OrderHistory:
-        # Query the queue first, so that the later responses include every event that happened before the queue's.
+        # Query the queue first, so that the other services' responses include every event that led to a queue event.
         response = await self._query(self._queue, order_id)
         if isinstance(response, NotFound):
             raise OrderNotFound("There is no order with this id.")
@@ -74,7 +74,7 @@ def _merged(history: OrderHistory, responses: dict[str, Any]) -> OrderHistory:
     under_way = executor.under_way if executor is not None and executor.HasField("under_way") else None
     return msgspec.structs.replace(
         history,
-        # Deduplicate, because the executors also return the participants' events that they got in acknowledgements.
+        # Deduplicate the events, because the executors also return copies of the participants' events.
         events=tuple({(event.host, event.clock[event.host]): event for event in events}.values()),
         under_way=None if under_way is None else (under_way.epoch, under_way.number),
         missing=missing,

@@ -238,7 +238,7 @@ class VerificationClient:
         return verification_pb2.RunStart(
             run_id=_run_id(run),
             clock=convert.clock_to_proto(run.clock.entries),
-            # 90% of the RPC timeout, so that a service that runs out of time can still respond.
+            # The service gets 90% of the RPC timeout, so that it can still respond if it runs out of time.
             deadline_ms=max(1, int(run.timeout_s * 900)),
             peers={str(name): address for name, address in self._addresses.items()},
             over=self._pop_unsent(service),

@@ -1,1 +1,1 @@
-"""The types and errors that the routes, the checkout and the gRPC clients share. It imports none of them."""
+"""Types and errors shared by the routes, the checkout and the gRPC clients. This package imports none of them."""

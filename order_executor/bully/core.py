@@ -43,7 +43,7 @@ class Timing:
 
     # A follower starts an election after its leader has been silent for this long.
     leader_silence: int
-    # How long a candidate waits for an ANSWER, and then for the COORDINATOR message (`takeover`).
+    # A candidate waits `answer` ticks for an ANSWER, and then `takeover` ticks for the COORDINATOR message.
     answer: int
     takeover: int
     # How often a leader repeats COORDINATOR.
@@ -86,7 +86,7 @@ class BullyCore:
         self._ticks_left = 0
 
     def start(self) -> list[Message]:
-        """Calls an election, because this node may be the highest."""
+        """Starts an election, because this node may be the highest-ranked one."""
         return self._call_election()
 
     def tick(self) -> list[Message]:
@@ -180,7 +180,7 @@ class BullyCore:
         if rank(sender) < rank(self.node_id):
             return self._outrank(sender)
         if self.role is Role.FOLLOWER and self.leader_id is not None and rank(sender) < rank(self.leader_id):
-            # Ignore the lower leader. If the current leader is down, the ping timeout will detect that.
+            # Ignore a sender that ranks below the current leader. If that leader is down, pings to it will time out.
             return []
         self.role = Role.FOLLOWER
         self.leader_id = sender

@@ -156,7 +156,7 @@ class BullyElection:
     async def _begin(self, incarnation: str) -> Epoch | None:
         """Raises the epoch and reads all decisions. Returns None if another node raises the epoch meanwhile."""
         epoch = await self._fenced_log.epoch()
-        # An earlier try may already have raised the epoch, with its response lost.
+        # Skip the raise if an earlier try already raised the epoch and only its response was lost.
         if epoch.incarnation != incarnation:
             epoch = await self._fenced_log.raise_epoch(epoch.number, self._core.node_id, incarnation)
         if epoch.incarnation == incarnation:

@@ -11,7 +11,7 @@ from utils.rpc.channel import Channel
 from utils.rpc.errors import InvalidArgument, ServiceError
 from utils.rpc.gate import check_sender
 
-# The limit of concurrent calls per peer. A frozen peer accepts calls without responding, so drop further messages.
+# Messages beyond this many concurrent calls to a peer are dropped, because a frozen peer never responds to its calls.
 CALLS_MAX = 8
 
 _KINDS_TO_PROTO = {kind: pb.BullyMessage.Kind.Value(f"KIND_{kind.name}") for kind in Kind}
