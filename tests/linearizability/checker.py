@@ -33,7 +33,11 @@ class UndecidedError(Exception):
 
 @dataclass(frozen=True)
 class Violation:
-    """A non-linearizable history: the length and final state of the longest valid order, and what cannot follow it."""
+    """Describes a non-linearizable history.
+
+    `explained` is the length of the longest valid sequence of operations, and `state` is the state after it. `stuck`
+    holds the operations that cannot follow that sequence.
+    """
 
     explained: int
     state: Any

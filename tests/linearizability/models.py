@@ -117,7 +117,7 @@ class QueueModel:
     initial = Queue()
 
     def __init__(self, positions: dict[int, int]) -> None:
-        """`positions` holds each position that any response reported. An order without one was never enqueued."""
+        """`positions` maps orders to the positions that responses reported. Any other order was never enqueued."""
         self._positions = positions
         in_order = [0, *sorted(positions.values())]
         self._position_before = dict(itertools.pairwise(in_order[::-1]))

@@ -25,7 +25,7 @@ _P = TypeVar("_P", bound="ReplicatedProcesses")
 
 
 class ReplicatedProcesses:
-    """Start it with `running`. Clients connect to `addresses` directly, so partitions do not affect them."""
+    """A cluster of processes, started with `running`. Partitions do not affect clients, which use `addresses`."""
 
     def __init__(
         self, module: str, settings_of: Callable[[str, int, dict[str, str]], dict[str, str]], directory: Path

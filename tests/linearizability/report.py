@@ -11,7 +11,7 @@ class Report:
     """`terms` is the number of new Raft terms during the run."""
 
     histories: Sequence[History]
-    # For each fault, the number of responses before the next fault, in the history with the fewest.
+    # One count per fault: the fewest responses that any history recorded between that fault and the next.
     answered: Sequence[int]
     terms: int
 

@@ -16,7 +16,11 @@ from tests.model.world import World
 
 
 class Candidate(NamedTuple):
-    """A node halfway through taking over: it has raised the epoch or, without READ_AFTER_RAISE, has read `log`."""
+    """A node halfway through becoming the leader.
+
+    The node has raised the epoch but has not read the log. If READ_AFTER_RAISE is disabled, it has read `log` but has
+    not raised the epoch.
+    """
 
     epoch: int
     log: Any = None
@@ -58,7 +62,7 @@ class BullyWorld(World):
             yield Step("read" if reads_first else "raise", -1), state._replace(leaders=leaders, log=raised), None
 
     def after_commit(self, state: State, log: int) -> tuple[int, ...]:
-        """Changes no leader: only the proposer learns of a commit, and only from the response."""
+        """Returns the leaders unchanged, because only the proposer learns of a commit, through the log's response."""
         return state.leaders
 
     def catch_up(self, state: State) -> Iterator[tuple[Step, State, Fault | None]]:

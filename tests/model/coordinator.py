@@ -137,7 +137,7 @@ class ModelCoordinator:
         return state._replace(phase=Phase.ABANDONED), [*aborts, TryAgain(state.attempt, 0, "")]
 
     def _next(self, state: State) -> Attempt:
-        """Returns the attempt after the highest of this epoch that the leader has used or seen in a vote."""
+        """Returns the next attempt, numbered above all of this epoch that the leader has used or seen in a vote."""
         others = [vote.other_attempt for vote in state.answers if isinstance(vote, Vote) and vote.other_attempt]
         used = [state.attempt.number, *(other.number for other in others if other.epoch == state.attempt.epoch)]
         step = 0 if Rule.NUMBER_IS_USED_ONCE in self._without else 1

@@ -19,7 +19,7 @@ class State(NamedTuple):
 
 
 class ModelFencedLog(ModelLog):
-    """Records a decision only in the current epoch. `learn` copies a recorded one into a leader's local log."""
+    """A log that records decisions only in the current epoch. `learn` copies a decision into a leader's local log."""
 
     def initial(self) -> Any:
         return State()

@@ -62,7 +62,7 @@ class Silence:
 
 @dataclass(frozen=True)
 class Unknown:
-    """A proposal timed out with an unknown outcome. Only a leader without UNKNOWN_IS_REPEATED reacts to this."""
+    """A proposal timed out with an unknown outcome. Leaders react only if the rule UNKNOWN_IS_REPEATED is disabled."""
 
     decision: OrderDecision
 
@@ -131,9 +131,9 @@ class Standing(NamedTuple):
     attempt: Attempt | None = None
     # One of busy, prepared, declined, aborted and committed, or empty without a record.
     phase: str = ""
-    # The number of reserved copies or of authorisations.
+    # The number of copies that the database has reserved, or of authorisations that payment holds.
     held: int = 0
-    # The number of sold copies or of captures.
+    # The number of copies that the database has sold, or of captures that payment has made.
     done: int = 0
 
 

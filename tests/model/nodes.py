@@ -80,7 +80,7 @@ class Nodes:
         self._scenario = scenario
         self._order_ids = scenario.order_ids
         self._without = without
-        # A lost disk can cause any alarm, so in that case check only that no node reports a false result.
+        # A lost disk can trigger any alarm, so scenarios with one check only that no node reports a false result.
         self._only_guarantees = only_guarantees or scenario.has_lost_disk
 
     def new_leader(self, epoch: int, log: Any) -> Leader:

@@ -129,7 +129,7 @@ class ModelParticipant:
         if standing.phase == "prepared" and Rule.VOTES_ARE_DURABLE in self._without:
             return NOTHING._replace(done=standing.done)
         if standing.phase == "prepared" and Rule.HOLDS_HAVE_NO_TIMER in self._without:
-            # The outage may last long enough for any timer to expire.
+            # The hold expires, because the participant may be down for longer than any timer.
             return Standing(standing.attempt, "aborted", done=standing.done)
         return standing
 

@@ -8,17 +8,20 @@ from utils.two_phase_commit.messages import Attempt
 
 
 class Reduction:
-    """Unsound if a participant can lose durable state, because an obsolete message may then have an effect again."""
+    """Merges equivalent states, which is sound only if no participant can lose durable state.
+
+    After such a loss, an obsolete message may have an effect again.
+    """
 
     def __init__(self, world: World) -> None:
         self._world = world
-        # Messages are classified once: as acknowledgements, and by the node whose state makes them obsolete.
+        # Each message is classified once: whether it is an acknowledgement, and which node can make it obsolete.
         self._sorted = 0
         self._acknowledgements = 0
         self._matter_to: dict[str | int, int] = {}
         # Caches the leaders' states after they have received a set of acknowledgements.
         self._acknowledged: dict[tuple[tuple[int, ...], int], tuple[int, ...]] = {}
-        # Caches which messages can still have an effect, by messages, reader, reader's state and leaders.
+        # Caches the messages that can still have an effect. The key is (messages, reader, reader's state, leaders).
         self._live: dict[tuple[int, str | int, int, tuple[int, ...]], int] = {}
 
     def reduced(self, state: State) -> State:

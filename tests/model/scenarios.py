@@ -29,8 +29,8 @@ BULLY = Scenario("bully-2x1", attempts=(1,), by_bully=True)
 BULLY_DECLINED = Scenario("bully-2x1-declined", attempts=(1,), declined=(1,), by_bully=True)
 BULLY_TWICE = Scenario("bully-2x2", by_bully=True)
 
-# A name gives leaders x attempts per leader. SHORT scenarios take seconds, and LONG ones take minutes. The rest need at
-# least a quarter of an hour and gigabytes of memory, and are run manually.
+# In a scenario's name, "2x2" means two leaders with two attempts each. SHORT scenarios take seconds, and LONG ones take
+# minutes. The rest need at least a quarter of an hour and gigabytes of memory, and are run manually.
 SHORT = (ONE_LEADER, TWO_LEADERS, DECLINED, POWER_CUTS, LOST_DISK, LAST_COPY, LAST_COPY_DECLINED, BULLY, BULLY_DECLINED)
 LONG = (TWO_BY_TWO, DECLINED_TWICE, THREE_LEADERS, TWO_OF_THREE, LAST_COPY_TWICE, BULLY_TWICE)
 SCENARIOS = {scenario.name: scenario for scenario in (*SHORT, *LONG, LOST_DISK_TWICE, THREE_LEADERS_WHOLE)}

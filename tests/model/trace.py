@@ -39,7 +39,7 @@ def line(actor: str | int, message: Message | None, sent: Sequence[Message]) -> 
     if message is None:
         return _OF_ELECTIONS.get(actor, f"leader {actor}, deposed, applies the log")
     who = f"leader {actor}" if isinstance(actor, int) else actor
-    # Omit the messages that the others imply.
+    # Omit timeouts and inquiries from the trace, because the other messages imply them.
     told = [say(item) for item in sent if not isinstance(item, Silence | Ask | Unknown)]
     return f"{who} <- {say(message)}" + (f"   -> {', '.join(told)}" if told else "")
 

@@ -179,7 +179,7 @@ class World:
         )
 
     def after_commit(self, state: State, log: int) -> tuple[int, ...]:
-        """The current leader applies the committed entry. Its coordinator learns of it only from the response."""
+        """The current leader applies the committed entry, but its coordinator still waits for the log's response."""
         return (*state.leaders[:-1], self._applied(state.leaders[-1], log))
 
     def election_steps(self, state: State) -> Iterator[tuple[Step, State, Fault | None]]:
@@ -211,7 +211,7 @@ class World:
                 yield Step(EPOCHS[at], -1), state._replace(leaders=leaders), None
 
     def _reads_the_log(self, leader: int) -> bool:
-        """Returns whether this leader still lacks a decision. Once it has them all, the log cannot affect it."""
+        """Returns whether this leader lacks the decision of any order. If it lacks none, the log cannot affect it."""
         value: Leader = self._states["leader"].values[leader]
         return any(self._parts.log.decision(value.log, order_id) is None for order_id in self._order_ids)
 

@@ -36,7 +36,7 @@ _LEADERSHIP = "tests/unit/order_executor/test_leadership.py::test_"
 
 @mutant(killer=f"{_COORDINATOR}no_decision_is_sent_before_the_log_has_recorded_it")
 def sends_a_decision_before_it_is_recorded(patch: pytest.MonkeyPatch) -> None:
-    """Payment captures the amount, but the next leader finds no decision and presumes abort."""
+    """Mutant: payment captures the amount, but the next leader finds no decision and presumes abort."""
     decide = Coordinator._decide
 
     def eager(self: Coordinator) -> list[Action]:
@@ -48,7 +48,7 @@ def sends_a_decision_before_it_is_recorded(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DECISIONS}a_decision_is_resent_until_all_participants_acknowledge")
 def completes_after_the_first_acknowledgement(patch: pytest.MonkeyPatch) -> None:
-    """The order is reported as approved before the other participant has committed."""
+    """Mutant: the order is reported as approved before the other participant has committed."""
     acknowledged = Coordinator.acknowledged
 
     def eager(self: Coordinator, action: SendDecision, answer: Acknowledgement) -> list[Action]:
@@ -60,7 +60,7 @@ def completes_after_the_first_acknowledgement(patch: pytest.MonkeyPatch) -> None
 
 @mutant(killer=f"{_DECISIONS}an_unknown_outcome_repeats_the_same_proposal_and_nothing_else")
 def abandons_a_proposed_attempt(patch: pytest.MonkeyPatch) -> None:
-    """The attempt is aborted, but its COMMIT proposal, whose outcome was unknown, is recorded after all."""
+    """Mutant: an attempt is aborted while its COMMIT proposal is unresolved, and the COMMIT is then recorded."""
     failed = Coordinator.failed
 
     def impatient(self: Coordinator, action: Any) -> list[Action]:
@@ -73,7 +73,7 @@ def abandons_a_proposed_attempt(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_COORDINATOR}late_and_duplicate_votes_are_ignored")
 def counts_late_votes(patch: pytest.MonkeyPatch) -> None:
-    """A vote for an abandoned attempt is counted for the current one, which holds no resources."""
+    """Mutant: a vote for an abandoned attempt is counted for the current attempt, which holds no resources."""
     voted = Coordinator.voted
 
     def trusting(self: Coordinator, participant: str, vote: Vote) -> list[Action]:
@@ -84,7 +84,7 @@ def counts_late_votes(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_COORDINATOR}a_response_that_is_not_a_vote_abandons_the_attempt_and_never_rejects")
 def rejects_on_a_transient_fault(patch: pytest.MonkeyPatch) -> None:
-    """A customer's order is rejected because one of our services was unavailable."""
+    """Mutant: a customer's order is rejected because one of our services was unavailable."""
 
     def harsh(self: Coordinator, kinds: Sequence[VoteKind | None]) -> list[Action]:
         self.state = AttemptState.ABORTING
@@ -96,7 +96,7 @@ def rejects_on_a_transient_fault(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DECISIONS}the_recorded_decision_wins_whichever_leader_proposed_it")
 def ignores_the_recorded_decision(patch: pytest.MonkeyPatch) -> None:
-    """Two leaders decide differently, and each delivers its own decision."""
+    """Mutant: two leaders decide differently, and each delivers its own decision."""
     recorded = Coordinator.recorded
 
     def stubborn(self: Coordinator, decision: OrderDecision) -> list[Action]:
@@ -107,7 +107,7 @@ def ignores_the_recorded_decision(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DECISIONS}a_decision_is_resent_until_all_participants_acknowledge")
 def delivers_a_decision_three_times(patch: pytest.MonkeyPatch) -> None:
-    """A participant that is down for more than three tries stays prepared forever."""
+    """Mutant: a participant that is down for more than three tries stays prepared forever."""
     failed = Coordinator.failed
 
     def tired(self: Coordinator, action: Any) -> list[Action]:
@@ -118,7 +118,7 @@ def delivers_a_decision_three_times(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DECISIONS}a_negative_acknowledgement_raises_an_alarm_and_does_not_count")
 def counts_a_negative_acknowledgement(patch: pytest.MonkeyPatch) -> None:
-    """A participant that never prepared is counted as having committed."""
+    """Mutant: a participant that never prepared is counted as having committed."""
     acknowledged = Coordinator.acknowledged
 
     def polite(self: Coordinator, action: SendDecision, answer: Acknowledgement) -> list[Action]:
@@ -133,7 +133,7 @@ def counts_a_negative_acknowledgement(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_LOG}the_first_decision_wins_and_is_returned_to_later_proposals")
 def the_last_decision_wins(patch: pytest.MonkeyPatch) -> None:
-    """A REJECT overwrites a COMMIT that the participants have already applied."""
+    """Mutant: a REJECT overwrites a COMMIT that the participants have already applied."""
     record = DecisionLog.record
 
     def forgetful(self: DecisionLog, command: Any) -> Any:
@@ -146,7 +146,7 @@ def the_last_decision_wins(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_LOG}an_attempt_of_the_current_epoch_is_undecided_until_it_is_abandoned")
 def presumes_abort_of_its_own_epoch(patch: pytest.MonkeyPatch) -> None:
-    """A participant that asks between its vote and the COMMIT rolls back an attempt that then commits."""
+    """Mutant: a participant that inquires between its vote and the COMMIT rolls back an attempt that commits."""
     resolution = decision_log._resolution
 
     def hasty(attempt: Any, epoch: int, decision: Any, was_abandoned: bool) -> ResolutionKind:
@@ -157,7 +157,7 @@ def presumes_abort_of_its_own_epoch(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_LOG}decisions_below_the_watermark_are_evicted_and_cannot_be_recorded_again")
 def evicts_unacknowledged_decisions(patch: pytest.MonkeyPatch) -> None:
-    """A decision is garbage-collected before every participant has applied it."""
+    """Mutant: a decision is garbage-collected before every participant has applied it."""
     patch.setattr(DecisionLog, "all_finished_below", lambda self, ended_below: ended_below)
 
 
@@ -166,7 +166,7 @@ def evicts_unacknowledged_decisions(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PARTICIPANT}abort_leaves_a_mark_so_that_a_late_prepare_is_refused")
 def an_abort_leaves_no_mark(patch: pytest.MonkeyPatch) -> None:
-    """A late Prepare reserves stock for an attempt that no coordinator will ever decide."""
+    """Mutant: a late Prepare reserves stock for an attempt that no coordinator will ever decide."""
     abort = ParticipantCore._abort
 
     def forgetful(self: ParticipantCore[Any], record: Record[Any] | None, decision: Decision) -> Any:
@@ -178,7 +178,7 @@ def an_abort_leaves_no_mark(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PARTICIPANT}abort_of_an_older_attempt_leaves_the_newer_one")
 def an_abort_is_not_fenced(patch: pytest.MonkeyPatch) -> None:
-    """The late Abort of an abandoned attempt releases the copies of the attempt that is about to commit."""
+    """Mutant: the late Abort of an abandoned attempt releases the copies of the attempt that is about to commit."""
     abort = ParticipantCore._abort
 
     def unfenced(self: ParticipantCore[Any], record: Record[Any] | None, decision: Decision) -> Any:
@@ -191,13 +191,13 @@ def an_abort_is_not_fenced(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DATABASE}abort_gives_the_copies_back")
 def a_hold_is_never_released(patch: pytest.MonkeyPatch) -> None:
-    """The copies of a rejected order stay reserved and can never be sold."""
+    """Mutant: the copies of a rejected order stay reserved and can never be sold."""
     patch.setattr(Keyspace, "release", lambda self, attempt, work: None)
 
 
 @mutant(killer=f"{_PARTICIPANT}a_commit_of_an_unknown_order_above_the_watermark_raises_an_alarm")
 def a_commit_needs_no_prepare(patch: pytest.MonkeyPatch) -> None:
-    """A Commit of an attempt that holds nothing is acknowledged."""
+    """Mutant: a Commit of an attempt that holds nothing is acknowledged."""
     patch.setattr(
         ParticipantCore, "_commit", lambda self, record, told: (Acknowledgement(told.attempt, done=True), record)
     )
@@ -205,7 +205,7 @@ def a_commit_needs_no_prepare(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PARTICIPANT}an_abort_vote_is_final_and_holds_nothing")
 def an_abort_vote_is_not_final(patch: pytest.MonkeyPatch) -> None:
-    """A duplicate Prepare reaches the resource manager again, so one attempt can get two different votes."""
+    """Mutant: a duplicate Prepare reaches the resource manager again, so one attempt can get two different votes."""
     vote = ParticipantCore._vote
 
     def fickle(self: ParticipantCore[Any], record: Record[Any] | None, *rest: Any) -> Any:
@@ -216,7 +216,7 @@ def an_abort_vote_is_not_final(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DATABASE}the_vote_is_abort_only_if_no_undecided_order_could_free_the_copies")
 def votes_abort_instead_of_busy(patch: pytest.MonkeyPatch) -> None:
-    """An order is rejected as out of stock, although the order that holds the last copy is later declined."""
+    """Mutant: an order is rejected as out of stock, although the order that holds the last copy is later declined."""
     hold = Keyspace.hold
 
     def pessimistic(self: Keyspace, attempt: Any, work: dict[str, int]) -> HoldResult:
@@ -228,13 +228,13 @@ def votes_abort_instead_of_busy(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DATABASE}a_restored_database_behaves_like_the_original")
 def a_snapshot_without_remembered_requests(patch: pytest.MonkeyPatch) -> None:
-    """A retried DecrementStock is applied twice on a node that was restored from a snapshot in between."""
+    """Mutant: a retried DecrementStock is applied twice on a node that was restored from a snapshot in between."""
     patch.setattr(RememberedRequests, "__init__", lambda self, clients: setattr(self, "clients", {}))
 
 
 @mutant(killer=f"{_JOURNAL}a_vote_is_sent_only_once_it_is_durable")
 def responds_before_the_vote_is_durable(patch: pytest.MonkeyPatch) -> None:
-    """A vote is sent before it is durable, so a power failure can undo it."""
+    """Mutant: a vote is sent before it is durable, so a power failure can undo it."""
 
     def lazy(self: JournalledParticipant[Any], requests: Sequence[Any]) -> list[Any]:
         self._journal.database.execute("BEGIN")
@@ -247,7 +247,7 @@ def responds_before_the_vote_is_durable(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PAYMENT}a_new_attempt_has_the_same_outcome")
 def the_gateway_decides_each_attempt_anew(patch: pytest.MonkeyPatch) -> None:
-    """The gateway declines the second attempt of an order whose first attempt it authorised."""
+    """Mutant: the gateway declines the second attempt of an order whose first attempt it authorised."""
     hold = Payments.hold
 
     def fickle(self: Payments, attempt: Any, work: Any) -> HoldResult:
@@ -259,7 +259,7 @@ def the_gateway_decides_each_attempt_anew(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DATABASE}a_restored_database_behaves_like_the_original")
 def a_snapshot_loses_the_participant_records(patch: pytest.MonkeyPatch) -> None:
-    """A restarted database loses its record of the orders that it has committed."""
+    """Mutant: a restarted database loses its record of the orders that it has committed."""
     restore = DatabaseMachine.restore
 
     def forgetful(self: DatabaseMachine, snapshot: bytes) -> None:
@@ -274,7 +274,7 @@ def a_snapshot_loses_the_participant_records(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_LEADERSHIP}undecided_orders_are_bounded_and_each_poll_lists_the_held_ones")
 def a_poll_omits_the_held_orders(patch: pytest.MonkeyPatch) -> None:
-    """Each poll hands the same orders out again."""
+    """Mutant: each poll hands the same orders out again."""
     poll = LeaderEpoch._poll
 
     async def silent(self: LeaderEpoch) -> None:

@@ -25,7 +25,7 @@ _SERVICER = "tests/unit/order_queue/test_servicer.py::test_"
 
 @mutant(killer=f"{_DEQUEUE}an_order_whose_hand_out_was_lost_is_handed_out_again")
 def dequeue_deletes_early(patch: pytest.MonkeyPatch) -> None:
-    """An order leaves the queue when it is handed out, so it is lost if the executor crashes."""
+    """Mutant: an order leaves the queue when it is handed out, so it is lost if the executor crashes."""
     hand_out = OrderQueueServicer._hand_out
 
     def greedy(self: OrderQueueServicer, poll: int, orders_max: int) -> list[OrderRecord]:
@@ -39,7 +39,7 @@ def dequeue_deletes_early(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DEQUEUE}leadership_is_confirmed_before_orders_are_handed_out")
 def hands_out_without_leading(patch: pytest.MonkeyPatch) -> None:
-    """A deposed queue leader hands out orders that the new leader has already handed out or completed."""
+    """Mutant: a deposed queue leader hands out orders that the new leader has already handed out or completed."""
 
     async def trusting(self: OrderQueueServicer, context: Any) -> None:
         """Skips the confirmation of leadership."""
@@ -49,25 +49,25 @@ def hands_out_without_leading(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_SERVICER}only_a_confirmed_leader_reports_pending_or_unknown_but_any_node_reports_completed")
 def responds_to_waiters_without_leading(patch: pytest.MonkeyPatch) -> None:
-    """A deposed queue leader wrongly tells a waiting customer that the order is pending or unknown."""
+    """Mutant: a deposed queue leader wrongly tells a waiting customer that the order is pending or unknown."""
     hands_out_without_leading.apply(patch)
 
 
 @mutant(killer=f"{_DEQUEUE}a_poll_that_outlives_its_leaders_term_hands_out_nothing")
 def keeps_claims_when_deposed(patch: pytest.MonkeyPatch) -> None:
-    """A node that becomes the leader again keeps stale claims from its earlier term."""
+    """Mutant: a node that becomes the leader again keeps stale claims from its earlier term."""
     patch.setattr(Claims, "release_all", lambda self: None)
 
 
 @mutant(killer=f"{_DEQUEUE}polls_that_confirm_leadership_at_the_same_time_hand_an_order_out_once")
 def treats_every_poll_as_the_latest(patch: pytest.MonkeyPatch) -> None:
-    """An older poll that is still waiting gets an order, but nobody reads its response."""
+    """Mutant: an older poll that is still waiting gets an order, but nobody reads its response."""
     patch.setattr(Claims, "is_latest", lambda self, poll: True)
 
 
 @mutant(killer=f"{_DEQUEUE}a_deposed_executor_is_refused")
 def accepts_polls_of_a_deposed_executor(patch: pytest.MonkeyPatch) -> None:
-    """A deposed executor's polls are accepted, so two executors get orders concurrently."""
+    """Mutant: a deposed executor's polls are accepted, so two executors get orders concurrently."""
     begin = Claims.begin
 
     def forgiving(self: Claims, executor_id: str, epoch: int, held: Collection[str]) -> int:
@@ -82,7 +82,7 @@ def accepts_polls_of_a_deposed_executor(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_HEAP}most_books_come_first_and_ties_go_to_the_earliest_arrival")
 def ignores_the_size_of_an_order(patch: pytest.MonkeyPatch) -> None:
-    """Orders are handed out in order of arrival, regardless of their number of books."""
+    """Mutant: orders are handed out in order of arrival, regardless of their number of books."""
     push = OrderHeap.push
 
     def plain(self: OrderHeap, order_id: str, *, quantity: int, position: int) -> None:
@@ -93,13 +93,13 @@ def ignores_the_size_of_an_order(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_MACHINE}a_different_result_is_an_alarm_and_changes_nothing")
 def accepts_any_second_result(patch: pytest.MonkeyPatch) -> None:
-    """Two conflicting results for one order raise no alarm."""
+    """Mutant: two conflicting results for one order raise no alarm."""
     patch.setattr(OrderResult, "agrees_with", lambda self, record: True)
 
 
 @mutant(killer=f"{_MACHINE}an_evicted_order_does_not_run_again")
 def runs_an_evicted_order_again(patch: pytest.MonkeyPatch) -> None:
-    """A retry whose order was evicted from the queue is executed a second time."""
+    """Mutant: a retry whose order was evicted from the queue is executed a second time."""
     known = QueueMachine._known
     patch.setattr(
         QueueMachine, "_known", lambda self, order_id: None if self.is_evicted(order_id) else known(self, order_id)
@@ -108,7 +108,7 @@ def runs_an_evicted_order_again(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_RECORDER}nothing_is_marked_until_postgresql_recovers")
 def marks_before_it_writes(patch: pytest.MonkeyPatch) -> None:
-    """An order is marked as recorded while PostgreSQL is down, so it is never written."""
+    """Mutant: an order is marked as recorded while PostgreSQL is down, so it is never written."""
 
     async def hasty(self: OrderRecorder) -> bool:
         records = self._machine.first_unrecorded(BATCH_MAX)

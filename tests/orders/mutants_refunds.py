@@ -30,7 +30,7 @@ _EXECUTOR = "tests/unit/order_executor/test_refunds.py::test_"
 
 @mutant(killer=f"{_PAYMENT}refunding_a_captured_payment_is_idempotent")
 def refunds_each_time_it_is_asked(patch: pytest.MonkeyPatch) -> None:
-    """A retried request refunds the payment twice."""
+    """Mutant: a retried request refunds the payment twice."""
     get = Payments.get
 
     def forgetful(self: Payments, order_id: str) -> Payment | None:
@@ -44,7 +44,7 @@ def refunds_each_time_it_is_asked(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PAYMENT}an_uncaptured_payment_is_not_refunded")
 def refunds_an_uncaptured_payment(patch: pytest.MonkeyPatch) -> None:
-    """A payment that was never captured is refunded."""
+    """Mutant: a payment that was never captured is refunded."""
     patch.setattr(Payment, "was_captured", property(lambda self: self.state is not PaymentState.DECLINED))
 
 
@@ -53,7 +53,7 @@ def refunds_an_uncaptured_payment(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DATABASE}the_copies_of_a_committed_order_return_once")
 def restocks_each_time_it_is_asked(patch: pytest.MonkeyPatch) -> None:
-    """A retried request restocks copies that do not exist, so the shop oversells."""
+    """Mutant: a retried request restocks copies that do not exist, so the shop oversells."""
     restock = DatabaseMachine._restock
 
     def again(self: DatabaseMachine, command: Restock) -> Any:
@@ -65,7 +65,7 @@ def restocks_each_time_it_is_asked(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DATABASE}the_copies_of_a_committed_order_return_once")
 def a_snapshot_loses_the_restocked_orders(patch: pytest.MonkeyPatch) -> None:
-    """A node that was restored from a snapshot restocks again, and diverges from the other nodes."""
+    """Mutant: a node that was restored from a snapshot restocks again, and diverges from the other nodes."""
     restore = DatabaseMachine.restore
 
     def forgetful(self: DatabaseMachine, snapshot: bytes) -> None:
@@ -77,7 +77,7 @@ def a_snapshot_loses_the_restocked_orders(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DATABASE}an_uncommitted_order_is_not_restocked")
 def restocks_what_was_never_sold(patch: pytest.MonkeyPatch) -> None:
-    """The copies of a rejected order are added to the inventory."""
+    """Mutant: the copies of a rejected order are added to the inventory."""
     patch.setattr(DatabaseMachine, "_is_committed", lambda self, order_id, position: True)
 
 
@@ -86,7 +86,7 @@ def restocks_what_was_never_sold(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_EXECUTOR}refunding_an_uncaptured_payment_raises_an_alarm_and_blocks_no_other_refund")
 def restocks_before_it_refunds(patch: pytest.MonkeyPatch) -> None:
-    """The copies are restocked even when there is no payment to refund."""
+    """Mutant: the copies are restocked even when there is no payment to refund."""
     carry_out = Refunds._carry_out
 
     async def hasty(self: Refunds, refund: UnfinishedRefund) -> None:
@@ -98,7 +98,7 @@ def restocks_before_it_refunds(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_EXECUTOR}a_refund_returns_the_payment_and_restocks_if_requested")
 def completes_before_anything_is_done(patch: pytest.MonkeyPatch) -> None:
-    """If the leader then crashes, the refund is marked complete but never executed."""
+    """Mutant: a refund is marked complete before it is executed, so a leader crash loses the refund."""
     carry_out = Refunds._carry_out
 
     async def hasty(self: Refunds, refund: UnfinishedRefund) -> None:
@@ -114,7 +114,7 @@ def completes_before_anything_is_done(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_QUEUE}what_cannot_be_refunded_says_why_and_changes_nothing")
 def refunds_a_rejected_order(patch: pytest.MonkeyPatch) -> None:
-    """Any completed order can be refunded, even a rejected one."""
+    """Mutant: any completed order can be refunded, even a rejected one."""
     changed = queue_machine._changed
 
     def lenient(record: OrderRecord, command: Change, index: int) -> OrderRecord | None:
@@ -127,7 +127,7 @@ def refunds_a_rejected_order(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_QUEUE}a_repeated_request_is_answered_with_the_first")
 def confirms_a_refund_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
-    """The operator gets a confirmation, but the queue's leader crashes before the refund is in the log."""
+    """Mutant: the operator gets a confirmation, but the queue's leader crashes before the refund is in the log."""
     requested = RefundServicer._requested
 
     async def eager(self: RefundServicer, request: RequestRefundRequest, context: Any) -> OrderRecord:
@@ -143,7 +143,7 @@ def confirms_a_refund_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_QUEUE}a_restored_machine_knows_its_refunds")
 def a_new_leader_knows_of_no_refund(patch: pytest.MonkeyPatch) -> None:
-    """A refund that was requested before the snapshot is never carried out."""
+    """Mutant: a refund that was requested before the snapshot is never carried out."""
     restore = QueueMachine.restore
 
     def forgetful(self: QueueMachine, snapshot: bytes) -> None:
@@ -155,7 +155,7 @@ def a_new_leader_knows_of_no_refund(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_QUEUE}a_refunded_order_is_evicted_only_after_postgresql_has_the_completed_refund")
 def evicts_a_pending_refund(patch: pytest.MonkeyPatch) -> None:
-    """An order is evicted because of its age, and its pending refund is lost with it."""
+    """Mutant: an order is evicted because of its age, and its pending refund is lost with it."""
     forget = QueueMachine._evict
 
     def forgetful(self: QueueMachine, up_to_index: int, orders_max: int) -> Evicted:
@@ -167,7 +167,7 @@ def evicts_a_pending_refund(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_RECORDS}a_newer_record_overwrites_a_row_but_an_older_one_does_not")
 def a_late_leader_writes_over_what_is_newer(patch: pytest.MonkeyPatch) -> None:
-    """PostgreSQL shows a completed refund as still pending."""
+    """Mutant: PostgreSQL shows a completed refund as still pending."""
     newer = " AND order_records.changed_index < EXCLUDED.changed_index"
     insert = record_store._INSERT.as_string()
     assert newer in insert

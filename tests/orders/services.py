@@ -40,7 +40,7 @@ _LINK_S = 0.001
 
 
 class Trap:
-    """Fires once at each of its points, in sequence."""
+    """Triggers one crash at each of the given crash points, in sequence."""
 
     def __init__(self, points: Sequence[Point]) -> None:
         self.left = list(points)

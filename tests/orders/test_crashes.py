@@ -103,7 +103,7 @@ class System:
         self.refunds_requested = True
 
     def _record(self, number: int) -> OrderRecord:
-        """The order LATE exists only after the first crash."""
+        """Returns the order's record, or a pending placeholder: order LATE is enqueued only after the first crash."""
         record = self.queue.machine.record(order_id(number))
         return record or OrderRecord(order_id(number), OrderState.PENDING, 0, b"")
 

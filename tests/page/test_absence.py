@@ -19,7 +19,7 @@ from tests.support.shop import captures
 
 pytestmark = [pytest.mark.system, needs_chromium]
 
-# Both names resolve to this machine. One is a local-network name, and the other a public domain.
+# OWN_NAME is a local-network name and PUBLIC_NAME is a public domain. The tests resolve both to this machine.
 OWN_NAME = "nuc"
 PUBLIC_NAME = "shop.example.org"
 

@@ -110,9 +110,9 @@ class Table:
             self._work(message.recipient)
 
     def time_out(self, node_id: str) -> None:
-        """Expires the election timeout of `node_id`, after the others' minimum timeout.
+        """Advances the other non-leaders by the minimum election timeout, then expires the timeout of `node_id`.
 
-        Its pre-votes stay in flight.
+        The pre-vote requests of `node_id` stay in flight.
         """
         others = [other for other in self.nodes if other != node_id and not self[other].leads()]
         self.tick(*others, ticks=ELECTION_TICKS)

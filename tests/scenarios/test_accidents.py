@@ -14,7 +14,7 @@ from utils.raft.core.replication import CoreLimits
 
 
 def _c_needs_a_snapshot() -> Table:
-    """Leader a has compacted all six entries, and c has only the first. So c needs a four-chunk snapshot."""
+    """Returns a cluster in which node c needs a four-chunk snapshot: it has one of six entries, all compacted."""
     table = _three(limits=CoreLimits(bytes_per_chunk=4))
     table.isolate("c")
     for _ in range(5):
@@ -26,7 +26,7 @@ def _c_needs_a_snapshot() -> Table:
 
 
 def _three(*, limits: CoreLimits | None = None) -> Table:
-    """Returns three nodes led by a. All have its no-op and know that it is committed."""
+    """Returns three nodes led by node a. All nodes have the leader's no-op and know that it is committed."""
     table = Table({"a": (), "b": (), "c": ()}, limits=limits)
     table.elect("a")
     table.heartbeat("a")
@@ -42,7 +42,7 @@ def test_votes_of_an_older_term_that_arrive_late_elect_nobody_5_2() -> None:
         message = table.in_flight.pop(0)
         table.step(message.sender, message.recipient, message.body)
     table.deliver(lambda message: not isinstance(message.body, RequestVoteResponse))
-    # Two votes for term 1 are delayed until a campaigns in term 2.
+    # Two votes for term 1 are delayed until node a campaigns in term 2.
     table.tick("a", ticks=2 * ELECTION_TICKS)
     for peer in "bc":
         table.step(peer, "a", PreVoteResponse(2, granted=True))
@@ -61,7 +61,7 @@ def test_a_stale_append_entries_truncates_nothing_figure_2() -> None:
     early = next(message for message in table.in_flight if message.recipient == "b")
     table.propose("a", b"second")
     table.deliver(lambda message: message.recipient == "b")
-    # b has acknowledged both entries, but has not learned that they are committed. The first request is redelivered.
+    # Node b has acknowledged both entries without learning that they are committed. Redeliver the first request.
     acknowledged = list(table["b"].log)
     assert (len(acknowledged), table["b"].core.commit_index) == (3, 1)
     table.step("a", "b", early.body)
@@ -70,7 +70,7 @@ def test_a_stale_append_entries_truncates_nothing_figure_2() -> None:
 
 def test_a_follower_commits_no_further_than_the_leader_has_verified_figure_2_rule_5() -> None:
     table = _three()
-    # Only c receives a's entry. a crashes before the entry is durable, and c is down while b is elected.
+    # Only node c receives leader a's entry, which node a loses in a crash. Node c is down while node b is elected.
     table.propose("a", b"of a deposed leader")
     table.deliver(lambda message: message.recipient == "c")
     table.crash("a", "c")
@@ -81,7 +81,8 @@ def test_a_follower_commits_no_further_than_the_leader_has_verified_figure_2_rul
     table.heartbeat("b")
     table.heartbeat("b")
     assert table["b"].core.commit_index == 3
-    # c restarts with a conflicting entry at index 2. b's heartbeat verifies only index 1, but has commit index 3.
+    # Node c restarts with a conflicting entry at index 2. Leader b's heartbeat verifies only index 1, but carries
+    # commit index 3.
     table.restart("c")
     table.step("b", "c", AppendEntriesRequest(2, 1, 1, (), 3))
     assert table["c"].core.commit_index == 1
@@ -116,7 +117,7 @@ def test_a_delayed_response_does_not_lower_the_match_index_5_3() -> None:
 def test_a_new_leader_serves_no_read_before_its_first_own_commit_8() -> None:
     table = _three()
     table.propose("a", b"written")
-    # The entry is committed, but b does not learn of the commit.
+    # The entry is committed, but node b does not learn of the commit.
     table.deliver(lambda message: message.recipient != "c")
     assert table["a"].core.commit_index == 2
     assert table["b"].core.commit_index == 1
@@ -124,7 +125,7 @@ def test_a_new_leader_serves_no_read_before_its_first_own_commit_8() -> None:
     table.elect("b")
     read_id = table["b"].core.request_read()
     table._work("b")
-    # c confirms b's leadership, but does not have b's no-op yet.
+    # Node c confirms that node b is the leader, but does not have the leader's no-op yet.
     confirmation = AppendEntriesResponse(2, success=False, rejected_index=2, conflict_index=2, read_id=read_id)
     table.step("c", "b", confirmation)
     assert table["b"].confirmed_reads == []
@@ -139,7 +140,7 @@ def test_a_delayed_snapshot_does_not_discard_acknowledged_entries_7() -> None:
     for number in range(7):
         table.propose("a", b"%d" % number)
     table.deliver(lambda message: message.recipient == "c")
-    # c has acknowledged all entries. It now receives a snapshot that ends beyond its commit index.
+    # Node c has acknowledged all entries. It now receives a snapshot that ends beyond its commit index.
     log, base = list(table["c"].log), table["c"].base
     assert (len(log), table["c"].core.commit_index) == (8, 1)
     table.step("a", "c", InstallSnapshotRequest(1, 6, 1, b"", 0, b"state after 6", done=True))
@@ -186,7 +187,7 @@ def test_a_lost_snapshot_chunk_is_resent_7() -> None:
 
 def test_a_follower_slower_than_compaction_eventually_catches_up_7() -> None:
     table = _c_needs_a_snapshot()
-    # For every three messages to or from c, the leader commits another entry with b and compacts its log again.
+    # For every three messages to or from node c, the leader commits another entry with node b and compacts its log.
     for _ in range(200):
         table.tick("a")
         to_c = [message for message in table.in_flight if "c" in (message.sender, message.recipient)]

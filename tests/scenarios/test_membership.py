@@ -16,7 +16,7 @@ def _change(table: Table, leader: str, change: Change) -> None:
 
 
 def _led_by_a(*node_ids: str) -> Table:
-    """Returns a cluster led by a, in which every node has all committed entries."""
+    """Returns a cluster led by node a, in which every node has all committed entries."""
     table = Table(dict.fromkeys(node_ids, (1,)), term=1)
     table.elect("a")
     for _ in range(3):
@@ -25,12 +25,13 @@ def _led_by_a(*node_ids: str) -> Table:
 
 
 def test_two_leaders_with_uncommitted_changes_cannot_form_disjoint_majorities_4_1() -> None:
-    """Leader a removes d. Then b is elected and removes a. {a, c} and {b, d} must not both act as majorities."""
+    """Leader a removes node d, then new leader b removes node a. {a, c} and {b, d} must not both act as majorities."""
     table = _led_by_a("a", "b", "c", "d")
     _change(table, "a", Remove("d"))
     table.crash("a")
     table.elect("b")
-    # Ongaro's 2015 correction: b must first commit in its own term, or b and d alone could commit a's removal.
+    # Node b must first commit an entry in its own term (Ongaro's 2015 correction). Otherwise nodes b and d alone could
+    # commit the removal of node a.
     with pytest.raises(MembershipBusyError):
         table["b"].core.change_membership(Remove("a"))
     table.heartbeat("b")
@@ -38,7 +39,7 @@ def test_two_leaders_with_uncommitted_changes_cannot_form_disjoint_majorities_4_
     _change(table, "b", Remove("a"))
     table.deliver(lambda message: "c" not in {message.sender, message.recipient})
     assert table["b"].core.commit_index == table["b"].core.last_index
-    # In a's configuration, c's vote would elect a. But c refuses, because it has b's entry and a does not.
+    # In node a's configuration, node c's vote is enough to win. Node c refuses, because node a lacks node b's entry.
     table.restart("a")
     table.time_out("a")
     table.deliver(lambda message: {message.sender, message.recipient} == {"a", "c"})
@@ -56,7 +57,7 @@ def test_a_learner_votes_when_it_is_a_voter_by_a_configuration_that_it_has_not_s
     table.deliver(lambda message: message.recipient != "d")
     assert table["a"].core.commit_index == table["a"].core.last_index
     assert set(table["d"].core.configuration.learners) == {"d"}
-    # b needs d's vote for a majority of three, although d still considers itself a learner.
+    # Node b needs node d's vote for a majority of three, although node d still considers itself a learner.
     table.crash("a")
     table.elect("b")
     assert table["d"].hard_state.voted_for == "b"

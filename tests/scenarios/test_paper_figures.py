@@ -35,9 +35,9 @@ def test_a_leader_repairs_a_follower_log_with_missing_or_extra_entries_5_3_figur
 
 
 def _figure_8_c() -> Table:
-    """Sets up figure 8 (c): a is the leader in term 4, has an entry of term 2, and has replicated nothing of term 4."""
+    """Sets up figure 8 (c): node a leads term 4, has an entry of term 2, and has replicated nothing of term 4."""
     table = Table({"a": (1, 2), "b": (1, 2), "c": (1,), "d": (1,), "e": (1,)}, term=2)
-    # (b) e is elected in term 3 by c and d, appends an entry at index 2 and crashes.
+    # Figure 8 (b): nodes c and d elect node e in term 3. Node e appends an entry at index 2 and crashes.
     table.crash("a")
     table.elect("e", without="b")
     assert table["e"].terms == (1, 3)
@@ -78,7 +78,7 @@ def test_once_an_entry_of_its_own_term_is_on_a_majority_all_before_it_is_committ
     assert [entry.term for entry in table["a"].committed] == [1, 2, 4]
     table.crash("a")
     table.restart("d", "e")
-    # e can never win, because a majority has entries that it lacks.
+    # Node e can never win an election, because it lacks entries that a majority has.
     table.time_out("e")
     for _ in range(3):
         table.deliver()

@@ -32,11 +32,11 @@ class Invariants:
         """`durable_logs()` returns the durable logs of each node, by node id."""
         self._durable_logs = durable_logs
         self._leaders: dict[int, str] = {}
-        # Keyed by (voter, term). Votes cast before a disk was lost are kept apart, because they may still be in flight.
+        # `_votes` is keyed by (voter, term). Votes from before a disk loss are kept apart, as they may be in flight.
         self._votes: dict[tuple[str, int], str] = {}
         self._votes_of_lost_disks: set[tuple[str, int, str]] = set()
         self._prefixes: dict[tuple[int, int], int] = {}
-        # For each index, the hash of the log up to there, and the term in which it was first known to be committed.
+        # Each item holds the log's hash up to that index, and the term in which the index was first seen committed.
         self._committed: list[tuple[int, int]] = [(EMPTY, 0)]
         self._index_of_command: dict[int, int] = {}
         self._never: set[int] = set()

@@ -54,7 +54,7 @@ async def test_a_poll_that_arrives_before_a_new_leader_is_ready_still_gets_order
     await node.start()
     await _all_have_run()
     servicer = OrderQueueServicer(consensus, node.machine, node.claims, node.wakeups, words.BOUNDS, archive=None)
-    # The poll arrives before the node's background task is notified that the node leads.
+    # The poll arrives before the node's background task learns that the node has become the leader.
     consensus.status = replace(consensus.status, term=9, leader_id="db-node1")
     request = pb.DequeueRequest(executor_id="order_executor_1", epoch=1, max_orders=3, wait_ms=WAIT_MS)
     poll = asyncio.create_task(servicer.Dequeue(request, Context()))

@@ -32,7 +32,7 @@ from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.rpc.channel import Channel
 from utils.rpc.errors import FailedPrecondition, NotLeader, Unavailable
 
-# `local_queue` with its directory and engine already bound.
+# The type of `local_queue` after its directory and engine arguments have been bound.
 QueueOn = Callable[..., AbstractAsyncContextManager[LocalQueue]]
 
 
@@ -94,7 +94,7 @@ async def test_a_follower_has_every_accepted_order_and_redirects_leader_only_req
                 await stub.GetOrder(pb.GetOrderRequest(order_id=order_id(2)), timeout=TIMEOUT_S)
 
 
-# Raft only: on etcd, the last running node becomes the leader and stays healthy.
+# This test runs only on Raft, because on etcd the last running node becomes the leader and stays healthy.
 @pytest.mark.parametrize("queue_on", ["raft"], indirect=True)
 async def test_a_node_is_healthy_while_it_knows_a_leader(queue_on: QueueOn) -> None:
     async with queue_on() as queue:
@@ -130,7 +130,7 @@ async def test_each_completed_order_is_recorded_once_despite_an_outage_and_a_fai
         assert states == [(order_id(number), state) for number, state in ends.items()]
 
 
-# Raft only: eviction does not depend on the consensus engine.
+# This test runs only on Raft, because eviction does not depend on the consensus engine.
 @pytest.mark.parametrize("queue_on", ["raft"], indirect=True)
 async def test_old_orders_are_evicted_on_every_node_and_served_from_postgresql(
     queue_on: QueueOn, postgres: PostgresServer

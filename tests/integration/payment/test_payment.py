@@ -74,7 +74,7 @@ async def test_in_doubt_it_asks_for_its_exact_attempt(tmp_path: Path) -> None:
         executor.known = {attempt(3, order=1): ResolutionKind.COMMITTED, attempt(order=2): ResolutionKind.ABORTED}
         await process.prepare(*(transaction(of) for of in (attempt(3, order=1), attempt(order=2), attempt(order=3))))
         async with asyncio.timeout(TIMEOUT_S):
-            # The second inquiry names only the third attempt, which shows that the other two are resolved.
+            # The second round of inquiries names only order 3, which shows that orders 1 and 2 are resolved.
             asked = [await executor.asked.get() for _ in range(4)]
         assert set(asked[:3]) == {attempt(3, order=1), attempt(order=2), attempt(order=3)}
         assert asked[3] == attempt(order=3)

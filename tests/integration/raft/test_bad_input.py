@@ -17,7 +17,7 @@ from utils.raft.core.ready import RaftRole
 _TERM = 3
 _LEADS_IN = 4
 _HUGE = 2**63
-# -1 as it arrives from a sender that treats the unsigned field as signed.
+# The value that arrives when a sender writes -1 into an unsigned 64-bit field.
 _NEGATIVE = 2**64 - 1
 
 
@@ -37,13 +37,13 @@ async def target(tmp_path: Path) -> AsyncIterator[Target]:
 
 @pytest.fixture
 async def leader(target: Target) -> AsyncIterator[Target]:
-    """The node as leader of term 4, elected by node_2. node_2 has its first two entries, but not its no-op."""
+    """Makes the node the leader of term 4 with node_2's vote. node_2 has the first two entries, but not the no-op."""
     await target.deliver(batch(message(timeout_now_request={"term": _TERM})))
     await target.until(lambda status: status.role is RaftRole.CANDIDATE)
     await target.deliver(batch(message(request_vote_response={"term": _LEADS_IN, "granted": True})))
     await target.until(lambda status: status.role is RaftRole.LEADER)
     await target.deliver(batch(ack(2)))
-    # Wait for the leader's match_index of each node.
+    # Wait until the leader has recorded the expected match_index for each node.
     await target.until(lambda _: [member.match_index for member in target.node.members] == [3, 2, 0])
     yield target
     # Depose the node. Otherwise it would try to transfer leadership when it stops, and no peer is running.
@@ -179,7 +179,7 @@ async def test_invalid_messages_are_refused_with_a_reason_and_change_nothing(tar
 
 
 async def test_chunks_out_of_order_change_nothing(target: Target) -> None:
-    """Such chunks may just be delayed, so they are no error. But a snapshot is installed only if it has no gaps."""
+    """Out-of-order chunks may just be delayed, so they are not an error. A snapshot with gaps is never installed."""
     before = state_of(target)
     await target.deliver(batch(chunk(offset=5)))
     await target.deliver(batch(chunk(offset=0, data=b"st", done=False), chunk(offset=3, data=b"te")))

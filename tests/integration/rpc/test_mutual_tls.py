@@ -272,7 +272,7 @@ async def test_certificates_and_authority_are_replaced_while_calls_flow_and_none
     assert (await long).order_id == "long"
     await calls.end()
     await channel.close()
-    # The certificates from the start are no longer accepted.
+    # The server no longer accepts the certificates from before the rotation.
     stale = grpc.ssl_channel_credentials(old.trusted_pem, old.key_pem, old.certificate_pem)
     async with grpc.aio.secure_channel(f"127.0.0.1:{server.port}", stale) as before:
         with pytest.raises(grpc.aio.AioRpcError) as refused:

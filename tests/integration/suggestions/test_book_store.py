@@ -71,7 +71,7 @@ async def test_past_purchases_have_half_the_weight_of_the_basket(store: BookStor
     await save(store, *BOOKS)
     by_past = await store.nearest_to_taste((), [A.title], 3, timeout_s=5)
     assert by_past == (B.book, C.book, D.book)
-    # The weighted sum 2C + D is nearer to B than to A.
+    # The taste vector is the weighted sum 2C + D of those books' vectors, which is nearer to book B than to book A.
     assert await store.nearest_to_taste([C.title], [D.title], 3, timeout_s=5) == (B.book, A.book)
     assert await store.nearest_to_taste([A.title], [C.title], 3, timeout_s=5) == (B.book, D.book)
     assert await store.nearest_to_taste([D.title], ["no such book"], 1, timeout_s=5) == (C.book,)
@@ -151,7 +151,7 @@ async def test_vectors_stay_when_the_catalogue_is_seeded_again(store: BookStore)
 async def test_books_follow_the_catalogue(store: BookStore, postgres: PostgresServer) -> None:
     await seed(store, *BOOKS)
     await save(store, *BOOKS)
-    # D is removed, A and B swap titles, and C gets a new description.
+    # Book D is removed, books A and B swap titles, and book C gets a new description.
     renamed = (msgspec.structs.replace(A, title=B.title), msgspec.structs.replace(B, title=A.title))
     changed = msgspec.structs.replace(C, description="Another description that is long enough to be one.")
     await seed(store, *renamed, changed)

@@ -85,7 +85,7 @@ class Shop:
         await self.ai_server.__aexit__()
 
     def wait_until_gone(self) -> None:
-        """Waits until no run, model call or order data is left. The wait is far shorter than their own timeouts."""
+        """Waits until no run, model call or order data is left, and fails long before a timeout could clear them."""
         eventually(lambda: not self.runtime.run(self._works()), "no service is processing an order", TIMEOUT_S)
         others = {id(thing) for thing in self._others}
         eventually(lambda: all(id(thing) in others for thing in data_of_orders()), "no order's data is held", TIMEOUT_S)
@@ -164,7 +164,7 @@ def test_fifty_slow_model_calls_are_cancelled(opened: Callable[..., Shop], asks:
 
 
 def test_a_service_that_never_responded_also_evicts_the_run(opened: Callable[..., Shop]) -> None:
-    """Suggestions hangs, so the orchestrator proceeds without it and has no clock from it."""
+    """The suggestions service hangs, so the orchestrator proceeds without that service's response or clock."""
     shop = opened()
     shop.services.suggestions.work = asyncio.Event().wait
     verdict = shop.verification.verify(order(), timeout_s=30)
