@@ -16,7 +16,7 @@ ITEMS_MAX = 64
 CALLS_MAX = 16
 HOLD_S = 0.02
 
-# These errors concern the peer, so retrying the items one by one would not help.
+# These errors are caused by the peer and not by an item, so retrying the items one by one would not help.
 _PEER_ERRORS = (Unavailable, DeadlineExceeded, ResourceExhausted)
 
 

@@ -79,7 +79,7 @@ class Channel(StubChannel):
             await self._stream.close()
         await self._grpc_channel.close()
 
-    # For contextlib.aclosing.
+    # This alias lets contextlib.aclosing close the channel.
     aclose = close
 
     def _open(self) -> None:
@@ -130,7 +130,7 @@ class _Stream:
         call_id = next(self._ids)
         future = asyncio.get_running_loop().create_future()
         if not self._pending:
-            # An idle stream is not pinged, so restart the silence timer.
+            # The stream was idle and therefore not pinged, so measure the peer's silence from now.
             self._last_response_at = asyncio.get_running_loop().time()
         self._pending[call_id] = future
         call = multiplex_pb2.Call(

@@ -60,7 +60,7 @@ class ClusterChannel(StubChannel):
     async def close(self) -> None:
         await asyncio.gather(*(channel.close() for channel in self._channels.values()))
 
-    # For contextlib.aclosing.
+    # This alias lets contextlib.aclosing close the channel.
     aclose = close
 
     def _switch_target(self, failed: str, leader: str = "") -> None:

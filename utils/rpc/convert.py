@@ -51,7 +51,7 @@ _COUNT_MAX = 2**63 - 1
 
 
 def order_id_from_proto(order_id: str) -> str:
-    """Raises InvalidArgument."""
+    """Returns `order_id` unchanged, or raises InvalidArgument if it is malformed."""
     if not ORDER_ID.fullmatch(order_id):
         raise InvalidArgument("order_id is not 32 lower-case hexadecimal digits")
     return order_id

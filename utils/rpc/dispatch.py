@@ -42,7 +42,7 @@ class CallContext:
         self.code = code
 
     def set_details(self, details: str) -> None:
-        """Ignored: `run_unary` writes the message."""
+        """Does nothing, because `run_unary` writes the error message itself."""
 
 
 async def run_unary(

@@ -59,7 +59,7 @@ class RpcServer:
         self.port = bind(self._grpc_server, bind_address, credentials)
 
     def add_generic_rpc_handlers(self, handlers: Sequence[grpc.GenericRpcHandler]) -> None:
-        """Ignored. Generated code also passes the same methods to add_registered_method_handlers."""
+        """Does nothing, because generated code also passes the same methods to `add_registered_method_handlers`."""
 
     def add_registered_method_handlers(self, service: str, handlers: dict[str, Any]) -> None:
         """Called by generated code for each servicer."""
@@ -162,7 +162,7 @@ class _Introspection(introspection_pb2_grpc.IntrospectionServiceServicer):
         return introspection_pb2.GetCountersResponse(node_id=self._node_id, counters=counters())
 
 
-# The arguments are the method, the request, the caller's certificate and the timeout in seconds.
+# A _Respond function takes the method, the request, the caller's certificate and the timeout in seconds.
 _Respond = Callable[[str, bytes, Certificate | None, float], Awaitable[bytes]]
 
 

@@ -28,7 +28,8 @@ CHANNEL_OPTIONS = [
     # Reconnect quickly when a peer recovers, possibly at a new address.
     ("grpc.initial_reconnect_backoff_ms", 50),
     ("grpc.max_reconnect_backoff_ms", 500),
-    # Despite its name, this is the connect timeout. With the default, a peer that drops packets stalls a call for 20 s.
+    # Despite its name, this option is the connect timeout. With the default value, a call to a peer that drops packets
+    # would stall for 20 s.
     ("grpc.min_reconnect_backoff_ms", 1_000),
     ("grpc.dns_min_time_between_resolutions_ms", 500),
     ("grpc.use_local_subchannel_pool", 1),
@@ -106,7 +107,7 @@ def own_credentials() -> Credentials:
 
 
 def credentials_from(config: TlsConfig) -> Credentials:
-    """Raises ConfigError."""
+    """Returns the credentials that `config` selects. Raises ConfigError if the TLS setup is invalid."""
     if config.mutual_tls == "off" or not config.tls_dir:
         return CLEAR_TEXT
     files = TlsFiles(Path(config.tls_dir))

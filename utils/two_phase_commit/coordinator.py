@@ -101,7 +101,8 @@ class Coordinator:
             return []
         actions: list[Action] = []
         if vote.kind is VoteKind.ALREADY_COMMITTED or (vote.kind is VoteKind.REFUSED and vote.other_attempt is None):
-            # The participant says that the order is decided. Our log has that decision unless a later leader made it.
+            # The participant says that the order is decided. This leader's decision log has that decision, unless a
+            # later leader made it.
             if (known := self._recorded_decision(self.order_id)) is not None:
                 if vote.kind is VoteKind.ALREADY_COMMITTED and not known.commit:
                     actions.append(self._alarm(f"{participant} has committed a rejected order"))
@@ -227,7 +228,8 @@ class Coordinator:
             f"{participant}: {kind.value if kind else 'no response'}"
             for participant, kind in zip(self._participants, kinds, strict=True)
         )
-        # These aborts only release the holds early. If one is lost, the next attempt or an in-doubt inquiry does it.
+        # These aborts only let the participants release their holds early. If an abort is lost, the next attempt or the
+        # participant's in-doubt inquiry releases the hold.
         aborts = [SendDecision(participant, Decision(self.attempt, commit=False)) for participant in self._participants]
         return [*aborts, TryAgain(self.attempt, self._abandoned, why)]
 

@@ -39,7 +39,7 @@ Command = RecordDecision | RecordFinished | PublishFinished
 
 
 class _DecisionState(msgspec.Struct, frozen=True):
-    # In the order in which they were recorded.
+    # The decisions are listed in the order in which they were recorded.
     decisions: tuple[OrderDecision, ...]
     unfinished: tuple[str, ...]
     finished_below: int = 0
@@ -56,7 +56,7 @@ class DecisionLog:
 
     def __init__(self) -> None:
         self._decisions: dict[str, OrderDecision] = {}
-        # Used as an insertion-ordered set.
+        # This dict serves as an insertion-ordered set of order ids.
         self._unfinished: dict[str, None] = {}
         self.evicted_count = 0
         # Every order below this position of the queue's log is fully acknowledged.

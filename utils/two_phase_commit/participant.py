@@ -61,7 +61,7 @@ class ResourceManager(Protocol[Work_contra]):
         """Releases the resources that `hold` reserved."""
 
 
-# The released name of ResourceManager.
+# ResourceManager was released under this name, which is kept for compatibility.
 Business = ResourceManager
 
 

@@ -122,7 +122,7 @@ class _Sender:
 
 
 def _needs_notification(run: LocalRun) -> bool:
-    """Returns False if the run was evicted, has timed out, or was stopped by a peer, which notifies the others."""
+    """Returns False if the run was evicted, timed out, or was stopped by a peer (that peer notifies the others)."""
     assert run.deadline is not None
     is_stopped_elsewhere = run.stopped.is_set() and not run.has_failed
     return not run.evicted and not is_stopped_elsewhere and asyncio.get_running_loop().time() < run.deadline

@@ -104,7 +104,10 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         return self._forget(request)
 
     def _forget(self, request: pb.ForgetRequest) -> pb.ForgetResponse:
-        """Raises InvalidArgument."""
+        """Evicts the run and compares its clock with the final clock.
+
+        Raises InvalidArgument for a malformed request.
+        """
         run_id, final_clock = wire.run_id(request.run_id), wire.clock(request.final_clock)
         clock = self.runs.evict(run_id)
         within_final = clock <= final_clock or not request.HasField("final_clock")
@@ -114,7 +117,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         return pb.ForgetResponse(within_final=within_final, clock=clock_to_proto(clock.entries))
 
     def _receive(self, notification: pb.Notification) -> None:
-        """Raises InvalidArgument, ImpossibleNotificationError, ResourceExhausted."""
+        """Applies a peer's notification. Raises InvalidArgument, ImpossibleNotificationError or ResourceExhausted."""
         run_id, events = wire.run_id(notification.run_id), wire.events(notification.events)
         clock = wire.clock(notification.clock)
         cause = wire.cause(notification.stop_cause) if notification.stop_cause else None
@@ -124,7 +127,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
                 self._stop(run_id, cause)
 
     def _stop(self, run_id: RunId, cause: str) -> None:
-        """Raises ResourceExhausted."""
+        """Stops the run unless it was evicted. Raises ResourceExhausted if there is no room for a new run."""
         if (run := self.runs.get_or_create(run_id)) is not None and run.stop(cause):
             log.info("verification stopped", **run_id._asdict(), cause=cause)
 

@@ -36,14 +36,14 @@ def peers_of(service: str, addresses: Mapping[str, str]) -> dict[str, str]:
 
 
 def run_id(message: verification_pb2.RunId) -> RunId:
-    """Raises InvalidArgument."""
+    """Converts a run id, or raises InvalidArgument if it is malformed."""
     if not ORDER_ID.fullmatch(message.order_id) or not _RUN.fullmatch(message.run):
         raise InvalidArgument("run_id needs an order id of 32 and a run of 16 lower-case hexadecimal digits")
     return RunId(message.order_id, message.run)
 
 
 def clock(message: vector_clock_pb2.VectorClock) -> VectorClock:
-    """Raises InvalidArgument."""
+    """Converts a vector clock, or raises InvalidArgument if it is too large or has an invalid process name."""
     entries = clock_from_proto(message)
     if len(entries) > CLOCK_ENTRIES_MAX or not all(_NAME.fullmatch(process) for process in entries):
         raise InvalidArgument(f"a clock may have at most {CLOCK_ENTRIES_MAX} entries, with valid process names")
@@ -51,7 +51,7 @@ def clock(message: vector_clock_pb2.VectorClock) -> VectorClock:
 
 
 def events(numbers: Iterable[verification_pb2.Event.ValueType]) -> tuple[Event, ...]:
-    """Raises InvalidArgument."""
+    """Converts event numbers to events, or raises InvalidArgument for an unknown number."""
     try:
         return tuple(_EVENTS_FROM_PROTO[number] for number in numbers)
     except KeyError as error:

@@ -56,7 +56,7 @@ class Campaign:
         self._tally = VoteTally(state.voters)
 
     def start(self) -> bool:
-        """Starts a pre-vote if this node is a voter. A node that cannot win keeps its term (dissertation, 9.6)."""
+        """Starts a pre-vote if this node is a voter. Losing it leaves the term unchanged (dissertation, 9.6)."""
         state = self._state
         if not state.is_voter:
             return False
@@ -67,8 +67,8 @@ class Campaign:
         state.send_to_voters(PreVoteRequest(state.current_term + 1, state.log.last_index, state.log.last_term))
         return False
 
-    # A node responds to every candidate, because a configuration that it has not received yet may make this node a
-    # voter or the candidate a member (dissertation, section 4.2.2).
+    # A node responds to every candidate, even if it considers itself a non-voter or the candidate a non-member, because
+    # it may not have received the latest configuration yet (dissertation, section 4.2.2).
 
     def handle_pre_vote(self, sender: str, request: PreVoteRequest) -> None:
         state = self._state

@@ -105,7 +105,7 @@ class Follower:
                 probe_id=request.probe_id,
             )
         self._merge(entries)
-        # Commit only up to `last_index`: later entries may come from another leader (figure 2, rule 5).
+        # Commit only up to `last_index`: later entries here may come from another leader (paper, figure 2, rule 5).
         log.commit_to(min(request.leader_commit, last_index))
         return AppendEntriesResponse(
             term=request.term,

@@ -99,8 +99,8 @@ class LeaderState:
         """See RaftCore.change_membership."""
         if self.is_leaving:
             raise NotLeaderError(None, None)
-        # Without these two checks, two leaders could each have an uncommitted change, with disjoint majorities. The
-        # first check is Ongaro's 2015 correction to the dissertation.
+        # Without the next two checks, two leaders could each have an uncommitted membership change and be supported by
+        # disjoint majorities. The first check is Ongaro's 2015 correction to the dissertation.
         if not self.has_committed:
             raise MembershipBusyError("the leader has not committed an entry of its term yet")
         if self._log.configuration_index > self._log.commit_index:

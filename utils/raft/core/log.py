@@ -97,9 +97,10 @@ class RaftLog:
             self.commit_index = index
 
     def conflict_hint(self, prev_log_index: int) -> tuple[int, int]:
-        """Returns the first index and the term of the conflicting term, so the leader can skip it (paper, end of 5.3).
+        """Returns the first index of the term that conflicts with the leader's log, and that term.
 
-        If the log is too short, returns its last index plus one, and term 0.
+        The leader can then skip the whole term (paper, end of section 5.3). If this log is too short to have a
+        conflicting entry, returns its last index plus one, and term 0.
         """
         term = self.term_at(prev_log_index)
         if term is None:

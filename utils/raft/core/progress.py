@@ -125,8 +125,8 @@ class Progress:
     def rejected(self, response: AppendEntriesResponse, log: RaftLog) -> None:
         """Moves `next_index` back after the follower's log failed the consistency check at `response.rejected_index`.
 
-        Stale rejections are ignored: in PROBE, all but that of the latest request; in REPLICATE, those up to
-        `match_index`.
+        Stale rejections are ignored. In PROBE, a rejection is stale unless it answers the latest request. In REPLICATE,
+        it is stale if the rejected index is at most `match_index`.
         """
         if self.state is ProgressState.SNAPSHOT:
             return
@@ -144,7 +144,10 @@ class Progress:
 
 
 def _index_to_try(response: AppendEntriesResponse, log: RaftLog) -> int:
-    """Returns the index after the leader's last entry of the conflicting term, or else the follower's hint (5.3)."""
+    """Returns the index after the leader's last entry of the conflicting term (paper, section 5.3).
+
+    If the leader has no entry of that term, returns the index that the follower suggested.
+    """
     last_index = log.last_index_of_term(response.conflict_term) if response.conflict_term else None
     return response.conflict_index if last_index is None else last_index + 1
 

@@ -11,7 +11,7 @@ from utils.raft.core.configuration import majority_of
 
 
 class Reads:
-    """A leader's pending reads. Read ids increase, so acknowledging one acknowledges all earlier ones."""
+    """A leader's pending reads. Read ids increase, so acknowledging a read also acknowledges all earlier reads."""
 
     def __init__(self, node_id: str, first_own_index: int) -> None:
         """`first_own_index` is the index of the leader's no-op. Until that commits, the commit index may be stale."""

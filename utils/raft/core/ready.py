@@ -83,7 +83,7 @@ class PeerLostLog(msgspec.Struct, frozen=True, tag=True):
 
 
 class ConfigurationChanged(msgspec.Struct, frozen=True, tag=True):
-    """The configuration at `index` is now in effect: it was appended, or a later one was truncated."""
+    """The configuration at `index` took effect, because it was appended or a later configuration was truncated."""
 
     configuration: Configuration
     index: int

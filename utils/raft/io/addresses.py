@@ -7,7 +7,7 @@ ADVERTISED_MAX = 64
 
 
 class Addresses:
-    """Maps node ids to host:port. A node that has moved advertises its new address before the configuration has it."""
+    """Maps node ids to host:port. An address that a node advertises may be newer than the configured address."""
 
     def __init__(self, node_id: str, environment: Mapping[str, str]) -> None:
         """`environment` has the addresses that this node was started with, including its own."""

@@ -41,7 +41,7 @@ class DiskThread(Executor):
                 end, outcome = future.set_result, function(*arguments)
             except BaseException as error:  # noqa: BLE001 the caller handles it
                 end, outcome = future.set_exception, error
-            # The loop is already closed if the program was interrupted, and then no caller is waiting.
+            # If the program was interrupted, the event loop is already closed and no caller needs the result.
             with contextlib.suppress(RuntimeError):
                 future.get_loop().call_soon_threadsafe(_end, future, end, outcome)
 

@@ -7,11 +7,11 @@ from utils.observe.logging import get_logger
 
 log = get_logger()
 
-# EX_IOERR of sysexits.h
+# This exit status is EX_IOERR of sysexits.h.
 DISK_FAILED = 74
-# EX_CONFIG: a later version of the program is needed.
+# This exit status is EX_CONFIG of sysexits.h. The data needs a later version of the program.
 FORMAT_TOO_NEW = 78
-# EX_SOFTWARE
+# This exit status is EX_SOFTWARE of sysexits.h.
 INVARIANT_BROKEN = 70
 
 

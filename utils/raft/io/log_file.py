@@ -100,7 +100,7 @@ class LogFile:
             if found.torn_bytes:
                 opened.truncate(found.end)
                 file._size = found.end
-            # The previous process may have crashed between its last write and the fsync.
+            # Sync the file, because the previous process may have crashed between its last write and the fsync.
             opened.sync()
         except BaseException:
             opened.close()

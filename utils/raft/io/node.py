@@ -223,7 +223,7 @@ class RaftNode:
     async def _taken_over(self, core: RaftCore, term: int, target: str) -> None:
         while self._owner.leads and core.current_term == term and core.is_handing_over:
             await self.changed()
-        # A successful transfer always starts a new term.
+        # A successful transfer always starts a new term, so an unchanged term means that the transfer failed.
         if core.current_term == term:
             raise TransferFailedError(f"{target} has not taken over in time")
 

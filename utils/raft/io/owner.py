@@ -184,7 +184,7 @@ class Owner:
             if (ready := core.ready()) is not None:
                 self._handle(ready)
             self._publish()
-            # Planned sleep counts even if the process is paused, so it must be shorter than any election timeout.
+            # The ticker counts a planned sleep even if the process was paused, so sleep less than an election timeout.
             self._ticker.wait(min(core.quiet_ticks, self._election_ticks // 2))
             if core.has_more_committed:
                 self.wake()
@@ -242,7 +242,7 @@ class Owner:
         match event:
             case RoleChanged(role, term, leader_id, why):
                 log.info("the role of this node changed", role=role.value, term=term, leader_id=leader_id, why=why)
-                # A leader that stops leading always becomes a follower first.
+                # A leader that steps down always becomes a follower first, so no other role needs this check.
                 if role is RaftRole.FOLLOWER:
                     self._stop_leading(term)
             case ConfigurationChanged(configuration, index):
@@ -283,7 +283,7 @@ class Owner:
 
     def _publish(self) -> None:
         core = self.core
-        # `transfer_leadership` and `change_membership` wait for changes of these two values.
+        # Publish these two values too, because `transfer_leadership` and `change_membership` wait for them to change.
         more = () if core is None else (core.is_handing_over, core.configuration_index <= core.commit_index)
         self.watch.publish(self.status, *more)
 

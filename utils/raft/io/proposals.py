@@ -42,8 +42,11 @@ class Proposals:
         return bool(self._by_index)
 
     def add(self, command: bytes, required_term: int | None) -> Proposal:
-        """Raises ProposalRefusedError, and TypeError if `command` is not bytes."""
-        # Any other type would be written to the log, and fail to decode after a restart.
+        """Queues a proposal.
+
+        Raises ProposalRefusedError if a limit is exceeded, TypeError if `command` is not bytes.
+        """
+        # A command that is not bytes would be written to the log, and then fail to decode after a restart.
         if not isinstance(command, bytes):
             raise TypeError(f"a command must be bytes, not {type(command).__name__}")
         if len(command) > COMMAND_BYTES_MAX:
@@ -83,7 +86,7 @@ class Proposals:
         try:
             indexes = core.propose([proposal.command for proposal in batch])
         except NotLeaderError as error:
-            # During a leadership transfer the error names no leader, so it must have no address either.
+            # During a leadership transfer the error names no leader, so leave out the leader's address too.
             address = leader_address if error.leader_id is not None else None
             for proposal in batch:
                 self._end(proposal, error=NotLeaderError(error.leader_id, address))
@@ -94,7 +97,8 @@ class Proposals:
     def follow(self, index: int, term: int, proposal: Proposal) -> None:
         """Records that the proposal was appended as the entry with this index and term."""
         proposal.term = term
-        # An older proposal at this index was truncated here, but another node may still have it and commit it.
+        # An older proposal at this index was truncated from this node's log. Its outcome is unknown, because another
+        # node may still have the entry and commit it.
         if (older := self._by_index.pop(index, None)) is not None:
             self._end(older, error=OutcomeUnknownError(_LOST))
         self._by_index[index] = proposal

@@ -52,7 +52,7 @@ def write_snapshot(files: Files, path: Path, snapshot: RaftSnapshot, *, cluster_
 
 
 def read_snapshot(files: Files, path: Path) -> tuple[SnapshotHeader, RaftSnapshot]:
-    """Raises LogDamagedError, FormatTooNewError."""
+    """Reads a snapshot file. Raises LogDamagedError if it is corrupt, FormatTooNewError if its format is too new."""
     data = files.read(path)
     header, start = read_header(path, data, SnapshotHeader, what="a Raft snapshot", known=VERSION)
     state = read_frame(data, start)

@@ -38,17 +38,17 @@ class SnapshotSchedule:
         return len(self._sizes)
 
     def applied(self, size_bytes: int) -> None:
-        """An entry of this size was applied."""
+        """Records that an entry of this size was applied."""
         self._entries += 1
         self._log_bytes += size_bytes
         self._sizes.append(size_bytes)
 
     def taken(self, size_bytes: int) -> None:
-        """A snapshot of this size was taken."""
+        """Records that a snapshot of this size was taken."""
         self._entries = self._log_bytes = 0
         self._snapshot_bytes = size_bytes
 
     def restored(self, size_bytes: int) -> None:
-        """The state machine was restored from a snapshot of this size, so the log begins after it."""
+        """Records that the state machine was restored from a snapshot of this size. The log now begins after it."""
         self.taken(size_bytes)
         self._sizes.clear()

@@ -105,7 +105,7 @@ class FileStorage:
         self._hard_state = HardState()
         self._file: LogFile | None = None
         self._snapshot_index = 0
-        # Two threads save snapshots: one those from the leader, the other this node's own.
+        # Two threads save snapshots: one saves those received from the leader, and the other saves this node's own.
         self._snapshot_lock = threading.Lock()
         self._lock: File | None = None
 

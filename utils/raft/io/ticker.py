@@ -56,7 +56,8 @@ class Ticker:
 
     def _fire(self) -> None:
         self._timer = None
-        # `wait` postpones the deadline without resetting the timer, because an occasional early firing is cheaper.
+        # The timer can fire before the deadline, because `wait` postpones the deadline without resetting the timer. An
+        # occasional early firing is cheaper than resetting the timer every time.
         if asyncio.get_running_loop().time() + self._interval_s / 2 < self._due_at:
             self._set_timer()
         else:

@@ -93,7 +93,8 @@ class _PeerLink:
         self._outbox: Outbox[RaftMessage] = Outbox()
         self._unanswered_since: float | None = None
         self._written_at = 0.0
-        # Streams that failed since the peer last responded. A write proves nothing: the peer may still reject it.
+        # Counts the streams that failed since the peer last responded. A successful write does not reset the count,
+        # because the peer may still reject what was written.
         self._failures = 0
         self._has_written = False
         self._streaming = asyncio.create_task(self._stream())
@@ -128,11 +129,13 @@ class _PeerLink:
             try:
                 while version is self._credentials.version:
                     if stream.done():
-                        # A write would lose the queued messages, such as a vote request to a restarted peer.
+                        # Do not write to a closed stream: that would lose the queued messages, such as a vote request
+                        # to a restarted peer.
                         raise ConnectionError(await stream.details() or "the peer closed the stream")
                     await self._write(stream, await self._outbox.take())
                     self._has_written = True
-                    # Wait before checking the credentials: a link between followers can idle until they expire.
+                    # Wait for the next message before the loop checks the credentials again. A stream between two
+                    # followers can be idle for so long that its credentials expire.
                     await self._outbox.filled()
             except Exception as error:  # noqa: BLE001 gRPC raises many error types, and each needs a new stream
                 attempts, self._failures, self._has_written = attempts + 1, self._failures + 1, False

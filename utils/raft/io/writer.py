@@ -72,7 +72,7 @@ class LogWriter:
             end_process(INVARIANT_BROKEN, "the log writer cannot continue", error)
 
     async def _write(self, group: Sequence[Ready]) -> None:
-        """Writes a group's entries as one record. Only its first Ready may have a snapshot or a compaction."""
+        """Writes a group's entries as one record. Only the group's first Ready may have a snapshot or a compaction."""
         first = group[0]
         hard_state = next((ready.hard_state for ready in reversed(group) if ready.hard_state), None)
         entries = [entry for ready in group for entry in ready.entries]

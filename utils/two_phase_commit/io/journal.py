@@ -146,12 +146,12 @@ class StoredResourceManager(ResourceManager[Work], Protocol[Work]):
         """Undoes the order's commit, idempotently. Raises FailedPrecondition, and writes nothing, if it cannot."""
 
 
-# The released name of StoredResourceManager.
+# StoredResourceManager was released under this name, which is kept for compatibility.
 StoredBusiness = StoredResourceManager
 
 
 class JournalledParticipant(Generic[Work]):
-    """A LocalParticipant with a journal. Requests that arrive during a write share the next one (group commit)."""
+    """A LocalParticipant with a journal. Requests that arrive during a write share the next write (group commit)."""
 
     def __init__(
         self, journal: Journal, business: StoredResourceManager[Work], record: type[Record[Work]], *, host: str
