@@ -1,4 +1,4 @@
-"""`python -m transaction_verification`: the checks of an order's data, events A, B and C."""
+"""Runs the service that checks an order's data (events A, B and C): `python -m transaction_verification`."""
 
 import asyncio
 from datetime import UTC, date, datetime

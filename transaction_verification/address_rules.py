@@ -56,7 +56,7 @@ def _rules(code: str) -> AddressRules:
         data = load_validation_data(code)[code]
     except ValueError:
         return _UNKNOWN
-    # A stands for the street, C for the city and Z for the postal code. Google's default is AC.
+    # In Google's list of required fields, A is the street, C the city and Z the postal code. The default is AC.
     required = data.get("require", "AC")
     needs_postal_code = "Z" in required
     forms = [data["zip"]] if "zip" in data else []

@@ -1,4 +1,4 @@
-"""The checks of events A (items) and B (user data). Pure."""
+"""Checks an order's items (event A) and user data (event B). The checks are pure functions."""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -12,7 +12,7 @@ from utils.domain.order import Address, Customer, OrderItem, Reason
 # Only the format of a contact is checked. Proving that it exists would require sending it a message.
 _EMAIL = re.compile(r"[^@\s]+@[^@\s.]+(\.[^@\s.]+)*\.[^@\s.]{2,}")
 _PHONE = re.compile(r"\(?\+?[0-9 ().\-/]{6,30}")
-_PHONE_DIGITS = range(6, 16)  # E.164 allows 15
+_PHONE_DIGITS = range(6, 16)  # E.164 allows at most 15 digits in a phone number.
 
 
 def check_items(items: Sequence[OrderItem], unknown_titles: Sequence[str]) -> Iterator[Reason]:

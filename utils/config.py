@@ -64,7 +64,7 @@ def from_environment(config_type: type[_T], environment: Mapping[str, str] | Non
                 raise ConfigError(f"{name} is not set")
             continue
         hint = hints[field.name]
-        if isinstance(hint, types.UnionType):  # such as float | None
+        if isinstance(hint, types.UnionType):  # The field is optional, such as `float | None`.
             hint = get_args(hint)[0]
         values[field.name] = _parse(name, text, hint, field.metadata)
     return config_type(**values)

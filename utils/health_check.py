@@ -23,7 +23,7 @@ def main() -> None:
         credentials = credentials_from(from_environment(TlsConfig)).channel()
     except ConfigError as error:
         raise SystemExit(str(error)) from None
-    # A proxy from the environment could not reach this container.
+    # Ignore any HTTP proxy set in the environment, because a proxy could not reach this container.
     options = [("grpc.enable_http_proxy", 0)]
     with (
         grpc.secure_channel(address, credentials, options)

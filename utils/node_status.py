@@ -12,7 +12,7 @@ from utils.rpc.errors import Unimplemented
 class NodeStatus(msgspec.Struct, frozen=True):
     node_id: str
     role: str
-    # With the Bully election, this is the epoch.
+    # The node's current term, or its epoch if the cluster uses the Bully election.
     term: int
     leader_id: str
     # True if the node is the leader and has committed an entry of its own term.

@@ -20,7 +20,8 @@ ORDER_EXECUTOR: Final = "order_executor"
 DATABASE: Final = "database"
 PAYMENT: Final = "payment"
 
-# These hosts are packed as their index here, and others by name. The indexes are stored in logs, so only append.
+# A host in this tuple is packed as its index, and any other host as its name. Logs store the indexes, so add new hosts
+# only at the end.
 _NUMBERED: Final = (
     ORCHESTRATOR,
     "transaction_verification",
@@ -47,7 +48,7 @@ class HistoryEvent(msgspec.Struct, frozen=True):
     number: int = 0
 
 
-# Packed events.
+# An event history is a tuple of packed events.
 EventHistory = tuple[bytes, ...]
 # The empty clock is packed as b"".
 PackedClock = bytes

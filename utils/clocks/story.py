@@ -1,4 +1,4 @@
-"""The released names of utils.clocks.history, for participants that were written against them."""
+"""Re-exports utils.clocks.history under its previously released names, so that existing participants still work."""
 
 from utils.clocks import history
 from utils.clocks.history import *  # noqa: F403

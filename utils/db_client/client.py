@@ -74,11 +74,11 @@ class DatabaseClient:
         await self._primary_channel.close()
         await asyncio.gather(*(channel.close() for channel in self._channels.values()))
 
-    # For contextlib.aclosing.
+    # contextlib.aclosing calls a method with this name.
     aclose = close
 
     async def read(self, key: str, *, timeout_s: float) -> DatabaseEntry:
-        """Linearizable. Raises NotFound for a key that was never written."""
+        """Reads a key linearizably. Raises NotFound for a key that was never written."""
         response = await self._primary.Read(pb.ReadRequest(key=key), timeout=timeout_s)
         return _entry(response.entry)
 
@@ -171,7 +171,7 @@ class DatabaseClient:
     async def _read_round_robin(
         self, ask: Callable[[database_pb2_grpc.DatabaseServiceStub, float], Awaitable[StaleEntries]], timeout_s: float
     ) -> StaleEntries:
-        """Tries each node until a response has a staleness bound. Falls back to any response, then the last error."""
+        """Returns the first response with a staleness bound, or else any response. Raises if every node fails."""
         deadline = asyncio.get_running_loop().time() + timeout_s
         nodes = list(self._nodes.values())
         self._turn = (self._turn + 1) % len(nodes)

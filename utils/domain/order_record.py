@@ -44,7 +44,7 @@ class Sent(msgspec.Struct, frozen=True, omit_defaults=True):
     sent_at_ms: int
     # The log index at which the order was marked as shipped, or unmarked.
     sent_index: int = 0
-    # True if the order was marked as not shipped again. Only the queue keeps such a mark, for its `sent_index`.
+    # True if an operator undid the shipment mark. Only the queue keeps an undone mark, to remember its `sent_index`.
     taken_back: bool = False
 
 
@@ -88,7 +88,7 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def packing_list(self) -> str:
-        """Empty if the order has not been shipped."""
+        """Returns the id of the order's packing list, or "" if the order has not been shipped."""
         return self.sent.packing_list if self.sent is not None and not self.sent.taken_back else ""
 
     @property

@@ -81,7 +81,10 @@ class EtcdClient:
         self._watches: set[Any] = set()
 
     async def txn(self, request: pb.TxnRequest, *, timeout_s: float) -> pb.TxnResponse:
-        """Linearizable, even if it only reads. After EtcdUnavailableError, the transaction may still take effect."""
+        """Runs a transaction linearizably, even a read-only one.
+
+        After EtcdUnavailableError, it may still take effect.
+        """
         return await self._with_retries(lambda member, try_s: member.kv.Txn(request, timeout=try_s), timeout_s)
 
     async def grant_lease(self, ttl_s: int, *, timeout_s: float) -> pb.LeaseGrantResponse:
@@ -92,7 +95,7 @@ class EtcdClient:
         )
 
     async def revoke_lease(self, lease_id: int, *, timeout_s: float) -> None:
-        """Does nothing if the lease has expired."""
+        """Revokes the lease. Does nothing if the lease has already expired."""
         request = pb.LeaseRevokeRequest(ID=lease_id)
         with contextlib.suppress(EtcdRefusedError):
             await self._with_retries(lambda member, try_s: member.lease.LeaseRevoke(request, timeout=try_s), timeout_s)
@@ -183,7 +186,7 @@ class EtcdClient:
             self._fail_over(member_index)
             raise EtcdUnavailableError(f"{member.address}: {error}") from error
         except asyncio.CancelledError:
-            # gRPC also raises CancelledError for a stream that `_fail_over` cancelled, although this task was not.
+            # gRPC also raises CancelledError when `_fail_over` cancels the stream, even if this task is not cancelled.
             if (task := asyncio.current_task()) is None or task.cancelling():
                 raise
             raise EtcdUnavailableError(f"{member.address} was abandoned for another member") from None

@@ -21,7 +21,7 @@ class EtcdConfig(RaftConfig):
 
     @property
     def etcd_credentials(self) -> grpc.ChannelCredentials | None:
-        """None means that the process's own credentials are used."""
+        """Returns the TLS credentials for etcd, or None if the process's own credentials should be used."""
         if not self.etcd_ca:
             return None
         certificate, key = self.etcd_certificate.encode() or None, self.etcd_key.encode() or None

@@ -49,7 +49,7 @@ class View(msgspec.Struct, frozen=True):
     """The state of the cluster in etcd, as returned by one `Layout.look` transaction."""
 
     revision: int
-    # 0 if there is no leader.
+    # The current leader's term, or 0 if there is no leader.
     term: int
     leader: EtcdLeader | None
     head: int
@@ -140,7 +140,7 @@ class Layout:
         return pb.TxnRequest(compare=[self._leads(term)], success=[_put(self._chunk_key(index, number), chunk)])
 
     def adopt_snapshot(self, term: int, pointer: SnapshotPointer, keep_after: int) -> pb.TxnRequest:
-        """Publishes the written chunks as the latest snapshot. Deletes older chunks, and commands to `keep_after`."""
+        """Publishes the written chunks as the latest snapshot. Deletes older chunks and the log up to `keep_after`."""
         return pb.TxnRequest(
             compare=[self._leads(term)],
             success=[
@@ -155,7 +155,7 @@ class Layout:
         return pb.TxnRequest(success=[_get(self._chunk_key(pointer.last_included_index, number))])
 
     def chunk(self, response: pb.TxnResponse) -> bytes | None:
-        """Returns None if a newer snapshot has replaced the one being read."""
+        """Returns the chunk's data, or None if a newer snapshot has replaced the snapshot that is being read."""
         found = response.responses[0].response_range.kvs
         return found[0].value if found else None
 
@@ -163,7 +163,7 @@ class Layout:
         return pb.Compare(target=pb.Compare.CREATE, key=self._leader, create_revision=term)
 
     def _log_key(self, index: int) -> bytes:
-        # Zero-padded, because etcd sorts keys bytewise.
+        # Numbers in keys are zero-padded, because etcd sorts keys bytewise.
         return self._log + b"%016x" % index
 
     def _index_of(self, log_key: bytes) -> int:
@@ -178,7 +178,7 @@ def _get(key: bytes) -> pb.RequestOp:
 
 
 def _first_of_a_later_version() -> pb.RequestOp:
-    # A slash sorts before all digits and a colon after them, so the order is v1/, v10/, v2/, v:.
+    # This range covers later format versions. Keys sort as v1/, v10/, v2/, v: because "/" < digits < ":".
     key, end = b"%b%d0" % (_ROOT, VERSION), _ROOT + b":"
     return pb.RequestOp(request_range=pb.RangeRequest(key=key, range_end=end, limit=1))
 

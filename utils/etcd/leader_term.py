@@ -30,7 +30,7 @@ class TermOverError(Exception):
 
 
 class LeaderTerm:
-    """Lasts as long as `lease` is held. Create it after the replica has applied all entries of earlier terms."""
+    """A term that lasts while `lease` is held. Create it after the replica has applied all earlier terms' entries."""
 
     def __init__(self, client: EtcdClient, layout: Layout, replica: Replica, lease: Lease, term: int) -> None:
         self._client = client

@@ -17,7 +17,7 @@ _REVOKE_TIMEOUT_S = 1.0
 
 
 class Lease:
-    """Expires locally before it expires in etcd. Once expired, it is never held again."""
+    """A lease that expires locally before it expires in etcd. Once expired, it is never held again."""
 
     def __init__(self, client: EtcdClient, lease_id: int, granted_s: int, requested_at: float) -> None:
         self._client = client

@@ -53,7 +53,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         schedule = SnapshotSchedule(entries=config.snapshot_entries, log_bytes=config.snapshot_log_bytes)
         self._replica = Replica(self._client, self._layout, machine, schedule)
         self._self = EtcdLeader(config.node_id, config.peers[config.node_id])
-        # None unless this node leads.
+        # This node's current term as leader, or None if it is not the leader.
         self._leading: LeaderTerm | None = None
         # The highest term that this node has seen, its leader, and the time of the last successful read from etcd.
         self._term = 0

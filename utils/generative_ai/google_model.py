@@ -15,7 +15,7 @@ GOOGLE_URL: Final = "https://generativelanguage.googleapis.com"
 API_VERSION: Final = "v1beta"
 # A response needs only a few dozen tokens, but the model's reasoning tokens count towards this limit too.
 OUTPUT_TOKENS_MAX: Final = 8_192
-# Far larger than any response of OUTPUT_TOKENS_MAX tokens.
+# This size limit is far larger than any response of OUTPUT_TOKENS_MAX tokens.
 RESPONSE_BYTES_MAX: Final = 256 * 1_024
 
 
@@ -61,9 +61,9 @@ class GoogleModel:
                 base_url=config.google_api_base_url or GOOGLE_URL,
                 api_version=API_VERSION,
                 httpx_async_client=self._http,
-                # An order cannot wait for a retry.
+                # Retries are disabled, because an order cannot wait for one.
                 retry_options=types.HttpRetryOptions(attempts=1),
-                # GenerativeAi enforces the timeout. google-genai would send it to Google, which rejects less than 10 s.
+                # No timeout is set here, because Google rejects timeouts under 10 s. GenerativeAi enforces ours.
             ),
         )
 

@@ -13,7 +13,7 @@ class TelemetryConfig:
     """See https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables."""
 
     is_disabled: bool = variable("OTEL_SDK_DISABLED", default=False)
-    # Each of these three lists exporter names.
+    # Each of the next three settings is a list of exporter names.
     traces: tuple[str, ...] = variable("OTEL_TRACES_EXPORTER", default=())
     metrics: tuple[str, ...] = variable("OTEL_METRICS_EXPORTER", default=())
     logs: tuple[str, ...] = variable("OTEL_LOGS_EXPORTER", default=())
@@ -22,7 +22,7 @@ class TelemetryConfig:
     metrics_endpoint: str = variable("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT", default="")
     logs_endpoint: str = variable("OTEL_EXPORTER_OTLP_LOGS_ENDPOINT", default="")
     protocol: str = variable("OTEL_EXPORTER_OTLP_PROTOCOL", default="http/protobuf", choices=_PROTOCOLS)
-    # This matches the delay for spans. With the SDK's default of 1 s, most exports would contain only one order.
+    # Logs use the same export delay as spans. With the SDK's default of 1 s, most exports would hold only one order.
     logs_delay_ms: int = variable("OTEL_BLRP_SCHEDULE_DELAY", default=5_000, minimum=0)
     prometheus_host: str = variable("OTEL_EXPORTER_PROMETHEUS_HOST", default="localhost")
     prometheus_port: int = variable("OTEL_EXPORTER_PROMETHEUS_PORT", default=9464, minimum=1, maximum=65535)

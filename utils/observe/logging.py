@@ -48,7 +48,7 @@ class _StandardError:
 
 @dataclass(frozen=True)
 class LogConfig:
-    # Libraries log below WARNING only if this is DEBUG.
+    # Libraries log messages below WARNING only if the level is DEBUG.
     level: str = variable(
         "LOG_LEVEL", default="INFO", choices=("DEBUG", "INFO", "WARNING", "WARN", "ERROR", "CRITICAL")
     )
@@ -63,7 +63,7 @@ def configure_logging(service: str, node_id: str) -> None:
 
     def identify(_logger: Any, _method: str, event: Any) -> Any:
         event.update(service=service, node_id=node_id)
-        # A line about several orders belongs to none of their traces.
+        # A log line gets a trace id only if it concerns exactly one traced order.
         if len(parents := tracing.here()) == 1:
             _, event["trace_id"], event["span_id"], _ = parents[0].split("-")
         return event
@@ -97,7 +97,7 @@ def configure_logging(service: str, node_id: str) -> None:
     try:
         start_telemetry(service, node_id)
     except ConfigError as error:
-        # OpenTelemetry's variables may be meant for another program.
+        # Only warn, because the invalid OTEL_* variables may be meant for another program.
         get_logger().warning("telemetry stays off", why=str(error))
 
 

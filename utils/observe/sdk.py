@@ -51,9 +51,9 @@ _SEVERITIES: Final = {
     "critical": SeverityNumber.FATAL,
 }
 _CLIENTS_CONTEXT: Final = TraceContextTextMapPropagator()
-# An OpenTelemetry log record has its own fields for these, so they are not repeated as attributes.
+# OpenTelemetry's log records have dedicated fields for these keys, so the keys are not repeated as attributes.
 _RECORD_FIELDS: Final = frozenset({"event", "level", "timestamp", "trace_id", "span_id", "service", "node_id"})
-# The buckets range from a 1 ms call to an order that waits for a restart.
+# The histogram buckets cover durations from a 1 ms call up to an order that waits for a service to restart.
 _BUCKETS_S: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
 # The buffer size per metric and set of labels. Flushing a larger buffer would stall the event loop.
 _WAITING_VALUES_MAX: Final = 100

@@ -15,7 +15,7 @@ from typing import Any, Final, Protocol
 Traceparents = tuple[str, ...]
 
 _SAMPLED = re.compile(r"00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-01")
-# This limit exceeds the number of orders in any batched call.
+# The limit on parent spans is higher than the number of orders in any batched call.
 _PARENTS_MAX: Final = 256
 _CLOCK_ENTRY: Final = "trace-"
 _NOTHING: Final = nullcontext()

@@ -35,7 +35,7 @@ class Consensus(Protocol):
 
 
 class TermConsensus(Consensus, Protocol):
-    """For a service that uses the leader's term as a fencing token."""
+    """The consensus interface for a service that uses the leader's term as a fencing token."""
 
     async def propose(self, command: bytes, *, term: int | None = None, timeout_s: float) -> Any: ...
     async def transfer_leadership(self, *, timeout_s: float) -> None: ...

@@ -1,4 +1,4 @@
-"""test_batching.py runs in virtual time. Tests that use sockets cannot."""
+"""Runs test_batching.py in virtual time. The other tests here need real time if they use sockets."""
 
 import asyncio
 from collections.abc import Callable

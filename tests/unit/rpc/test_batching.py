@@ -11,10 +11,7 @@ from utils.rpc.errors import DeadlineExceeded, InvalidArgument, NotLeader, Resou
 
 
 class Peer:
-    """A fake peer that doubles numbers.
-
-    An item in `slow` blocks its call until `released`; one in `errors` fails it.
-    """
+    """A fake peer that doubles numbers. Items in `slow` block the call until `released`. Items in `errors` fail it."""
 
     def __init__(self) -> None:
         self.batches: list[list[int]] = []

@@ -107,17 +107,17 @@ def test_the_abort_of_an_abandoned_attempt_is_sent_once(driver: Driver) -> None:
 def test_late_and_duplicate_votes_are_ignored(driver: Driver) -> None:
     driver.vote(DB, VoteKind.BUSY)
     driver.vote(PAYMENT, VoteKind.COMMIT)
-    assert driver.vote(PAYMENT, VoteKind.ABORT, 1, DECLINED) == []  # the attempt is abandoned
+    assert driver.vote(PAYMENT, VoteKind.ABORT, 1, DECLINED) == []  # Attempt 1 is already abandoned.
     driver.coordinator.try_again(attempt())
     assert driver.vote(DB, VoteKind.COMMIT, 1) == []  # a vote for the previous attempt
     assert driver.vote(PAYMENT, VoteKind.COMMIT, 1) == []
     assert driver.vote(DB, VoteKind.COMMIT, 2) == []
-    assert driver.vote(DB, VoteKind.COMMIT, 2) == []  # a duplicate, not the other participant's vote
-    assert driver.coordinator.failed(SendPrepare(DB, attempt(2))) == []  # a duplicate Prepare that failed
+    assert driver.vote(DB, VoteKind.COMMIT, 2) == []  # A repeated vote does not count for the payment service.
+    assert driver.coordinator.failed(SendPrepare(DB, attempt(2))) == []  # A failed duplicate Prepare is ignored.
     assert driver.coordinator.failed(SendPrepare(PAYMENT, attempt(1))) == []
     assert driver.state() is AttemptState.PREPARING
     assert driver.vote(PAYMENT, VoteKind.COMMIT, 2) == [Propose(committed(2))]
-    assert driver.coordinator.try_again(attempt()) == []  # the previous attempt's timer
+    assert driver.coordinator.try_again(attempt()) == []  # The previous attempt's timer is ignored.
     assert driver.coordinator.try_again(attempt(2)) == []  # a proposed attempt is never abandoned
     assert driver.vote(PAYMENT, VoteKind.ABORT, 2, DECLINED) == []
 
@@ -125,9 +125,9 @@ def test_late_and_duplicate_votes_are_ignored(driver: Driver) -> None:
 @pytest.mark.parametrize(
     ("other", "following"),
     [
-        (attempt(1), 2),  # aborted before its Prepare arrived
+        (attempt(1), 2),  # The attempt was aborted before its Prepare arrived.
         (attempt(4), 5),  # numbering continues after this epoch's highest attempt
-        (attempt(9, EPOCH + 1), 2),  # a later leader's attempt; the election will depose this one
+        (attempt(9, EPOCH + 1), 2),  # The attempt is a newer leader's. The election will depose this coordinator.
         (attempt(9, EPOCH - 1), 2),
     ],
 )

@@ -74,15 +74,15 @@ def test_a_decision_is_resent_until_all_participants_acknowledge(commit: bool) -
         assert driver.coordinator.failed(action) == [again]
         action = again
     assert driver.acknowledge(PAYMENT, decision_message, "OK-9") == []
-    assert driver.acknowledge(PAYMENT, decision_message, "OK-9") == []  # a duplicate, not the other participant's
-    assert driver.coordinator.failed(action) == []  # a try that failed after another was acknowledged
+    assert driver.acknowledge(PAYMENT, decision_message, "OK-9") == []  # A repeat does not count for the database.
+    assert driver.coordinator.failed(action) == []  # A failed send is ignored once a retry was acknowledged.
     (end,) = driver.acknowledge(DB, decision_message)
     assert end == (Complete(ORDER, True, "OK-9", ()) if commit else Complete(ORDER, False, "", (NO_STOCK,)))
 
 
 @pytest.mark.parametrize("known", [committed(3, EPOCH - 2), rejected(3, EPOCH - 2)], ids=["COMMIT", "REJECT"])
 def test_a_participant_that_joined_after_the_decision_does_not_receive_it(known: OrderDecision) -> None:
-    """It has no record of the order, so it could never acknowledge the decision."""
+    """The new participant has no record of the order, so it could never acknowledge the decision."""
     driver = Driver(known, participants=(DB, PAYMENT, POINTS))
     actions = driver.coordinator.start()
     decision_message = [action for action in actions if isinstance(action, SendDecision)]
@@ -169,7 +169,7 @@ def test_a_commit_that_the_log_does_not_know_is_an_alarm_unless_a_later_leader_m
 
 
 def test_a_claim_that_an_order_is_fully_acknowledged_is_checked_with_the_log(driver: Driver) -> None:
-    """A deposed leader never gets a response from the log, so it raises no false alarm."""
+    """A deposed leader never gets a response from the log, so it cannot raise a false alarm."""
     asks = ConfirmFinished(attempt().order_id)
     assert driver.refuse(DB, None) == [asks]
     assert driver.coordinator.failed(asks) == [ConfirmFinished(attempt().order_id, 1)]

@@ -65,7 +65,7 @@ def test_a_commit_of_an_unknown_order_above_the_watermark_raises_an_alarm(node: 
 
 
 def test_a_hold_below_the_watermark_is_kept_until_its_decision(node: Node) -> None:
-    """This state should be impossible, but evicting the record would leak the hold."""
+    """A hold below the watermark should be impossible. If one exists, evicting its record would leak the hold."""
     node.ask(attempt())
     node.memory.finish_below(11)
     assert node.memory.in_doubt == (attempt(),)

@@ -42,7 +42,7 @@ def test_compacting_again_changes_nothing() -> None:
 
 
 def test_a_compaction_holds_only_entries_that_were_already_written_7() -> None:
-    """Unwritten entries follow the compaction in the same Ready, and are not part of it."""
+    """A Ready lists unwritten entries separately from its compaction, so they are written after it."""
     bench = leader()
     bench.commit_commands(3)
     bench.core.propose([b"new"])

@@ -167,7 +167,7 @@ def test_a_node_that_hears_a_leader_grants_no_pre_vote_d_9_6() -> None:
     assert bench.response_to("c", request, PreVoteResponse) == PreVoteResponse(3, granted=False)
     bench.timeout = 2 * ELECTION_TICKS
     bench.tick(ELECTION_TICKS)
-    for candidate in ("b", "c"):  # a pre-vote is not binding, so both get it
+    for candidate in ("b", "c"):  # A pre-vote is not binding, so the node grants one to each candidate.
         assert bench.response_to(candidate, request, PreVoteResponse) == PreVoteResponse(4, granted=True)
     assert bench.hard_state == HardState(3, "b")
 

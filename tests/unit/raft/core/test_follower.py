@@ -66,7 +66,7 @@ def test_a_conflicting_entry_and_all_after_it_are_truncated_5_3() -> None:
 
 
 def test_only_what_the_request_verified_is_acknowledged_figure_2() -> None:
-    """Later entries in the follower's log may come from another leader."""
+    """The follower must not acknowledge entries beyond the request, because they may come from another leader."""
     bench = Bench(term=2, log=entries_of(1, 1, 1))
     assert bench.append("b", term=3, prev=(1, 1)).match_index == 1
 
@@ -77,7 +77,7 @@ def test_the_commit_index_never_decreases_5_3() -> None:
     assert bench.committed == [*entries_of(1, 1)]
     bench.append(term=1, prev=(3, 1), commit=1)
     assert bench.core.commit_index == 2
-    # A request that starts before the commit index is checked from there on, and never replaces committed entries.
+    # The follower checks a request only from the commit index onwards, so committed entries are never replaced.
     assert bench.append(term=1, entries=entries_of(1)).match_index == 2
     assert bench.append(term=1, entries=entries_of(1, 1, 1, 1), commit=4).match_index == 4
     bench.append(term=2, entries=entries_of(2, 2))

@@ -91,7 +91,7 @@ def test_the_leaders_own_disk_counts_only_once_it_has_the_entry_d_10_2_1() -> No
     assert bench.core.commit_index == 1
     bench.core.persisted(2, 1)
     assert bench.core.commit_index == 2
-    # The followers form a majority without the leader's disk.
+    # An entry commits before it is on the leader's disk if the followers alone form a majority.
     bench.propose(b"y")
     bench.accept("b", 3)
     bench.accept("c", 3)
@@ -183,7 +183,7 @@ def test_a_late_rejection_changes_nothing() -> None:
 
 
 def test_writes_of_an_earlier_term_do_not_count_for_this_one() -> None:
-    """The entry may have been overwritten while the disk write was in progress."""
+    """The leader ignores a stale disk write, because the entry may have been replaced during the write."""
     bench = Bench(term=1, log=entries_of(1))
     bench.lead()
     bench.is_disk_slow = True

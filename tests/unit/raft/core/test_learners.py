@@ -56,7 +56,7 @@ def test_a_learner_is_promoted_after_a_round_that_was_shorter_than_an_election_t
     keep_leading(ELECTION_TICKS + 1)
     bench.core.propose([b"x"])
     bench.accept("d", 2)
-    # The first round took too long. The second round ends at the entry that was appended during the first.
+    # The first catch-up round took too long, so a second round covers the entry that was appended meanwhile.
     with pytest.raises(MembershipRefusedError):
         bench.core.change_membership(Promote("d"))
     keep_leading(ELECTION_TICKS)

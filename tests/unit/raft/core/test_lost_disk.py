@@ -19,13 +19,13 @@ def leader_with_five_entries() -> Bench:
 
 
 def heartbeat(bench: Bench) -> AppendEntriesRequest:
-    """Returns the next heartbeat to "c"."""
+    """Returns the leader's next heartbeat to node c."""
     bench.tick(HEARTBEAT_TICKS)
     return bench.sent_to("c", AppendEntriesRequest)[-1]
 
 
 def reject(bench: Bench, request: AppendEntriesRequest) -> bool:
-    """Has "c" reject the request as if its log were empty. Returns True if the leader reports a lost disk."""
+    """Makes node c reject the request as if its log were empty. Returns True if the leader reports a lost disk."""
     response = AppendEntriesResponse(
         bench.core.current_term,
         success=False,
@@ -68,7 +68,7 @@ def test_a_follower_that_lost_its_disk_gets_a_snapshot_if_the_log_is_compacted()
 
 
 def test_a_node_that_joins_with_an_empty_disk_gives_no_vote_before_it_has_a_configuration() -> None:
-    """The node may have voted in this term before it lost its disk."""
+    """The node must not vote, because it may already have voted in this term before it lost its disk."""
     bench = Bench(voters=())
     response = bench.response_to("c", RequestVoteRequest(7, 9, 6), RequestVoteResponse)
     assert response == RequestVoteResponse(7, granted=False)
@@ -76,7 +76,7 @@ def test_a_node_that_joins_with_an_empty_disk_gives_no_vote_before_it_has_a_conf
 
 
 def test_a_rejoined_node_votes_for_no_other_candidate_in_its_leaders_term() -> None:
-    """The leader was elected before the node rejoined, and a rival's RequestVote may still be in flight."""
+    """A rival's RequestVote from the election before the node rejoined may still arrive, and must be refused."""
     bench = Bench(voters=())
     assert bench.tick(10 * ELECTION_TICKS) == []
     bench.append(term=7, entries=(configuration_entry(1, 7, "bcd", "a"),))

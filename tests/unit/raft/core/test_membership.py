@@ -17,7 +17,7 @@ from utils.raft.core.messages import (
 from utils.raft.core.ready import ConfigurationChanged, RaftRole
 from utils.raft.errors import MembershipBusyError, MembershipRefusedError
 
-# 4.1: safety
+# Safety of membership changes (dissertation, section 4.1)
 
 
 def test_a_configuration_is_in_force_as_soon_as_a_leader_has_appended_it_4_1() -> None:

@@ -19,7 +19,7 @@ from utils.raft.core.messages import (
 from utils.raft.core.ready import RaftRole
 from utils.raft.errors import MembershipRefusedError, NotLeaderError
 
-# 4.2.2: removing the current leader
+# Removing the current leader (dissertation, section 4.2.2)
 
 
 def test_a_leader_steps_down_once_its_own_removal_is_committed_4_2_2() -> None:
@@ -56,7 +56,7 @@ def test_an_unknown_candidate_gets_a_vote_4_2_2() -> None:
     assert (pre_vote, vote) == (PreVoteResponse(2, granted=True), RequestVoteResponse(2, granted=True))
 
 
-# 4.2.3: disruptive servers
+# Disruptive servers (dissertation, section 4.2.3)
 
 
 def test_replication_to_a_removed_server_stops_once_it_has_its_removal_4_2_3() -> None:

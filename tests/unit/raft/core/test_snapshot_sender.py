@@ -16,7 +16,7 @@ OF_FIVE = RaftSnapshot(5, 1, b"", b"0123456789")
 
 
 def leader_of_a_new_node(*, limits: CoreLimits = CHUNKS_OF_FOUR) -> Bench:
-    """Returns a re-elected leader with a compacted log, which is sending its snapshot to the empty follower "c"."""
+    """Returns a re-elected leader with a compacted log. It is sending its snapshot to node c, whose log is empty."""
     bench = Bench(limits=limits, term=1, snapshot=OF_FIVE, log=entries_of(1, 1, 1, first_index=6))
     bench.campaign_and_win()
     bench.accept("b", 9)
@@ -27,7 +27,7 @@ def leader_of_a_new_node(*, limits: CoreLimits = CHUNKS_OF_FOUR) -> Bench:
 
 
 def chunk(bench: Bench) -> InstallSnapshotRequest:
-    """Returns the last chunk that was sent to "c"."""
+    """Returns the last snapshot chunk that the leader sent to node c."""
     return bench.sent_to("c", InstallSnapshotRequest)[-1]
 
 
@@ -116,7 +116,7 @@ def test_a_follower_that_has_caught_up_by_itself_needs_no_snapshot_any_more() ->
 
 
 def test_compaction_waits_for_a_follower_receiving_a_snapshot() -> None:
-    """Otherwise a follower that is slower than compaction would need one snapshot after another."""
+    """If compaction did not wait, a slow follower would need one snapshot after another and never catch up."""
     bench = leader_of_a_new_node()
     bench.accept("b", 9)
     bench.core.compact(8)

@@ -55,7 +55,7 @@ def test_proposals_are_refused_during_a_transfer_3_10() -> None:
     # The error names no leader, because the successor is not elected yet.
     assert refused.value.leader_id is None
     assert bench.core.last_index == 1
-    # Reads are still confirmed.
+    # The leader still confirms reads during the transfer.
     bench.core.request_read()
     bench.drain()
     bench.accept("b", 1, read_id=1)

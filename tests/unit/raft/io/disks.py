@@ -63,7 +63,7 @@ def break_call(monkeypatch: pytest.MonkeyPatch, call: str, number: int) -> None:
 
 
 class HeldStorage(MemoryStorage):
-    """Each write blocks until the test releases `let`."""
+    """Each write blocks until the test releases the semaphore `let`."""
 
     def __init__(self) -> None:
         super().__init__()

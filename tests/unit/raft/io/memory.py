@@ -12,7 +12,7 @@ from utils.raft.io.storage import StoredState
 
 
 class MemoryStorage:
-    """A `utils.raft.io.storage.Storage`. Like a disk, it outlives the node."""
+    """Implements `utils.raft.io.storage.Storage` in memory. Like a disk, it keeps its data across node restarts."""
 
     def __init__(self) -> None:
         self.hard_state = HardState()
@@ -94,17 +94,17 @@ class MemoryTransport:
         self._node_id = node_id
 
     def start(self, addresses: Addresses) -> None:
-        """The network finds nodes by their ids."""
+        """Does nothing, because the in-memory network finds nodes by id and needs no addresses."""
 
     def send(self, messages: Sequence[RaftMessage]) -> None:
         for message in messages:
             self._network.carry(message)
 
     def heard(self, peer: str) -> None:
-        """There is no connection that could hang."""
+        """Does nothing, because the in-memory network has no connections that could hang."""
 
     def keep(self, peers: Collection[str]) -> None:
-        """There are no connections to close."""
+        """Does nothing, because the in-memory network has no connections to close."""
 
     async def close(self) -> None:
         self._network.disconnect(self._node_id)

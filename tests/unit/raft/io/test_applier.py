@@ -23,7 +23,7 @@ class Harness:
     """An applier with a mock core. A snapshot is due every 20 entries."""
 
     def __init__(self, storage: Storage) -> None:
-        # The arguments of the core's calls: compact(index) or provide_snapshot(snapshot).
+        # Records the argument of each call to the core's `compact` or `provide_snapshot`.
         self.core_calls: asyncio.Queue[int | RaftSnapshot] = asyncio.Queue()
         core = mock.Mock(compact=self.core_calls.put_nowait, provide_snapshot=self.core_calls.put_nowait)
         tell: Callable[[Callable[[RaftCore], None]], None] = lambda call: call(core)  # noqa: E731
@@ -54,7 +54,7 @@ async def test_one_snapshot_at_a_time_is_saved_and_then_the_log_may_be_compacted
     assert not harness.is_saving()
     harness.apply(1)
     assert harness.is_saving()
-    # A second snapshot becomes due meanwhile. It is taken at the first entry applied after the first is saved.
+    # A second snapshot becomes due during the save. The applier takes it at the first entry after the save ends.
     harness.apply(30)
     held.let.release()
     assert await harness.core_calls.get() == 18

@@ -35,7 +35,7 @@ async def _alone(disk: MemoryStorage) -> AsyncIterator[tuple[RaftNode, Journal]]
 
 async def test_a_long_log_is_compacted_and_a_restart_resumes_from_the_snapshot() -> None:
     disk = MemoryStorage()
-    # Too few commands for a second snapshot, which the stop could interrupt.
+    # The commands trigger only one snapshot, because stopping the node could interrupt a second one.
     commands = [b"%d" % number for number in range(15)]
     async with asyncio.timeout(_WAIT_S), _alone(disk) as (node, machine):
         while not node.status.ready:
@@ -112,7 +112,7 @@ def test_calls_time_out_and_stopping_fails_those_in_flight() -> None:
 
 
 async def test_a_state_machine_that_raises_ends_the_process(exits: "asyncio.Queue[tuple[int, str]]") -> None:
-    """The node can neither skip the entry nor apply later ones."""
+    """The process must exit, because the node can neither skip the failed entry nor apply later entries."""
     async with asyncio.timeout(_WAIT_S), _alone(MemoryStorage()) as (node, machine):
         while not node.status.ready:
             await node.changed()

@@ -10,7 +10,7 @@ from utils.raft.core.messages import RaftMessage, RequestVoteRequest, RequestVot
 from utils.raft.core.ready import HardState
 from utils.raft.io.node import RaftNode
 
-# An election timeout so long that the node never starts an election during the test.
+# The election timeout is so long that the node never starts an election during the test.
 _NEVER_MS = 60_000
 _WAIT_S = 60.0
 

@@ -74,7 +74,7 @@ def test_an_older_snapshot_does_not_replace_a_newer_one(storage: Storage) -> Non
 
 
 def test_a_log_that_the_snapshot_was_to_replace_is_gone_after_a_power_cut(storage: Storage) -> None:
-    """The snapshot was durable, the new log was not."""
+    """Simulates a power cut after the snapshot became durable, but before the new log did."""
     storage.open()
     storage.append(HardState(2), entries(1, 3))
     storage.save_snapshot(RaftSnapshot(2, 2, b"", b"of another leader"))
@@ -150,7 +150,7 @@ def test_a_snapshot_that_is_not_whole_is_damage(tmp_path: Path, content: object,
     ("missing", "why"),
     [
         ("snapshot-*", "the snapshot of the entries up to 2 is missing"),
-        # Starting without the log would lose the term and the vote.
+        # The storage must refuse to open without its log, because the node would forget its term and its vote.
         ("log-*", "the log beside the snapshot is missing"),
     ],
 )

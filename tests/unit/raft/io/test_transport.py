@@ -148,7 +148,7 @@ async def test_only_an_unresponsive_peer_gets_a_new_connection(monkeypatch: pyte
 
 
 async def test_a_peer_that_refuses_again_and_again_is_logged_once() -> None:
-    """This happens if the peer was started without RAFT_JOIN and has formed a cluster of its own."""
+    """A peer keeps refusing messages if it was started without RAFT_JOIN and has formed a cluster of its own."""
     inbox = Inbox()
     servicer = Counted(inbox, cluster_id="c", node_id="node_2")
     async with _served(servicer) as port, _transport(port) as transport:
