@@ -14,7 +14,7 @@ from utils.domain.order import Customer, OrderItem
 DAY_S: Final = 86_400.0
 DAYS: Final = 14
 READERS: Final = 2_400
-# Kept small, so that load-test orders do not outnumber all other honest orders. It does not affect precision.
+# The load test is small, so that its orders do not outnumber other honest ones. Its size does not affect precision.
 LOAD_ORDERS: Final = 400
 TEST_CARDS: Final = ("4111111111111111", "5555555555554444", "378282246310005", "4242424242424242")
 
@@ -47,7 +47,7 @@ class Behaviours:
         fraud = (
             self._throw_away, self._hoarders, self._card_testers, self._rings, self._single_hits, self._imitators
         )  # fmt: skip
-        # These are generated last, so that they do not change the other behaviours' orders for a given seed.
+        # These two behaviours run last, so that they do not change the other behaviours' orders for a given seed.
         shared = (self._shared_addresses, self._movers)
         labelled = [
             Labelled(at_s, behaviour.__name__.removeprefix("_"), behaviour in fraud, facts)
@@ -246,7 +246,7 @@ class Behaviours:
             name = f"{self._people.random_word(6)} {self._people.random_word(7)}"
         local = self._people.random_word(self._rng.randint(8, 13))
         if self._rng.random() < 0.12:
-            # Some of these addresses are derived from an unrelated name instead.
+            # Some fraudsters use an email address that is derived from someone else's name.
             local = self._people.own_mail(self._people.name()).partition("@")[0]
         return replace(person, customer=Customer(name, f"{local}@{self._rng.choice(FREE_MAIL)}"))
 

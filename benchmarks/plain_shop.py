@@ -55,7 +55,7 @@ CREATE TABLE orders (
 
 
 class _Rejected(Exception):
-    """Rolls the transaction back."""
+    """Raised to reject an order. It rolls back the order's transaction."""
 
 
 def create_app() -> Flask:
@@ -83,7 +83,7 @@ def create_app() -> Flask:
 
 
 def _check(order: Mapping[str, Any]) -> None:
-    """Raises _Rejected."""
+    """Validates the order. Raises _Rejected if it is invalid."""
     if not order["items"] or not order["termsAndConditionsAccepted"]:
         raise _Rejected("There is nothing to order, or the terms are not accepted.")
     if not all(order["user"][field].strip() for field in ("name", "contact")):

@@ -28,7 +28,7 @@ def step_times_ms(logs: Path, since: datetime, until: datetime) -> dict[str, flo
     ended_at: defaultdict[str, dict[str, datetime]] = defaultdict(dict)
     for log in logs.iterdir():
         for line in log.read_bytes().splitlines():
-            # PostgreSQL writes plain text.
+            # Ignore lines that are not JSON, such as those in PostgreSQL's log.
             fields = json.loads(line) if line.startswith(b"{") else {}
             event, order_id = fields.get("event"), fields.get("order_id")
             if not order_id or (event != _BEGINNING and event not in _STEPS):

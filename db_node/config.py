@@ -7,8 +7,8 @@ from utils.config import ConfigError, variable
 from utils.engines import ENGINES, RAFT
 from utils.etcd.config import EtcdConfig
 
-# Shorter than a replica's timeout, so that the node with DB_ROLE=primary becomes a candidate first. It must still win
-# the election, and it cannot depose a primary whose heartbeats reach the other nodes.
+# This timeout is shorter than a replica's, so that the node with DB_ROLE=primary becomes a candidate first. That node
+# must still win the election, and it cannot depose a primary whose heartbeats reach the other nodes.
 HINTED_ELECTION_TIMEOUT_MS = 225
 
 
@@ -16,7 +16,7 @@ HINTED_ELECTION_TIMEOUT_MS = 225
 class DatabaseConfig(EtcdConfig):
     node_id: str = variable("DB_NODE_ID")
     port: int = variable("DB_PORT", default=50052, minimum=1, maximum=65535)
-    # DB_PEERS may omit this node. Its host name is then its node id.
+    # DB_PEERS may omit this node, in which case the node's id is used as its host name.
     peers: dict[str, str] = variable("DB_PEERS")
     cluster_id: str = variable("CLUSTER_ID", default="db_node")
     # The consensus engine that stores the database's log.
@@ -31,7 +31,7 @@ class DatabaseConfig(EtcdConfig):
     in_doubt_s: float = variable("IN_DOUBT_S", default=5.0, minimum=0.05, maximum=3_600)
 
     def __post_init__(self) -> None:
-        # Add this node only if exactly one peer is missing. Any other mismatch is a configuration error.
+        # Add this node to `peers` only if it is the one missing entry. Any other mismatch is a configuration error.
         if self.node_id not in self.peers and len(self.peers) == self.node_count - 1:
             object.__setattr__(self, "peers", {**self.peers, self.node_id: f"{self.node_id}:{self.port}"})
         super().__post_init__()

@@ -20,7 +20,7 @@ from utils.two_phase_commit.participant import MemoryRecords, ParticipantCore, P
 class Write(msgspec.Struct, frozen=True, tag=True):
     key: str
     value: Value
-    # None writes unconditionally. 0 writes only if the key does not exist.
+    # If the expected version is None, the write is unconditional. If it is 0, the key must not exist yet.
     expected_version: int | None
     request_id: RequestId
 
@@ -87,7 +87,7 @@ class RecordDecisions(msgspec.Struct, frozen=True, tag=True):
 
 
 Command = Write | WriteAll | DecrementStock | Seed | Prepare | Decide | Restock | RaiseEpoch | RecordDecisions
-# One result for each command of a RecordDecisions. If its epoch is stale, the result is the current Epoch instead.
+# RecordDecisions returns one result per command, or the current Epoch instead if the request's epoch is stale.
 Recorded = tuple[OrderDecision | None, ...]
 Result = WriteResult | None | tuple[Vote, ...] | tuple[Acknowledgement, ...] | EventHistory | Epoch | Recorded
 
@@ -130,7 +130,7 @@ class DatabaseMachine:
         self._requests = RememberedRequests(state.clients)
         self._highest_epoch = state.highest_epoch
         self._note_epochs(record.attempt for record in state.records.values())
-        # Never garbage-collected, because a refund may be retried at any time.
+        # The ids of restocked orders are never garbage-collected, because a refund may be retried at any time.
         self._restocked = OrderIds(state.restocked)
 
     def snapshot(self) -> bytes:
@@ -205,7 +205,7 @@ class DatabaseMachine:
         return append_event((), DATABASE, "restocked", unpack_clock(command.clock))
 
     def _is_committed(self, order_id: str, position: int) -> bool:
-        """Trusts the caller if the order was fully acknowledged and its record has been garbage-collected."""
+        """Returns whether the order committed. Assumes it did if its finished record has been garbage-collected."""
         if (record := self.records.get(order_id)) is None:
             return 0 < position < self.records.finished_below
         return record.phase is Phase.COMMITTED

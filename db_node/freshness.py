@@ -17,7 +17,7 @@ from utils.rpc.errors import ServiceError
 
 INTERVAL_S = 0.5
 RPC_TIMEOUT_S = 1.0
-# The limit on samples that this replica has not caught up with. New ones are dropped, as the oldest is reached first.
+# The most samples that may wait for this replica to catch up. Further ones are dropped, since older ones resolve first.
 _PENDING_MAX = 16
 _STALE_MS_MAX = 2**32 - 1
 

@@ -52,7 +52,7 @@ class ReplicatedParticipant:
         return Compensated(story=result)
 
     async def in_doubt(self) -> Sequence[Attempt]:
-        """Empty on a replica: only the primary asks about in-doubt attempts, and it replicates the decisions."""
+        """Returns the in-doubt attempts, or none on a replica: the primary resolves them and replicates the result."""
         return self._machine.records.in_doubt if self._node.status.ready else ()
 
     async def story(self, order_id: str) -> EventHistory:

@@ -4,7 +4,7 @@ from collections import OrderedDict
 
 
 class LinkWindow:
-    """Links fingerprints to others. Stores only 64 bits of each, because a rare collision merely changes a count."""
+    """Records which fingerprints occur together. Keeps 64 bits of each, as a rare collision only changes a count."""
 
     def __init__(self, window_s: float, keys_max: int, links_max: int) -> None:
         self._window_s = window_s

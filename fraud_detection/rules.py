@@ -50,7 +50,7 @@ _BOOKS_MANY: Final = 50
 _PACE_WEIGHTS: Final = ((100, 10), (10, 5))
 _INTERVAL_S_MIN: Final = 2.0
 _CUSTOMER_LINK_WEIGHTS: Final = ((6, 65), (5, 40))
-# Legitimate customers also try two or three cards after a decline, so that counts only with a random email address.
+# Two or three cards add risk only with a random email address, since honest customers also retry after a decline.
 _RANDOM_CONTACT_LINK_WEIGHTS: Final = (*_CUSTOMER_LINK_WEIGHTS, (3, 30), (2, 15))
 _ADDRESS_LINK_WEIGHTS: Final = ((7, 30), (4, 10))
 # The codes that the European Union uses in place of those of ISO 3166.
@@ -83,7 +83,7 @@ CAPS: Final = {
 
 
 _STRONG_KINDS: Final = frozenset({SignalKind.DECISIVE, SignalKind.MODEL})
-# The minimum weight at which a signal is strong, by code. An address needs seven new cards: more than a family uses.
+# The minimum weight at which each signal is strong. An address reaches it at seven new cards, more than a family uses.
 _STRONG_WEIGHTS: Final = {"random_contact": 1, "random_name": 1, "many_cards": 1, "many_cards_at_address": 30}
 
 
@@ -130,8 +130,8 @@ class Suspect(OrderFacts):
     instrument_orders: int
     # The time since the customer's previous order, or None for the first.
     interval_s: float | None
-    # The number of distinct cards and accounts that the contact and the address used in the link window, or 0 if they
-    # have already used this one.
+    # The number of distinct cards and accounts that the contact and the address each used in the link window. A count
+    # is 0 if that contact or address has already used this order's card or account.
     customer_new_instruments: int
     address_new_instruments: int
 

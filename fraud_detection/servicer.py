@@ -39,7 +39,7 @@ class FraudDetectionServicer(pb_grpc.FraudDetectionServiceServicer):
     ) -> None:
         """`now_s` is a monotonic clock. If `ai` is None, only the rules score the order."""
         self._verification = verification
-        # Capped below the rejection threshold, so that the model alone can never reject an order.
+        # The model's weight stays below the rejection threshold, so that the model alone can never reject an order.
         self._ai_weight_max = min(config.fraud_ai_weight_max, config.fraud_reject_score - 1)
         self._detector = detector
         self._now_s = now_s

@@ -11,7 +11,7 @@ GATHER_S: Final = 0.05
 
 
 class Audience:
-    """Counts viewers, each inside `with audience:`. `some` is set while there are any, and `none` otherwise."""
+    """Counts viewers, who enter `with audience:`. The event `some` is set while there are any, otherwise `none` is."""
 
     def __init__(self) -> None:
         self._count = 0

@@ -33,7 +33,7 @@ def main() -> None:
     orders, seconds = 0, 0.0
     with running_bookstore() as system:
         port = system.state.process(ORCHESTRATOR).port
-        # Standard input becomes readable at end of file.
+        # Place orders until standard input is closed, which `select` reports as readable.
         while not select.select([sys.stdin], [], [], 0)[0]:
             phase = drive(port, _CLIENTS, _ROUND_S)
             if phase.latencies_ms and not orders:

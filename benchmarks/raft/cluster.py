@@ -38,7 +38,7 @@ class Worker:
         self._environment = {**os.environ, **environment}
         self._process: asyncio.subprocess.Process | None = None
         self._number = 0
-        # False while the process is paused, too.
+        # A paused process does not count as running.
         self.is_running = False
 
     async def start(self) -> None:
@@ -62,7 +62,7 @@ class Worker:
         self._process.stdin.write(msgspec.json.encode(request) + b"\n")
         async for line in self._process.stdout:
             response = msgspec.json.decode(line, type=Response)
-            # Skip the response to an earlier request that completed before this one could cancel it.
+            # Skip a late response to an earlier request, which finished before the current request could cancel it.
             if response.number != request.number:
                 continue
             if response.error:
@@ -86,7 +86,7 @@ class WorkerCluster:
     """Three nodes that run their own proposers. EtcdCluster has the same methods."""
 
     name: str
-    # Where the proposers run affects the results.
+    # Says where the proposers run, because their location affects the results.
     proposers = "in the leader's process"
 
     def __init__(self, workers: dict[str, Worker]) -> None:
@@ -113,7 +113,7 @@ class WorkerCluster:
             await asyncio.gather(*(worker.request("settle") for worker in self._workers.values()))
 
     async def load(self, in_flight: int, **limit: float) -> Figures:
-        """Loads the leader that `first_commit` found. For `limit` see Load. Raises LostLeadershipError."""
+        """Runs a load on the leader that `first_commit` found. `limit` goes to Load. Raises LostLeadershipError."""
         figures = (await self._workers[self._leader].request("load", in_flight, **limit)).figures
         assert figures is not None
         return figures

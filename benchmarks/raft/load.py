@@ -1,4 +1,4 @@
-"""The same load for every system, and its measurements."""
+"""Generates the same load for every benchmarked system, and measures throughput and latency."""
 
 import asyncio
 import math

@@ -48,7 +48,7 @@ class Runner:
     async def failover(
         self, cluster: Cluster, where: str, times: int, number: signal.Signals = signal.SIGKILL
     ) -> dict[str, float]:
-        """Returns the seconds from the signal `number` to the first commit of a new command."""
+        """Sends the signal `number` to the leader. Returns the seconds until a new command is committed."""
         gaps_s = []
         for _ in range(times):
             await cluster.first_commit()

@@ -38,7 +38,7 @@ class LatestCommands(SyncObjConsumer):  # type: ignore[misc]
 
     def __init__(self) -> None:
         super().__init__()
-        # Snapshots contain only the attributes that are set after the call above.
+        # pysyncobj's snapshots contain only the attributes that are set after `super().__init__()`.
         self._latest: dict[bytes, bytes] = {}
 
     @replicated  # type: ignore[untyped-decorator]

@@ -19,7 +19,7 @@ class Quality:
 
 
 def recall_at_5(books: Sequence[str], expected: Collection[str]) -> float:
-    """Returns the number of expected books in the top five, as a fraction of the most that could be there."""
+    """Returns the number of expected books in the top five, divided by the highest possible such number."""
     return len({*books[:CUT]} & {*expected}) / min(CUT, len(expected))
 
 
@@ -29,7 +29,7 @@ def reciprocal_rank(books: Sequence[str], expected: Collection[str]) -> float:
 
 
 def quality(lists: Sequence[tuple[Sequence[str], Collection[str]]]) -> Quality:
-    """Takes pairs of a ranked list and its expected books."""
+    """Averages the metrics over `lists`, in which each item pairs a ranked list with its expected books."""
     return Quality(
         fmean(recall_at_5(books, expected) for books, expected in lists),
         fmean(reciprocal_rank(books, expected) for books, expected in lists),

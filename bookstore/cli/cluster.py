@@ -115,7 +115,7 @@ class _NoRaftCluster(Exception):
 
 
 class _Cluster:
-    """The reachable nodes of a cluster. Their addresses here may differ from those in the Raft configuration."""
+    """A cluster's reachable nodes. The addresses used to call them may differ from those in the Raft configuration."""
 
     def __init__(self, addresses: Sequence[str], stack: contextlib.AsyncExitStack) -> None:
         self._addresses = addresses
@@ -242,7 +242,7 @@ async def _show_leader(cluster: _Cluster, addresses: Sequence[str]) -> None:
 async def _until_voter(cluster: _Cluster, arguments: argparse.Namespace) -> None:
     """Waits until `arguments.node` is a voter. Exits on timeout."""
     deadline = time.monotonic() + arguments.wait
-    # The cached membership predates the change.
+    # Fetch the membership again, because the cached copy is from before the membership change.
     await cluster.refresh()
     while not any(member.node_id == arguments.node and member.voter for member in cluster.newest.members):
         if time.monotonic() > deadline:

@@ -41,7 +41,7 @@ def main() -> None:
         module.add_parser(commands)
     arguments = parser.parse_args()
     data_directory = arguments.data_dir.resolve()
-    # Name the bookstore unless the user chose it with --data-dir or --nodes.
+    # Print which bookstore the command acts on, unless the user chose it with --data-dir or --nodes.
     if arguments.data_dir == hints.DATA_DIRECTORY and not getattr(arguments, "nodes", None):
         print(f"The bookstore in {data_directory}:", file=sys.stderr)
     try:
@@ -65,7 +65,7 @@ def _version() -> str:
     try:
         return importlib.metadata.version("bookstore")
     except importlib.metadata.PackageNotFoundError:
-        # A checkout and the images run the code without installing it.
+        # The package is not installed in a checkout or a Docker image, so read the version from pyproject.toml.
         project = (Path(__file__).parents[2] / "pyproject.toml").read_text(encoding="utf-8")
         return str(tomllib.loads(project)["project"]["version"])
 

@@ -105,7 +105,7 @@ def _sample_books(data_directory: Path, *, is_empty: bool) -> str:
 
 
 def _cluster_nodes(data_directory: Path) -> int:
-    """Returns the cluster size. It is fixed, because a node with fewer peers would take a minority for a quorum."""
+    """Returns the cluster size, which the first start fixes: a smaller size would let a minority act as a quorum."""
     text = os.environ.get("CLUSTER_NODES", "")
     if text and not (text.isdecimal() and 1 <= int(text) <= CLUSTER_NODES_MAX):
         raise CannotStart(f"CLUSTER_NODES must be from 1 to {CLUSTER_NODES_MAX}, not {text!r}")

@@ -39,7 +39,7 @@ def is_in_use(port: int) -> bool:
 
 @functools.cache
 def _untried() -> Iterator[int]:
-    # A process never conflicts with its own locks, so it must try each port only once.
+    # A process can lock the same byte twice, so it tries each port only once to avoid reserving a port twice.
     return iter(random.SystemRandom().sample(RESERVABLE, len(RESERVABLE)))
 
 

@@ -29,7 +29,7 @@ from utils.topology import (
 
 PAGE: Final = "frontend"
 POSTGRES: Final = "postgres"
-# The name under which this constant was released.
+# An alias for VERIFICATION_SERVICES, kept because the constant was released under this name.
 TRIO: Final = VERIFICATION_SERVICES
 # The port of each cluster's first node.
 _FIRST_PORTS: Final = {"db_node": 15066, "order_queue": 15071, "order_executor": 15061}

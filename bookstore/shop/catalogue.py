@@ -92,7 +92,7 @@ def add_book(shop: Shop, title: str, **fields: Unpack[BookFields]) -> ShopBook:
 def edit_book(shop: Shop, name: str, **fields: Unpack[BookFields]) -> Change:
     """Updates the non-empty fields of the book that `get_book` finds. `after` equals `before` if nothing changed."""
     book = get_book(shop, name)
-    # A row needs a title to be valid, but `merged` ignores it.
+    # Pass a placeholder title: `read_fields` requires a title, but `merged` ignores it.
     change = Change(book, merged(book, read_fields({"title": "unused", **fields})))
     if change.after != book:
         write_changes(shop, [change])
@@ -127,7 +127,7 @@ def write_changes(shop: Shop, changes: Sequence[Change], on_progress: Callable[[
         values = [dict(_changed_values(batch)) for batch in batches[start : start + _CONCURRENT_BATCHES]]
         shop.run(lambda group: asyncio.gather(*(_write(shop.database, batch) for batch in group)), values)
         on_progress(min(len(changes), (start + _CONCURRENT_BATCHES) * _BATCH_BOOKS))
-    # Services reload the details only when this key changes, so all new books appear together.
+    # Services reload book details only when DETAILS_CHANGED is written, so all new books appear together.
     shop.run(shop.database.write, keys.DETAILS_CHANGED, 1, timeout_s=_BULK_TIMEOUT_S)
 
 

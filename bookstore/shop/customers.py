@@ -24,7 +24,7 @@ class CustomerData:
         """Returns whether the order belongs to the customer with this email address or phone number."""
         if record.order.customer_hash == self._identities.customer_hash(spelling.code(contact)):
             return True
-        # The same phone number is often typed with different spacing, which changes its hash.
+        # Different spacing changes a phone number's hash, so also compare the decrypted number.
         delivery = None if "@" in contact else self.delivery(record)
         return delivery is not None and spelling.key(delivery.customer.contact) == spelling.key(contact)
 
@@ -32,5 +32,5 @@ class CustomerData:
 def address_lines(delivery: Delivery) -> list[str]:
     address = delivery.address
     lines = (delivery.customer.name, address.street, f"{address.zip} {address.city}", address.state, address.country)
-    # Many customers repeat the city in the state field.
+    # Skip a line that equals the city, because many customers repeat the city in the state field.
     return [line.strip() for line in lines if line.strip() and line != address.city]

@@ -124,7 +124,7 @@ def mark_not_shipped(
     listed = [record.order_id for record in iter_orders(shop, packing_list=packing_list)] if packing_list else []
     outcomes = []
     for order_id in dict.fromkeys((*order_ids, *listed)):
-        # Naming the list protects an order that someone else has put on another list in the meantime.
+        # Send the expected packing list, so that an order that has since moved to another list stays marked as sent.
         expected = "" if order_id in order_ids else packing_list
         request = TakeBackSentRequest(order_id=order_id, operator=operator, packing_list=expected)
         try:
@@ -145,7 +145,7 @@ def delete_slips(folder: Path, *, older_than_s: float = 0) -> None:
 
 @contextlib.contextmanager
 def _open_packing_list(folder: Path) -> Iterator[tuple[str, bool]]:
-    """Yields the list's name, and whether it is being resumed. The name stays on disk unless the block succeeds."""
+    """Yields a packing list's name and whether it is resumed. If the block fails, the next call resumes that list."""
     folder.mkdir(parents=True, exist_ok=True, mode=0o700)
     with (folder / "lock").open("ab") as lock:
         try:

@@ -21,7 +21,7 @@ Value = str | int | Decimal
 
 
 def export_books(books: Sequence[ShopBook], suffix: str) -> bytes:
-    """Returns a file that can be imported again, in the format for a file name suffix such as ".csv"."""
+    """Exports the books in the format of a file name suffix such as ".csv". The result can be imported again."""
     rows = [_row(book) for book in books]
     match suffix.lower():
         case ".csv":

@@ -172,8 +172,8 @@ class _RowReader:
     def _cents(self, cell: Cell, factor: int) -> int:
         exact = read_number(cell, self._mark) * factor
         cents = int(exact.to_integral_value(ROUND_HALF_UP))
-        # A workbook formula can yield 13.6395, displayed as 13.64, so numeric cells are rounded. Text may have only a
-        # floating-point error, as in 12.990000000000002.
+        # A workbook formula can yield 13.6395, displayed as 13.64, so numeric cells are rounded. A text cell is rounded
+        # only to remove a floating-point error, as in 12.990000000000002.
         is_computed = isinstance(cell, Decimal) and factor > 1
         if abs(exact - cents) > Decimal("0.0001") and not is_computed:
             raise CellError("has more than two decimals: round it")

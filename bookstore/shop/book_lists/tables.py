@@ -19,7 +19,7 @@ BYTES_MAX: Final = 64 * 1024 * 1024
 # Guards against zip bombs: a small workbook can unpack to a huge size.
 UNPACKED_BYTES_MAX: Final = 1024 * 1024 * 1024
 ROWS_MAX: Final = 100_000
-# Allows for headings above the books, plus one row to detect that the limit is exceeded.
+# Read extra rows to allow for headings above the books, and to detect a file that exceeds ROWS_MAX.
 _ROWS_READ: Final = ROWS_MAX + 32
 _WORKBOOK_SIGNATURES: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
 _SEPARATORS: Final = ",;\t|"
