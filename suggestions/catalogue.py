@@ -29,7 +29,7 @@ class LiveCatalogue:
         return self._reader is None or self._reader.is_known
 
     async def refresh(self) -> bool:
-        """Rereads the catalogue. Returns True if it has changed, and after the first successful read."""
+        """Rereads the catalogue. Returns True if the catalogue has changed or this is the first successful read."""
         if self._reader is None:
             return False
         try:

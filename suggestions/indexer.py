@@ -17,7 +17,7 @@ SEED_TIMEOUT_S: Final = 20.0
 QUERY_TIMEOUT_S: Final = 2.0
 CHECK_INTERVAL_S: Final = 2.0
 RETRY_INTERVAL_S: Final = 0.5
-# About five seconds of work. Smaller batches reload the model more often; larger ones waste more when cancelled.
+# A batch takes about 5 s. Smaller batches reload the model more often; larger ones waste more work when cancelled.
 VECTORS_PER_BATCH: Final = 64
 
 

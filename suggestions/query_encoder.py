@@ -13,7 +13,7 @@ from utils.observe.logging import get_logger
 
 log = get_logger()
 
-# Texts are encoded one at a time, in 45 to 70 ms each, so a longer queue would wait too long.
+# Texts are encoded one at a time, in 45 to 70 ms each, so with a longer queue a search would wait too long.
 IN_FLIGHT_MAX: Final = 4
 # How long a search waits for its vector. After a timeout, the vector is still computed and cached.
 WAIT_S_MAX: Final = 0.5
@@ -23,7 +23,7 @@ FETCH_RETRY_S: Final = 60.0
 
 
 async def find_model(chosen: str) -> Path:
-    """Returns the model directory: `chosen` if it is set, or else the download, which is retried until it succeeds."""
+    """Returns the model directory. Unless `chosen` names one, downloads the model and retries until that succeeds."""
     if chosen:
         return Path(chosen)
     while True:

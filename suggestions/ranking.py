@@ -9,7 +9,7 @@ from typing import Final
 from utils.catalogue import CatalogueBook
 from utils.domain.order import Book
 
-# More candidates than are shown, because sold-out books and repeated authors are moved to the end.
+# There are more candidates than suggestions shown, because sold-out books and repeated authors are moved to the end.
 NEAR_MAX: Final = 40
 # An author's books beyond this number are ranked after those of other authors.
 BOOKS_BY_AUTHOR_MAX: Final = 2

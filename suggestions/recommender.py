@@ -80,7 +80,7 @@ class Recommender:
     def invalidate_caches(self) -> None:
         """Call this when there are new vectors."""
         self._near.clear()
-        # Replace the cache, so that an in-flight model call writes its outdated choice to the discarded one.
+        # Replace the cache instead of clearing it, so that in-flight model calls write outdated choices to the old one.
         self._choices: LruCache[tuple[Taste, int], tuple[Book, ...]] = LruCache(ENTRIES_CACHED_MAX)
 
     async def suggest(
@@ -114,7 +114,7 @@ class Recommender:
                 )
             except GenerativeAiError:
                 return Suggestions(near.books[:limit], near.source)
-            # A choice among fallback candidates expires sooner, so that it is replaced after PostgreSQL recovers.
+            # A choice among fallback candidates expires sooner, so that the model chooses again once PostgreSQL is up.
             age_s_max = CHOICE_AGE_S_MAX if near.source == "vectors" else NEAR_AGE_S_MAX
             choices.put(key, chosen, loop.time() + age_s_max)
         return Suggestions(in_stock_first(chosen, self._sold_out()), "ai")

@@ -39,14 +39,14 @@ class Searcher:
     """Searches by vector. Uses full-text search if the encoder is busy, and for books that have no vector yet."""
 
     def __init__(self, store: BookStore, encoder: QueryEncoder, on_semantic: Callable[[bool], Awaitable[None]]) -> None:
-        """`on_semantic` receives whether semantic search covers all books."""
+        """`on_semantic` is called with True if semantic search covers all books, and with False otherwise."""
         self._store = store
         self._encoder = encoder
         self._on_semantic = on_semantic
         self._complete = False
 
     async def set_vectors(self, complete: bool) -> None:
-        """Sets whether every book has a vector. If so, waits until the encoder has loaded or failed to load."""
+        """Records whether every book has a vector. If `complete`, waits until the encoder loads or fails to load."""
         if complete:
             try:
                 await self._encoder.load()

@@ -32,7 +32,7 @@ def main() -> int:
     directory = Path(tempfile.mkdtemp(prefix="bookstore-chaos-"))
     plan = Plan(seed, arguments.seconds, arguments.cycles, gap_s_max=GAP_S_MAX)
     if arguments.containers:
-        # The container engine takes seconds to disconnect or start a container, and stalls the others meanwhile.
+        # Gaps have no limit here: Docker takes seconds to disconnect or start a container, and stalls other containers.
         plan = replace(plan, where="--containers", gap_s_max=math.inf)
     with _machines(directory, in_containers=arguments.containers) as machines:
         verdict = run(plan, machines, directory, lambda line: print(line, flush=True))

@@ -100,7 +100,7 @@ class _Case:
 
     @cached_property
     def ends(self) -> dict[str, Exchange]:
-        """For each purchase, a response that reports its outcome. One that includes the amount is preferred."""
+        """Maps each purchase to a response that reports its outcome, preferring responses that include the amount."""
         ends: dict[str, Exchange] = {}
         for key, exchanges in self.exchanges.items():
             for exchange in exchanges:
@@ -277,7 +277,7 @@ def _each_approved_order_is_charged_once(case: _Case) -> Iterator[Violation]:
 
 
 def _refunds_are_done_once(case: _Case) -> Iterator[Violation]:
-    """Checks the refund codes. The stock check covers that copies are restocked only once."""
+    """Checks the refund codes. A separate stock check verifies that refunded copies are restocked only once."""
     refunds = case.history.refunds
     for capture in case.evidence.captures:
         if capture.refund_code and capture.order_id not in refunds:

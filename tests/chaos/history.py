@@ -100,7 +100,7 @@ class History(msgspec.Struct):
     purchases: dict[str, Purchase] = {}
     exchanges: list[Exchange] = []
     disturbances: list[Disturbance] = []
-    # By order id.
+    # The requested refunds, keyed by order id.
     refunds: dict[str, Refund] = {}
     # The time at which the last fault was over and all processes were running again.
     healed_at_s: float = 0.0

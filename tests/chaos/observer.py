@@ -170,7 +170,7 @@ async def _read_database(channel: Any) -> tuple[dict[str, StockLevel], list[str]
             stock[entry.key.removeprefix("stock:")] = StockLevel(entry.value.integer, entry.reserved)
         more = page.more
         after = page.entries[-1].key if page.entries else ""
-    # Any node serves this request, but the linearizable read above has made the channel point to the primary.
+    # Any node could serve this request, but it goes to the primary, which the linearizable read above has located.
     status = await stub.GetDatabaseStatus(database_pb2.GetDatabaseStatusRequest(), timeout=RPC_TIMEOUT_S)
     return stock, [reservation.order_id for reservation in status.reservations]
 

@@ -22,7 +22,7 @@ from tests.support.network import NetworkThread
 from tests.support.waiting import eventually
 
 _END_TIMEOUT_S = 60.0
-# Orders reach each crash point often, but a cluster may have to elect a leader first.
+# The wait for a crash point is long, because a cluster may have to elect a leader before any order gets there.
 _CRASH_TIMEOUT_S = 120.0
 _POLL_S = 0.05
 
@@ -127,7 +127,7 @@ class Processes(RunningSystem):
         _signal(members, signal.SIGKILL)
         self.stop()
         psutil.wait_procs(members, timeout=_END_TIMEOUT_S)
-        # The killed supervisor's state file is stale.
+        # Remove the stale state file that the killed supervisor left behind.
         (self.data_directory / state.STATE_FILE).unlink(missing_ok=True)
         self.start()
 

@@ -129,7 +129,7 @@ def play(
 def _disturb(
     plan: Plan, faults: Iterator[Fault], injector: Injector, recorder: Recorder, say: Callable[[str], None]
 ) -> None:
-    """Raises TimeoutError when something does not recover."""
+    """Raises TimeoutError if the system does not recover from a fault."""
     time.sleep(WARM_UP_S)
     began_s = recorder.now_s()
     for done, fault in enumerate(faults, 1):

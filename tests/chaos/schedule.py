@@ -13,7 +13,7 @@ from lab.faults.in_process import points_of
 PAUSE_S = (1.0, 8.0)
 CUT_S = (1.0, 8.0)
 WHOLE_CLUSTER_S_MAX = 4.0
-# The range of how many new orders must complete after a fault before the next one starts.
+# The minimum and maximum number of new orders that must complete after a fault before the next fault starts.
 CALM_ORDERS = (10, 100)
 # The fraction of faults that start without waiting for recovery from the previous one.
 INTO_RECOVERY_SHARE = 0.25
@@ -43,7 +43,7 @@ class Kind(enum.StrEnum):
     SPLIT = "split"
     # The node is partitioned from its cluster peers only.
     CUT_PEERS = "partition from peers"
-    # The node is partitioned from one peer. The third node reaches both.
+    # The node is partitioned from one of its peers. The cluster's third node can still reach both of them.
     CUT_PEER = "partition from one peer"
     # The orchestrator is partitioned from its clients.
     CUT_CLIENTS = "partition from clients"
@@ -141,7 +141,7 @@ def _one_node(random_source: random.Random, possible: Collection[Kind]) -> Itera
 
 
 def _node_of_each_cluster(random_source: random.Random, possible: Collection[Kind]) -> Fault:
-    """Leaves each cluster a majority.
+    """Returns a fault that targets one node of each cluster, so that every cluster keeps a majority.
 
     In a SPLIT the targets form the minority side, with or without the orchestrator.
     """

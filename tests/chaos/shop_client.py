@@ -109,7 +109,7 @@ def _body(purchase: Purchase) -> dict[str, Any]:
     body = bank_transfer_body(*items) if purchase.means is PaymentMethod.BANK_TRANSFER else order_body(*items)
     if purchase.means is PaymentMethod.EXPIRED_CARD:
         body["creditCard"]["expirationDate"] = expiration(years=-2)
-    # Many customers: what one of them orders in a minute is no fraud.
+    # Each purchase has its own customer, so that fraud detection does not reject a customer for ordering too often.
     body["user"] = {"name": "Ada Lovelace", "contact": f"{purchase.key}@example.com"}
     body["shippingMethod"] = SHIPPING_METHODS[purchase.shipping_cents]
     return body

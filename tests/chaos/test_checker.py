@@ -126,7 +126,7 @@ def log() -> Log:
             # The previous response was lost, so the orders are handed out again.
             HandOut(("order-second", "order-transfer"), 17),
             HandOut(("order-late",), 20),
-            # This node had not yet applied the order of four books.
+            # This hand-out is legal, because the node had not yet applied the log entry of the four-book order.
             HandOut(("order-first",), 11),
         ],
     )

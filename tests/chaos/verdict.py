@@ -12,7 +12,7 @@ from tests.chaos.gaps import Gap
 from tests.chaos.history import APPROVED, PENDING, REFUNDED, REJECTED
 
 ORDERS_MIN = 200
-# A run that lacks any of these responses had no contention, or did not cover every path.
+# A run must see each of these responses. Otherwise it had no contention for stock, or did not cover every path.
 REQUIRED_RESPONSES = (
     APPROVED,
     f"{REJECTED} out_of_stock",

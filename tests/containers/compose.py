@@ -139,7 +139,7 @@ class Compose:
         return {container["Config"]["Labels"]["com.docker.compose.service"]: container for container in described}
 
     def _become_operator(self) -> None:
-        """Makes this process and its children use the operator's certificate, for containers at any address."""
+        """Makes this process and its children use the operator's certificate to call containers at any address."""
         self.operator = Path(tempfile.mkdtemp(prefix="bookstore-operator-"))
         docker("cp", f"{self.container('authority')}:/granted/operator/.", str(self.operator))
         os.environ["TLS_DIR"] = str(self.operator)

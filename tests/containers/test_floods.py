@@ -48,7 +48,7 @@ def test_the_shop_survives_a_flood_of_orders_and_slow_bodies(compose: Compose) -
     assert slow == {408: SLOW}
     statuses = Counter(response.status_code for response in orders)
     assert statuses.keys() <= {200, 429, 503}
-    # The flood exceeds the concurrency limit per client address. The admitted orders must still be approved.
+    # The flood exceeds the concurrency limit per client address, but the orders that get in must still be approved.
     assert statuses[429] > 0
     assert {response.json()["status"] for response in orders if response.is_success} == {"Order Approved"}
     assert all("Retry-After" in response.headers for response in orders if not response.is_success)

@@ -1,4 +1,4 @@
-"""Bully election among four executor containers: the highest id leads, and the next highest if that one is down."""
+"""Bully election among four executor containers: the running executor with the highest id becomes the leader."""
 
 from collections.abc import Iterator
 from typing import Any

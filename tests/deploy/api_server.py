@@ -35,7 +35,7 @@ class Kubectl:
         self._home = home
 
     def __call__(self, *arguments: str | Path, stdin: str = "") -> str:
-        """Returns the output. Raises KubectlError, also for a warning of the server."""
+        """Returns kubectl's output. Raises KubectlError if the command fails or the server sends a warning."""
         done = subprocess.run(
             ["kubectl", f"--kubeconfig={self._home / 'kubeconfig'}", "--warnings-as-errors", *arguments],
             input=stdin,
@@ -79,7 +79,7 @@ def api_server(directory: Path) -> Iterator[Kubectl]:
         "--service-account-key-file=accounts.key",
         "--service-account-signing-key-file=accounts.key",
         "--service-cluster-ip-range=10.96.0.0/24",
-        # As in most clusters. Otherwise validation would refuse a privileged pod before pod security sees it.
+        # Allow privileged pods, as most clusters do. Otherwise validation would refuse them before pod security runs.
         "--allow-privileged",
     )
     kubectl = Kubectl(directory)

@@ -23,7 +23,7 @@ def kubectl(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kubectl]:
     """Each test has a server of its own, because only a controller can delete a namespace."""
     with api_server(tmp_path_factory.mktemp("kubernetes")) as kubectl:
         kubectl("apply", "--filename", BASE / "namespace.yaml")
-        # Pods need this account, which a controller would create.
+        # Pods need the default service account, and this cluster has no controller to create it.
         kubectl("create", "serviceaccount", "default")
         yield kubectl
 

@@ -34,7 +34,7 @@ SERVED = {
     "bookstore.v1.BullyService": ("order_executor",),
     "bookstore.v1.DecisionLogService": ("db_node",),
 }
-# Every process serves these, but they need no connections of their own. Operators connect via the API server.
+# Every process serves these gRPC services, so they need no network rule of their own. Operators use the API server.
 _GENERAL = {
     "bookstore.v1.MultiplexService",
     "bookstore.v1.IntrospectionService",

@@ -73,7 +73,7 @@ def compose_environment(process: Process, pod: Pod) -> dict[str, str]:
     An orchestrator calls the verification services that have its own number.
     """
     environment = {
-        # A variable, such as ${NAME:-default}, has its default.
+        # Replace each variable reference, such as ${NAME:-default}, with its default value.
         name: re.sub(r"\$\{\w+(?::-([^}]*))?}", lambda found: found[1] or "", str(value))
         for name, value in read_compose()["services"][process.service]["environment"].items()
     }

@@ -66,7 +66,7 @@ def test_the_list_of_packages_has_what_images_contain_with_hashes() -> None:
 
 
 def of_kind(listed: dict[str, Any], kind: str) -> dict[str, set[str]]:
-    """Maps the SBOM's packages of this kind to the images that contain them, where the SBOM names any."""
+    """Maps each SBOM package of this kind to the images that contain it. The set is empty if the SBOM names none."""
     found: dict[str, set[str]] = {}
     for each in listed["components"]:
         if each["purl"].startswith(f"pkg:{kind}/"):

@@ -1,4 +1,4 @@
-"""The stack on a swarm of one machine approves orders, also while it is updated. Once with Raft, and once with etcd."""
+"""On a one-machine swarm, the stack approves orders even during an update. The tests run with Raft and with etcd."""
 
 import itertools
 import json

@@ -83,7 +83,7 @@ def without_histories(snapshot: bytes) -> bytes:
 
 @pytest.mark.parametrize("path", _SNAPSHOTS, ids=names(_SNAPSHOTS))
 def test_snapshots_of_every_version_match_a_replay_of_their_commands(path: Path) -> None:
-    """Otherwise upgraded nodes and nodes on the old version would diverge."""
+    """If a replay differed from the snapshot, upgraded nodes and nodes on the old version would diverge."""
     name = path.name.partition("_snapshot")[0]
     kept, commands = COMMANDS[name]
     for counted, state in read(path).items():

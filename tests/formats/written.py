@@ -46,7 +46,7 @@ class Machine(Protocol):
     def restore(self, snapshot: bytes) -> None: ...
 
 
-# Keyed by golden file prefix: each log's command format and samples. MACHINES has its snapshot format and machine.
+# Maps a log's golden file prefix to its command format and samples. MACHINES adds its snapshot format and machine.
 COMMANDS: Final[dict[str, tuple[Format[Any], Mapping[str, Any]]]] = {
     "order_queue": (QUEUE_COMMAND, samples.QUEUE_COMMANDS),
     "database": (COMMAND, samples.DATABASE_COMMANDS),

@@ -39,7 +39,7 @@ _ROOT = Path(__file__).parents[2]
 
 
 def install() -> None:
-    # PostgreSQL is still the build for Linux, and the tests may run as root.
+    # Keep the Linux behaviour for PostgreSQL, because its binaries are built for Linux and the tests may run as root.
     prefix = portability.not_as_root()
     portability.not_as_root = lambda: prefix
     portability.postgres_sync_options = tuple

@@ -35,7 +35,7 @@ async def database(directory: Path) -> AsyncIterator[DatabaseProcesses]:
 
 
 async def decrement(client: DatabaseClient) -> int:
-    # A generous timeout, which expires only if something is broken.
+    # This timeout is generous, so that it expires only if something is broken.
     return await client.decrement_stock(BOOK, 1, timeout_s=4 * TIMEOUT_S)
 
 

@@ -19,7 +19,7 @@ NEAR = tuple(book.book for book in CATALOGUE[30:50])
 
 
 class Store(BookStore):
-    """Returns NEAR for every basket, or fails if it is marked unavailable."""
+    """A fake book store that returns the books in NEAR for every basket, or fails if `unavailable` is set."""
 
     def __init__(self, *, unavailable: bool = False) -> None:
         self.unavailable = unavailable

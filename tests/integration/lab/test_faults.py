@@ -97,7 +97,7 @@ async def test_a_process_is_kept_down_for_the_duration(echo: Echo) -> None:
     began = time.monotonic()
     await echo.begin(FaultKind.DOWN, 1)
     await echo.until(lambda: echo.process.pid is not None)
-    # Without the fault, it would be restarted after 0.2 s.
+    # Without the fault, the supervisor would restart the process after 0.2 s.
     assert time.monotonic() - began > 0.9
     assert not echo.faults.active
 

@@ -105,7 +105,7 @@ class Cluster:
         return await self.hooks.get(method, default)(request)
 
     def wait_for(self, method: str, count: int = 1, *, order_id: str | None = None) -> list[Any]:
-        """Waits for `count` requests and returns them. With `order_id`, only that order's verification counts."""
+        """Waits for `count` requests and returns them. If `order_id` is set, only requests for that order count."""
 
         def found() -> list[Any]:
             sent = self.requests.get(method, [])

@@ -81,7 +81,7 @@ def environment(cluster: Cluster, port: int, **settings: str) -> dict[str, str]:
         "BIND_HOST": "127.0.0.1",
         "PORT": str(port),
         "ORDER_ID_KEY": "a secret of some length",
-        # Long enough that no test hits this timeout while it holds a call.
+        # The timeout is long, so that it never expires while a test deliberately blocks a verification call.
         "VERIFICATION_TIMEOUT_S": "30",
     }
     return {**os.environ, **addresses, **own, **settings}

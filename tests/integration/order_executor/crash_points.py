@@ -80,7 +80,7 @@ def _proposal_watch(election: Election) -> Callable[[], bool]:
         # With Raft, the proposal is in flight once it is in this node's log.
         return lambda: raft.status.last_log_index > last_log_index
     turns = itertools.count()
-    # Otherwise, after a few turns of the event loop the request has been sent.
+    # Without Raft, the proposal's request has been sent after a few turns of the event loop.
     return lambda: next(turns) > 3
 
 

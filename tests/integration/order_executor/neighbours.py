@@ -167,7 +167,7 @@ def addresses(environments: dict[str, dict[str, str]]) -> list[str]:
 
 
 async def resolve_in_doubt(world: World, executor_addresses: list[str]) -> None:
-    """Resolves attempts left in doubt, as participants do when a crashed leader's Prepare arrives last."""
+    """Asks the executors to resolve in-doubt attempts, as participants do after a crashed leader's late Prepare."""
     channel = ClusterChannel(executor_addresses)
     stub = CoordinatorServiceStub(channel)
     for participant in (world.database, world.payment):

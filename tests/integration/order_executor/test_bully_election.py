@@ -148,7 +148,7 @@ async def test_a_decision_that_is_delayed_past_the_raise_is_refused_and_ends_the
 async def test_an_isolated_leader_learns_from_the_database_that_it_is_fenced(
     cluster: ElectionCluster,
 ) -> None:
-    """The leader has no decisions to record, and no peer can reach it."""
+    """An isolated leader must notice that it was replaced, even though it has no decisions to record."""
     leader = await leader_of(cluster)
     cluster.split([THREE], [ONE, TWO])
     following = await leader_of(cluster, ONE, TWO)
@@ -157,7 +157,7 @@ async def test_an_isolated_leader_learns_from_the_database_that_it_is_fenced(
 
 
 async def test_in_a_partition_the_two_leaders_alternate_and_never_overlap(cluster: ElectionCluster) -> None:
-    """The last node to raise the epoch holds it. The other backs off first, so that orders can complete in between."""
+    """The last node to raise the epoch leads. Its rival waits before raising it again, so that orders can complete."""
     await leader_of(cluster)
     cluster.split([THREE], [ONE, TWO])
     recorded: dict[str, list[int]] = {THREE: [], TWO: []}
@@ -184,11 +184,11 @@ async def test_in_a_partition_the_two_leaders_alternate_and_never_overlap(cluste
         )
         for task in busy:
             task.cancel()
-    # No epoch belongs to both sides, and the log is sorted by epoch: no older epoch wrote after a newer one.
+    # The two leaders never share an epoch, and the log is sorted by epoch, so no older epoch wrote after a newer one.
     assert not set(recorded[THREE]) & set(recorded[TWO])
     order = [decision.attempt.epoch for decision in cluster.log.decisions.page(0, 100_000)]
     assert order == sorted(order)
-    # Each turn lasts long enough to record several decisions.
+    # Each leader keeps its epoch long enough to record several decisions.
     assert len(order) > 10 * len(set(order))
 
 

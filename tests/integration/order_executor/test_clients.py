@@ -66,7 +66,7 @@ async def test_responses_in_the_wrong_order_are_refused(wrong: str, monkeypatch:
 
 
 async def test_a_call_to_a_frozen_payment_process_waits_for_the_full_timeout(tmp_path: Path) -> None:
-    """If an unresponsive participant failed a call early, orders would abandon several attempts per second."""
+    """The call must wait for its timeout. If it failed early, each order would abandon several attempts per second."""
     address, config = payment_of_its_own(tmp_path)
     payment = await asyncio.create_subprocess_exec(sys.executable, "-m", "payment", env={**os.environ, **config})
     channel = ClusterChannel([address])

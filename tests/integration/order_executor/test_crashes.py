@@ -25,7 +25,7 @@ from utils.clocks.history import DATABASE, PAYMENT
 from utils.config import from_environment
 
 ORDERS = 8
-# Where the crash falls between two participants, test with each of them first.
+# A crash point between the calls to the two participants is tested twice, with each participant called first.
 ROWS = [
     (point, first)
     for point, first in itertools.product(CrashPoint, (DATABASE, PAYMENT))

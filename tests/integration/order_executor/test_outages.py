@@ -21,7 +21,7 @@ from utils.rpc.channel import Channel
 from utils.rpc.errors import InvalidArgument, NotLeader, Unavailable
 
 Status = order_executor_pb2.GetExecutorStatusResponse
-# Long enough for several retries to fail, and for their backoff to grow.
+# An outage lasts long enough for several retries to fail, and for their backoff to grow.
 OUTAGE_S = 1.0
 
 
