@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Callable, Coroutine, Generator
 from typing import Any, NoReturn, cast
 
-# The crash points before and after each storage call.
+# These are the labels of the crash points before and after each storage call.
 BEFORE_WORK = "before persisting"
 AFTER_WORK = "persisted, nothing sent"
 

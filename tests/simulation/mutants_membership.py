@@ -23,7 +23,7 @@ _SCENARIOS = "tests/scenarios/test_membership.py::test_"
 
 @mutant(killer=f"{_MEMBERSHIP}a_configuration_is_in_force_as_soon_as_a_leader_has_appended_it_4_1")
 def obeys_a_configuration_only_once_it_is_committed(patch: pytest.MonkeyPatch) -> None:
-    """A node that has not learned of the commit uses the old configuration's majorities (dissertation, 4.1)."""
+    """Mutant: a node uses the old configuration until it learns that the new one is committed (dissertation, 4.1)."""
 
     def configuration(log: RaftLog) -> Configuration:
         first, *later = log._configurations._history
@@ -34,13 +34,13 @@ def obeys_a_configuration_only_once_it_is_committed(patch: pytest.MonkeyPatch) -
 
 @mutant(killer=f"{_MEMBERSHIP}a_configuration_that_is_truncated_falls_back_to_the_one_before_4_1")
 def keeps_a_configuration_that_was_truncated(patch: pytest.MonkeyPatch) -> None:
-    """A node keeps using a configuration that was never committed."""
+    """Mutant: a node keeps using a configuration that was never committed."""
     patch.setattr(Configurations, "truncated_from", lambda *_: None)
 
 
 @mutant(killer=f"{_MEMBERSHIP}installing_a_snapshot_adopts_its_configuration")
 def forgets_the_configuration_of_a_snapshot(patch: pytest.MonkeyPatch) -> None:
-    """A node that installs a snapshot falls back to the initial configuration."""
+    """Mutant: a node that installs a snapshot falls back to the initial configuration."""
 
     def first(log: RaftLog, snapshot: RaftSnapshot) -> Configurations:
         return Configurations(snapshot.last_included_index, log._bootstrap)
@@ -50,13 +50,13 @@ def forgets_the_configuration_of_a_snapshot(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_SCENARIOS}two_leaders_with_uncommitted_changes_cannot_form_disjoint_majorities_4_1")
 def changes_members_before_it_has_committed_in_its_term(patch: pytest.MonkeyPatch) -> None:
-    """Two leaders can each have an uncommitted change, with disjoint majorities (Ongaro's 2015 correction)."""
+    """Mutant: two leaders can each have an uncommitted change, with disjoint majorities (Ongaro's 2015 correction)."""
     patch.setattr(LeaderState, "has_committed", True)
 
 
 @mutant(killer=f"{_MEMBERSHIP}a_leader_changes_nothing_while_another_change_is_not_committed_4_1")
 def changes_members_while_another_change_is_in_flight(patch: pytest.MonkeyPatch) -> None:
-    """Configurations that differ by two servers can have disjoint majorities (dissertation, 4.1)."""
+    """Mutant: configurations that differ by two servers can have disjoint majorities (dissertation, 4.1)."""
 
     def change_membership(leader_state: LeaderState, change: Change) -> int:
         if not leader_state.has_committed:
@@ -82,37 +82,37 @@ def _let_count(patch: pytest.MonkeyPatch, counted: Callable[[Replication, Config
 
 @mutant(killer=f"{_MEMBERSHIP}entries_are_committed_by_a_majority_of_the_newest_configuration_4_1[learner]")
 def counts_what_learners_hold(patch: pytest.MonkeyPatch) -> None:
-    """An entry is committed although only a minority of the voters has it (dissertation, 4.2.1)."""
+    """Mutant: an entry is committed although only a minority of the voters has it (dissertation, 4.2.1)."""
     _let_count(patch, lambda _, configuration: configuration.members)
 
 
 @mutant(killer=f"{_MEMBERSHIP}entries_are_committed_by_a_majority_of_the_newest_configuration_4_1[itself]")
 def counts_a_leader_that_removes_itself(patch: pytest.MonkeyPatch) -> None:
-    """The leader's removal is committed without a majority of the remaining voters (dissertation, 4.2.2)."""
+    """Mutant: the leader's removal is committed without a majority of the remaining voters (dissertation, 4.2.2)."""
     _let_count(patch, lambda replication, configuration: {*configuration.voters, replication._node_id})
 
 
 @mutant(killer=f"{_REMOVAL}a_leader_steps_down_once_its_own_removal_is_committed_4_2_2")
 def leads_on_after_its_own_removal(patch: pytest.MonkeyPatch) -> None:
-    """A removed leader never steps down (dissertation, 4.2.2)."""
+    """Mutant: a removed leader never steps down (dissertation, 4.2.2)."""
     patch.setattr(RaftCore, "_step_down_if_removed", lambda *_: None)
 
 
 @mutant(killer=f"{_LEARNERS}a_learner_is_not_promoted_before_it_has_the_log_4_2_1")
 def promotes_learners_that_lag(patch: pytest.MonkeyPatch) -> None:
-    """Commits can stall until the newly promoted voter has received the whole log (dissertation, 4.2.1)."""
+    """Mutant: commits can stall until the newly promoted voter has received the whole log (dissertation, 4.2.1)."""
     patch.setattr(Replication, "has_caught_up", lambda *_: True)
 
 
 @mutant(killer=f"{_REMOVAL}a_server_starts_no_election_once_its_log_says_that_it_was_removed_4_2_2")
 def campaigns_without_being_a_voter(patch: pytest.MonkeyPatch) -> None:
-    """Learners and removed servers start elections and disrupt the cluster (dissertation, 4.2.3)."""
+    """Mutant: learners and removed servers start elections and disrupt the cluster (dissertation, 4.2.3)."""
     patch.setattr(NodeState, "is_voter", True)
 
 
 @mutant(killer=f"{_SCENARIOS}a_learner_votes_when_it_is_a_voter_by_a_configuration_that_it_has_not_seen_4_2_2")
 def gives_no_vote_while_it_is_a_learner(patch: pytest.MonkeyPatch) -> None:
-    """An election fails if it needs the vote of a node that has not learned of its promotion (dissertation, 4.2.2)."""
+    """Mutant: an election fails if it needs the vote of a node unaware of its promotion (dissertation, 4.2.2)."""
     handle = Campaign.handle_request_vote
 
     def handle_request_vote(campaign: Campaign, sender: str, request: RequestVoteRequest) -> None:
@@ -126,5 +126,5 @@ def gives_no_vote_while_it_is_a_learner(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_REMOVAL}a_removed_server_with_a_higher_term_deposes_nobody_4_2_3")
 def accepts_responses_from_non_members(patch: pytest.MonkeyPatch) -> None:
-    """A removed server deposes the leader by responding with a higher term (dissertation, 4.2.3)."""
+    """Mutant: a removed server deposes the leader by responding with a higher term (dissertation, 4.2.3)."""
     patch.setattr(RaftCore, "_accepts_responses_from", lambda *_: True)

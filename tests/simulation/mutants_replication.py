@@ -36,7 +36,7 @@ _COMPACTION = "tests/unit/raft/core/test_compaction.py::test_"
 
 @mutant(killer=f"{_FOLLOWER}a_follower_responds_only_after_entries_and_term_are_durable_figure_2")
 def acknowledges_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
-    """A power failure can lose entries that a majority has acknowledged."""
+    """Mutant: a power failure can lose entries that a majority has acknowledged."""
     take_ready = RaftCore.ready
     acknowledgements = (AppendEntriesResponse, InstallSnapshotResponse)
 
@@ -53,7 +53,7 @@ def acknowledges_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_LEADER}the_leaders_own_disk_counts_only_once_it_has_the_entry_d_10_2_1")
 def counts_its_own_entries_before_they_are_durable(patch: pytest.MonkeyPatch) -> None:
-    """An entry can be committed before it is durable on a majority."""
+    """Mutant: an entry can be committed before it is durable on a majority."""
     append = LeaderState.append
 
     def append_and_count(leader_state: LeaderState, kind: EntryKind, data: Sequence[bytes]) -> range:
@@ -66,13 +66,13 @@ def counts_its_own_entries_before_they_are_durable(patch: pytest.MonkeyPatch) ->
 
 @mutant(killer=f"{_LEADER}an_entry_is_committed_once_a_majority_holds_it_5_3")
 def commits_all_that_its_log_holds(patch: pytest.MonkeyPatch) -> None:
-    """The leader commits its whole log without waiting for a majority. Thousands of random seeds missed this bug."""
+    """Mutant: the leader commits its whole log without a majority. Thousands of random seeds missed this bug."""
     patch.setattr(Replication, "committed_index", lambda self: self._log.last_index)
 
 
 @mutant(killer=f"{_LEADER}an_entry_of_an_older_term_is_not_committed_by_counting_5_4_2_figure_8")
 def commits_entries_of_older_terms_by_counting(patch: pytest.MonkeyPatch) -> None:
-    """A committed entry can be overwritten, as in figure 8 of the paper."""
+    """Mutant: a committed entry can be overwritten, as in figure 8 of the paper."""
 
     def committed_index(self: Replication) -> int:
         matches = sorted((self.match_index(voter) for voter in self._voters), reverse=True)
@@ -83,7 +83,7 @@ def commits_entries_of_older_terms_by_counting(patch: pytest.MonkeyPatch) -> Non
 
 @mutant(killer=f"{_LEADER}an_entry_is_committed_once_a_majority_holds_it_5_3")
 def commits_what_the_fastest_follower_has(patch: pytest.MonkeyPatch) -> None:
-    """An entry is committed when only two of five nodes have it."""
+    """Mutant: an entry is committed when only two of five nodes have it."""
 
     def committed_index(self: Replication) -> int:
         index = sorted((self.match_index(voter) for voter in self._voters), reverse=True)[1]
@@ -94,7 +94,7 @@ def commits_what_the_fastest_follower_has(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ACCIDENTS}a_follower_commits_no_further_than_the_leader_has_verified_figure_2_rule_5")
 def commits_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> None:
-    """A follower commits a deposed leader's entries that follow the prefix that AppendEntries verified."""
+    """Mutant: a follower commits a deposed leader's entries that follow the prefix that AppendEntries verified."""
     append = Follower._append
 
     def eager(follower: Follower, request: AppendEntriesRequest) -> AppendEntriesResponse:
@@ -108,7 +108,7 @@ def commits_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_FOLLOWER}only_what_the_request_verified_is_acknowledged_figure_2")
 def acknowledges_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> None:
-    """The leader counts another leader's entries in a follower's log as replicas of its own."""
+    """Mutant: the leader counts another leader's entries in a follower's log as replicas of its own."""
     append = Follower._append
 
     def boastful(follower: Follower, request: AppendEntriesRequest) -> AppendEntriesResponse:
@@ -122,7 +122,7 @@ def acknowledges_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> N
 
 @mutant(killer=f"{_ACCIDENTS}a_stale_append_entries_truncates_nothing_figure_2")
 def truncates_without_a_conflict(patch: pytest.MonkeyPatch) -> None:
-    """A delayed AppendEntries deletes acknowledged entries."""
+    """Mutant: a delayed AppendEntries deletes acknowledged entries."""
 
     def first_conflict(_: RaftLog, entries: tuple[LogEntry, ...]) -> int | None:
         return entries[0].index if entries else None
@@ -132,7 +132,7 @@ def truncates_without_a_conflict(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_FOLLOWER}a_follower_without_the_previous_entry_rejects_with_a_conflict_hint_5_3")
 def accepts_entries_without_looking_at_the_one_before(patch: pytest.MonkeyPatch) -> None:
-    """Log Matching is violated: two logs share an entry but differ before it."""
+    """Mutant: Log Matching is violated: two logs share an entry but differ before it."""
     append = Follower._append
 
     def credulous(follower: Follower, request: AppendEntriesRequest) -> AppendEntriesResponse:
@@ -146,7 +146,7 @@ def accepts_entries_without_looking_at_the_one_before(patch: pytest.MonkeyPatch)
 
 @mutant(killer=f"{_LEADER}an_entry_is_committed_once_a_majority_holds_it_5_3")
 def takes_what_was_sent_for_what_matches(patch: pytest.MonkeyPatch) -> None:
-    """The leader counts sent entries as replicated, although they may never arrive."""
+    """Mutant: the leader counts sent entries as replicated, although they may never arrive."""
     sent_entries = Progress.sent_entries
 
     def optimistic(progress: Progress, last_index: int) -> None:
@@ -158,7 +158,7 @@ def takes_what_was_sent_for_what_matches(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ACCIDENTS}a_delayed_response_does_not_lower_the_match_index_5_3")
 def lets_match_indexes_go_back(patch: pytest.MonkeyPatch) -> None:
-    """A delayed response lowers the match index, so a commit may stall or an entry be resent indefinitely."""
+    """Mutant: a delayed response lowers the match index, so a commit may stall or an entry be resent indefinitely."""
     accepted = Progress.accepted
 
     def forgetful(progress: Progress, match_index: int, base_index: int) -> None:
@@ -170,7 +170,7 @@ def lets_match_indexes_go_back(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_FOLLOWER}a_follower_refuses_a_leader_of_an_older_term_and_tells_it_the_current_one_5_1")
 def obeys_leaders_of_older_terms(patch: pytest.MonkeyPatch) -> None:
-    """A deposed leader can still append to followers' logs."""
+    """Mutant: a deposed leader can still append to followers' logs."""
     handle = Follower.append_entries
 
     def obedient(self: Follower, sender: str, request: AppendEntriesRequest) -> None:
@@ -186,7 +186,7 @@ def obeys_leaders_of_older_terms(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ACCIDENTS}responses_from_an_older_term_are_ignored_5_1")
 def counts_responses_of_older_terms(patch: pytest.MonkeyPatch) -> None:
-    """An acknowledgement from an earlier term counts for a different entry in the current term."""
+    """Mutant: an acknowledgement from an earlier term counts for a different entry in the current term."""
     step = RaftCore._step_in_its_term
 
     def credulous(core: RaftCore, sender: str, body: Any) -> None:
@@ -200,19 +200,19 @@ def counts_responses_of_older_terms(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ACCIDENTS}lost_entries_are_resent_5_3")
 def never_sends_again_what_was_lost(patch: pytest.MonkeyPatch) -> None:
-    """A follower that missed one message never catches up."""
+    """Mutant: a follower that missed one message never catches up."""
     patch.setattr(Progress, "rejected", lambda *_: None)
 
 
 @mutant(killer=f"{_LEADER}an_unresponsive_follower_is_not_flooded")
 def sends_without_bound(patch: pytest.MonkeyPatch) -> None:
-    """Without flow control, messages to an unavailable follower fill the leader's memory."""
+    """Mutant: without flow control, messages to an unavailable follower fill the leader's memory."""
     patch.setattr(Progress, "wants_entries", lambda progress, last_index, _: progress.next_index <= last_index)
 
 
 @mutant(killer=f"{_LEADER}a_new_leader_appends_a_no_op_8")
 def forgets_to_append_a_no_op(patch: pytest.MonkeyPatch) -> None:
-    """Entries of earlier terms stay uncommitted, and reads block, until the next proposal."""
+    """Mutant: entries of earlier terms stay uncommitted, and reads block, until the next proposal."""
     original = LeaderState.append
 
     def append(leader_state: LeaderState, kind: EntryKind, data: Sequence[bytes]) -> range:
@@ -223,7 +223,7 @@ def forgets_to_append_a_no_op(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ACCIDENTS}a_delayed_snapshot_does_not_discard_acknowledged_entries_7")
 def restarts_its_log_at_every_snapshot(patch: pytest.MonkeyPatch) -> None:
-    """A follower discards a log that matches the snapshot, and loses acknowledged entries (figure 13, rule 6)."""
+    """Mutant: a follower discards a log that matches the snapshot, losing acknowledged entries (figure 13, rule 6)."""
 
     def install(follower: Follower, request: InstallSnapshotRequest) -> InstallSnapshotResponse:
         log, assembly, index = follower._state.log, follower._assembly, request.last_included_index
@@ -239,7 +239,7 @@ def restarts_its_log_at_every_snapshot(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_RECEIVER}a_snapshot_replaces_conflicting_entries_figure_13")
 def keeps_entries_that_contradict_a_snapshot(patch: pytest.MonkeyPatch) -> None:
-    """A deposed leader's entries remain in the log after a conflicting snapshot is installed."""
+    """Mutant: a deposed leader's entries remain in the log after a conflicting snapshot is installed."""
 
     def replace_by(log: RaftLog, snapshot: RaftSnapshot) -> None:
         index = snapshot.last_included_index
@@ -253,7 +253,7 @@ def keeps_entries_that_contradict_a_snapshot(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_RECEIVER}an_older_snapshot_does_not_roll_the_state_back_figure_13")
 def goes_back_to_an_older_snapshot(patch: pytest.MonkeyPatch) -> None:
-    """A delayed snapshot rolls the state machine back."""
+    """Mutant: a delayed snapshot rolls the state machine back."""
 
     def install(follower: Follower, request: InstallSnapshotRequest) -> InstallSnapshotResponse:
         log, assembly, index = follower._state.log, follower._assembly, request.last_included_index
@@ -269,7 +269,7 @@ def goes_back_to_an_older_snapshot(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_RECEIVER}the_chunks_of_two_leaders_are_not_mixed_figure_13")
 def puts_chunks_of_two_snapshots_together(patch: pytest.MonkeyPatch) -> None:
-    """A follower installs a corrupt snapshot, mixed from the chunks of two leaders."""
+    """Mutant: a follower installs a corrupt snapshot, mixed from the chunks of two leaders."""
 
     def take(assembly: SnapshotAssembly, chunk: InstallSnapshotRequest) -> RaftSnapshot | None:
         assembly._identity = (chunk.term, chunk.last_included_index, chunk.last_included_term)
@@ -281,7 +281,7 @@ def puts_chunks_of_two_snapshots_together(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_RECEIVER}chunks_are_assembled_in_order_figure_13")
 def takes_chunks_in_any_order(patch: pytest.MonkeyPatch) -> None:
-    """A follower installs a corrupt snapshot, with duplicated or reordered chunks."""
+    """Mutant: a follower installs a corrupt snapshot, with duplicated or reordered chunks."""
 
     def take(assembly: SnapshotAssembly, chunk: InstallSnapshotRequest) -> RaftSnapshot | None:
         return original(assembly, msgspec.structs.replace(chunk, offset=len(assembly._data)))
@@ -292,7 +292,7 @@ def takes_chunks_in_any_order(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_SENDER}a_sent_snapshot_does_not_count_as_installed_5_3")
 def takes_a_sent_snapshot_for_an_installed_one(patch: pytest.MonkeyPatch) -> None:
-    """The leader counts a snapshot's entries as replicated before the follower has installed it."""
+    """Mutant: the leader counts a snapshot's entries as replicated before the follower has installed it."""
 
     def sent_chunk(progress: Progress) -> None:
         original(progress)
@@ -304,7 +304,7 @@ def takes_a_sent_snapshot_for_an_installed_one(patch: pytest.MonkeyPatch) -> Non
 
 @mutant(killer=f"{_COMPACTION}a_log_is_kept_only_if_it_continues_from_the_snapshot_figure_13[deposed]")
 def keeps_the_log_that_a_snapshot_made_obsolete(patch: pytest.MonkeyPatch) -> None:
-    """A power failure while a snapshot is installed leaves a deposed leader's entries after the snapshot."""
+    """Mutant: a power failure while a snapshot is installed leaves a deposed leader's entries after the snapshot."""
 
     def continues_from(snapshot: RaftSnapshot, base: LogBase, entries: Sequence[LogEntry]) -> bool:
         return base.index + len(entries) >= snapshot.last_included_index
@@ -315,13 +315,13 @@ def keeps_the_log_that_a_snapshot_made_obsolete(patch: pytest.MonkeyPatch) -> No
 
 @mutant(killer=f"{_ACCIDENTS}a_lost_snapshot_chunk_is_resent_7")
 def never_repeats_a_lost_chunk(patch: pytest.MonkeyPatch) -> None:
-    """After one lost chunk, a follower never receives the rest of its snapshot."""
+    """Mutant: after one lost chunk, a follower never receives the rest of its snapshot."""
     patch.setattr(Progress, "repeat_chunk", lambda _: None)
 
 
 @mutant(killer=f"{_COMPACTION}a_compacted_log_continues_from_its_base_7")
 def forgets_the_term_of_the_last_entry_it_compacted(patch: pytest.MonkeyPatch) -> None:
-    """After compaction a node reports the wrong last log term, so the wrong candidate can win an election."""
+    """Mutant: after compaction a node reports the wrong last log term, so the wrong candidate can win an election."""
 
     def compact(log: RaftLog, index: int) -> None:
         original(log, index)
@@ -333,5 +333,5 @@ def forgets_the_term_of_the_last_entry_it_compacted(patch: pytest.MonkeyPatch) -
 
 @mutant(killer=f"{_SENDER}compaction_waits_for_a_follower_receiving_a_snapshot")
 def compacts_away_what_a_follower_waits_for(patch: pytest.MonkeyPatch) -> None:
-    """A follower that is slower than compaction receives one snapshot after another and never catches up."""
+    """Mutant: a follower slower than compaction receives one snapshot after another and never catches up."""
     patch.setattr(Replication, "compactable_index", lambda _, index: index)

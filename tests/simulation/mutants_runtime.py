@@ -31,7 +31,7 @@ _CALLERS = "tests/scenarios/test_callers.py::test_"
 
 @mutant(killer=f"{_PROMISES}a_vote_is_sent_only_when_it_is_durable")
 def responds_before_the_write_is_durable(patch: pytest.MonkeyPatch) -> None:
-    """A vote or acknowledgement is sent before it is durable, so a power cut can lose it."""
+    """Mutant: a vote or acknowledgement is sent before it is durable, so a power cut can lose it."""
     write = LogWriter._write
 
     async def hasty(self: LogWriter, group: Sequence[Ready]) -> None:
@@ -43,13 +43,13 @@ def responds_before_the_write_is_durable(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PROMISES}a_vote_is_sent_only_when_it_is_durable")
 def overtakes_a_write_in_progress(patch: pytest.MonkeyPatch) -> None:
-    """A response that needs no write of its own is sent before an earlier write that it depends on is durable."""
+    """Mutant: a response that needs no write of its own is sent before an earlier write it depends on is durable."""
     patch.setattr(LogWriter, "is_idle", property(lambda _: True))
 
 
 @mutant(killer=f"{_WRITER}readies_that_arrive_during_a_write_share_the_next_one")
 def writes_only_the_first_of_a_group(patch: pytest.MonkeyPatch) -> None:
-    """Group commit acknowledges all Readies of a group, but writes only the first."""
+    """Mutant: group commit acknowledges all Readies of a group, but writes only the first."""
     write = LogWriter._write
 
     async def lazy(self: LogWriter, group: Sequence[Ready]) -> None:
@@ -60,13 +60,13 @@ def writes_only_the_first_of_a_group(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_WRITER}a_compaction_is_written_in_order_and_after_its_snapshot")
 def groups_a_compaction_with_earlier_writes(patch: pytest.MonkeyPatch) -> None:
-    """A compaction shares a write with earlier Readies, so it is not applied."""
+    """Mutant: a compaction shares a write with earlier Readies, so it is not applied."""
     patch.setattr(writer_module, "_groups", lambda readies: [list(readies)])
 
 
 @mutant(killer=f"{_WRITER}a_compaction_is_written_in_order_and_after_its_snapshot")
 def begins_a_log_before_its_snapshot_is_durable(patch: pytest.MonkeyPatch) -> None:
-    """A power cut between the two writes leaves a compacted log without the snapshot that it needs."""
+    """Mutant: a power cut between the log and snapshot writes leaves a compacted log without its snapshot."""
 
     async def write(self: LogWriter, group: Sequence[Ready]) -> None:
         first = group[0]
@@ -86,7 +86,7 @@ def begins_a_log_before_its_snapshot_is_durable(patch: pytest.MonkeyPatch) -> No
 
 @mutant(killer=f"{_PROPOSALS}a_command_is_dropped_when_another_entry_is_committed_in_its_place")
 def resolves_a_proposal_without_checking_its_term(patch: pytest.MonkeyPatch) -> None:
-    """A client gets the result of another leader's command, although its own command was never applied."""
+    """Mutant: a client gets the result of another leader's command, although its own command was never applied."""
 
     def committed(self: Proposals, index: int, term: int, result: Any) -> None:
         del term
@@ -98,7 +98,7 @@ def resolves_a_proposal_without_checking_its_term(patch: pytest.MonkeyPatch) -> 
 
 @mutant(killer=f"{_PROPOSALS}commands_of_earlier_terms_have_an_unknown_outcome")
 def reports_an_unknown_outcome_as_dropped(patch: pytest.MonkeyPatch) -> None:
-    """The client retries a command that may still commit, so the command is applied twice."""
+    """Mutant: the client retries a command that may still commit, so the command is applied twice."""
 
     def give_up_before(self: Proposals, term: int) -> None:
         for index, proposal in list(self._by_index.items()):
@@ -111,7 +111,7 @@ def reports_an_unknown_outcome_as_dropped(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PROPOSALS}a_command_that_a_snapshot_covers_has_an_unknown_outcome")
 def reports_a_proposal_that_a_snapshot_covers_as_committed(patch: pytest.MonkeyPatch) -> None:
-    """A client is told that its command succeeded, although another leader's entry may have replaced it."""
+    """Mutant: a client is told that its command succeeded, although another leader's entry may have replaced it."""
 
     def skipped_to(self: Proposals, index: int) -> None:
         for skipped in [skipped for skipped in self._by_index if skipped <= index]:
@@ -122,7 +122,7 @@ def reports_a_proposal_that_a_snapshot_covers_as_committed(patch: pytest.MonkeyP
 
 @mutant(killer=f"{_PROPOSALS}closing_fails_all_proposals")
 def reports_proposals_in_flight_at_a_stop_as_not_proposed(patch: pytest.MonkeyPatch) -> None:
-    """The client retries a command that may still commit, so the command is applied twice."""
+    """Mutant: the client retries a command that may still commit, so the command is applied twice."""
     close = Proposals.close
 
     def close_all(self: Proposals, error_of_waiting: Exception) -> None:
@@ -135,7 +135,7 @@ def reports_proposals_in_flight_at_a_stop_as_not_proposed(patch: pytest.MonkeyPa
 
 @mutant(killer=f"{_PROPOSALS}a_command_for_another_term_is_not_proposed")
 def ignores_the_required_term(patch: pytest.MonkeyPatch) -> None:
-    """A command that a leader decided on in one term is committed in a later term."""
+    """Mutant: a command that a leader decided on in one term is committed in a later term."""
     propose = Proposals.propose
 
     def careless(self: Proposals, core: RaftCore, leader_address: str | None) -> None:
@@ -148,7 +148,7 @@ def ignores_the_required_term(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PROPOSALS}a_command_whose_caller_has_cancelled_is_not_proposed")
 def proposes_cancelled_commands(patch: pytest.MonkeyPatch) -> None:
-    """A caller that timed out retries, and both copies of its command are applied."""
+    """Mutant: a caller that timed out retries, and both copies of its command are applied."""
     add = Proposals.add
 
     def shielded(self: Proposals, command: bytes, required_term: int | None) -> Any:
@@ -165,7 +165,7 @@ def proposes_cancelled_commands(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PROPOSALS}commands_of_earlier_terms_have_an_unknown_outcome")
 def acknowledges_at_the_leaders_append(patch: pytest.MonkeyPatch) -> None:
-    """A command is acknowledged before it is replicated, so it is lost if the leader crashes."""
+    """Mutant: a command is acknowledged before it is replicated, so it is lost if the leader crashes."""
     propose = Proposals.propose
 
     def eager(self: Proposals, core: RaftCore, leader_address: str | None) -> None:
@@ -178,14 +178,14 @@ def acknowledges_at_the_leaders_append(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_READS}a_read_waits_for_what_was_committed_before_it_to_be_applied_and_for_nothing_else")
 def serves_a_read_before_its_index_is_applied(patch: pytest.MonkeyPatch) -> None:
-    """A client's read misses the write that the client has just made."""
+    """Mutant: a client's read misses the write that the client has just made."""
     take_confirmed = Reads.take_confirmed
     patch.setattr(Reads, "take_confirmed", lambda reads, _, voters: take_confirmed(reads, 2**62, voters))
 
 
 @mutant(killer=f"{_CALLERS}a_partitioned_leader_serves_no_read")
 def serves_reads_on_a_deposed_leader(patch: pytest.MonkeyPatch) -> None:
-    """The read is stale: it misses what a newer leader has committed."""
+    """Mutant: a read is stale, because it misses what a newer leader has committed."""
 
     def serve_reads(self: Owner) -> None:
         for future in self.reads.values():
@@ -198,7 +198,7 @@ def serves_reads_on_a_deposed_leader(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_NODE}a_leadership_transfer_to_a_partitioned_node_fails")
 def reports_a_failed_transfer_as_successful(patch: pytest.MonkeyPatch) -> None:
-    """An operator shuts down a node that is still the leader."""
+    """Mutant: an operator shuts down a node that is still the leader."""
     taken_over = RaftNode._taken_over
 
     async def hopeful(self: RaftNode, core: RaftCore, term: int, target: str) -> None:
@@ -210,7 +210,7 @@ def reports_a_failed_transfer_as_successful(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_NODE}a_long_log_is_compacted_and_a_restart_resumes_from_the_snapshot")
 def applies_again_what_a_snapshot_covers(patch: pytest.MonkeyPatch) -> None:
-    """A restarted node applies a command twice, for example selling a copy twice."""
+    """Mutant: a restarted node applies a command twice, for example selling a copy twice."""
 
     def restore(self: Applier, snapshot: RaftSnapshot) -> None:
         original(self, snapshot)
@@ -223,7 +223,7 @@ def applies_again_what_a_snapshot_covers(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_NODE}a_long_log_is_compacted_and_a_restart_resumes_from_the_snapshot")
 def applies_no_op_entries(patch: pytest.MonkeyPatch) -> None:
-    """The state machine receives a leader's no-op entry as a command."""
+    """Mutant: the state machine receives a leader's no-op entry as a command."""
 
     def apply(self: Applier, entries: Sequence[LogEntry]) -> None:
         for entry in entries:
@@ -237,7 +237,7 @@ def applies_no_op_entries(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_APPLIER}a_full_disk_keeps_the_log_and_the_snapshot_is_retried")
 def compacts_the_log_before_the_snapshot_is_durable(patch: pytest.MonkeyPatch) -> None:
-    """A power cut after the compaction loses entries that no durable snapshot covers."""
+    """Mutant: a power cut after the compaction loses entries that no durable snapshot covers."""
 
     async def save(self: Applier, snapshot: RaftSnapshot, compactable_index: int) -> bool:
         self._tell(lambda core: core.compact(compactable_index))
@@ -249,11 +249,11 @@ def compacts_the_log_before_the_snapshot_is_durable(patch: pytest.MonkeyPatch) -
 
 @mutant(killer=f"{_CALLERS}a_leader_whose_disk_is_full_steps_down")
 def stays_leader_with_a_full_disk(patch: pytest.MonkeyPatch) -> None:
-    """The leader cannot commit, and its heartbeats prevent the election of another."""
+    """Mutant: a leader that cannot commit keeps sending heartbeats, which prevent the election of another leader."""
     patch.setattr(Owner, "_on_full", lambda *_: None)
 
 
 @mutant(killer=f"{_CALLERS}a_deposed_leader_soon_reports_an_unknown_outcome")
 def leaves_proposals_of_a_deposed_leader_waiting(patch: pytest.MonkeyPatch) -> None:
-    """A caller waits for its whole timeout, however long, although the leader has been deposed."""
+    """Mutant: a caller waits for its whole timeout, however long, although the leader has been deposed."""
     patch.setattr(Proposals, "give_up_before", lambda *_: None)

@@ -25,13 +25,13 @@ _SNAPSHOTS = "tests/unit/raft/io/test_snapshot_files.py::test_"
 
 @mutant(killer=f"{_EVERY_POINT}[vote]")
 def never_syncs_a_record(patch: pytest.MonkeyPatch) -> None:
-    """A power cut loses a vote or an acknowledged entry, which allows a second vote or loses a commit."""
+    """Mutant: a power cut loses a vote or an acknowledged entry, which allows a second vote or loses a commit."""
     patch.setattr(SimulatedFile, "sync_data", lambda _: None)
 
 
 @mutant(killer=f"{_EVERY_POINT}[vote]")
 def syncs_the_vote_only_with_the_next_entries(patch: pytest.MonkeyPatch) -> None:
-    """After a power cut, the node can vote twice in the same term."""
+    """Mutant: after a power cut, the node can vote twice in the same term."""
     append = FileStorage.append
 
     def lazy(self: FileStorage, hard_state: HardState | None, entries: Sequence[LogEntry]) -> None:
@@ -45,13 +45,13 @@ def syncs_the_vote_only_with_the_next_entries(patch: pytest.MonkeyPatch) -> None
 
 @mutant(killer=f"{_EVERY_POINT}[begin_another_file]")
 def never_syncs_directories(patch: pytest.MonkeyPatch) -> None:
-    """A power cut loses a newly created log file with all its records."""
+    """Mutant: a power cut loses a newly created log file with all its records."""
     patch.setattr(SimulatedFiles, "sync_directory", lambda *_: None)
 
 
 @mutant(killer=f"{_CUTS}a_log_recovered_after_a_process_crash_survives_a_later_power_cut")
 def skips_the_directory_sync_at_start(patch: pytest.MonkeyPatch) -> None:
-    """A file that the crashed process renamed is not durable, so a power cut loses the records appended to it later."""
+    """Mutant: a file renamed before a crash is not durable, so a power cut loses the records appended to it later."""
     original = FileStorage._read
 
     def read(self: FileStorage) -> StoredState:
@@ -64,7 +64,7 @@ def skips_the_directory_sync_at_start(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_EVERY_POINT}[compact]")
 def renames_a_snapshot_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
-    """After a power cut the snapshot file exists without its content, and the log that it covered is gone."""
+    """Mutant: after a power cut the snapshot file exists without its content, and the log that it covered is gone."""
 
     def write(files: Files, path: Path, snapshot: RaftSnapshot, *, cluster_id: str, node_id: str) -> None:
         with pytest.MonkeyPatch.context() as inner:
@@ -77,13 +77,13 @@ def renames_a_snapshot_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_EVERY_POINT}[save_a_snapshot]")
 def writes_a_snapshot_in_place(patch: pytest.MonkeyPatch) -> None:
-    """A power cut leaves a partial snapshot, which prevents the node from starting."""
+    """Mutant: a power cut leaves a partial snapshot, which prevents the node from starting."""
     patch.setattr(Path, "with_suffix", lambda path, suffix: path if "snapshot" in path.name else _renamed(path, suffix))
 
 
 @mutant(killer=f"{_EVERY_POINT}[compact]")
 def removes_the_old_log_before_the_new_one_is_there(patch: pytest.MonkeyPatch) -> None:
-    """A power cut between the removal and the write loses the term, the vote and the log."""
+    """Mutant: a power cut between removing the old log file and writing the new one loses the term, vote and log."""
 
     def begin_log(self: FileStorage, base: LogBase, hard_state: HardState | None, entries: Sequence[LogEntry]) -> None:
         obsolete = self._paths()
@@ -97,7 +97,7 @@ def removes_the_old_log_before_the_new_one_is_there(patch: pytest.MonkeyPatch) -
 
 @mutant(killer=f"{_EVERY_POINT}[save_another_snapshot]")
 def removes_the_old_snapshot_before_the_new_one_is_there(patch: pytest.MonkeyPatch) -> None:
-    """A power cut between the removal and the write loses the state, whose log entries are already compacted."""
+    """Mutant: a power cut between removing the old snapshot and writing the new one loses the compacted state."""
 
     def save(self: FileStorage, snapshot: RaftSnapshot) -> None:
         self._unlink(self._snapshot_paths())
@@ -110,7 +110,7 @@ def removes_the_old_snapshot_before_the_new_one_is_there(patch: pytest.MonkeyPat
 
 @mutant(killer=f"{_STORAGE}a_torn_last_record_is_truncated_and_the_log_stays_usable")
 def accepts_a_torn_record(patch: pytest.MonkeyPatch) -> None:
-    """A partially written record is accepted as complete."""
+    """Mutant: a partially written record is accepted as complete."""
 
     def read_frame(data: bytes, position: int) -> Frame | None:
         if position + frames.HEADER_BYTES > len(data):
@@ -125,7 +125,7 @@ def accepts_a_torn_record(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_STORAGE}a_flipped_bit_keeps_the_node_from_starting")
 def takes_damage_for_a_torn_record(patch: pytest.MonkeyPatch) -> None:
-    """Acknowledged records after a flipped bit are silently truncated."""
+    """Mutant: acknowledged records after a flipped bit are silently truncated."""
 
     def scan(path: str, data: bytes, start: int, first_sequence: int) -> Scan:
         del path
@@ -143,7 +143,7 @@ def takes_damage_for_a_torn_record(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_STORAGE}a_broken_end_of_an_older_file_is_damage")
 def cuts_the_end_of_any_file(patch: pytest.MonkeyPatch) -> None:
-    """Corruption at the end of an older file is treated as a torn write, although acknowledged records follow."""
+    """Mutant: corruption at the end of an older file counts as a torn write, although acknowledged records follow."""
     original = LogFile.open.__func__
 
     def open_as_last(cls: type[LogFile], /, files: Files, path: Path, *, is_last: bool, **options: Any) -> Any:
@@ -155,7 +155,7 @@ def cuts_the_end_of_any_file(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_SNAPSHOTS}term_and_vote_outlive_the_log_that_held_them")
 def loses_term_and_vote_at_compaction(patch: pytest.MonkeyPatch) -> None:
-    """After a compaction, the node can vote twice in the same term."""
+    """Mutant: after a compaction, the node can vote twice in the same term."""
     original = FileStorage.begin_log
 
     def begin_log(self: FileStorage, base: LogBase, hard_state: HardState | None, entries: Sequence[LogEntry]) -> None:
@@ -166,7 +166,7 @@ def loses_term_and_vote_at_compaction(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_SNAPSHOTS}an_older_snapshot_does_not_replace_a_newer_one")
 def lets_an_older_snapshot_replace_a_newer_one(patch: pytest.MonkeyPatch) -> None:
-    """The entries between the older snapshot and the start of the compacted log are lost."""
+    """Mutant: the entries between the older snapshot and the start of the compacted log are lost."""
     original = FileStorage.save_snapshot
 
     def save(self: FileStorage, snapshot: RaftSnapshot) -> None:
@@ -179,7 +179,7 @@ def lets_an_older_snapshot_replace_a_newer_one(patch: pytest.MonkeyPatch) -> Non
 
 @mutant(killer=f"{_STORAGE}an_entry_replaces_those_from_its_index_on")
 def keeps_entries_that_were_replaced(patch: pytest.MonkeyPatch) -> None:
-    """After a restart, a deposed leader's overwritten entries reappear."""
+    """Mutant: after a restart, a deposed leader's overwritten entries reappear."""
 
     decode = storage_module._decode
     last_index = 0
@@ -196,13 +196,13 @@ def keeps_entries_that_were_replaced(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_STORAGE}the_log_of_another_node_is_not_used")
 def reads_the_log_of_another_node(patch: pytest.MonkeyPatch) -> None:
-    """A misconfigured node starts from another node's log and vote."""
+    """Mutant: a misconfigured node starts from another node's log and vote."""
     patch.setattr(FileStorage, "_check_owner", lambda *_: None)
 
 
 @mutant(killer=f"{_CUTS}a_write_to_a_full_disk_leaves_no_gap_in_the_log")
 def counts_a_failed_write_as_written(patch: pytest.MonkeyPatch) -> None:
-    """After a full disk, the records' sequence numbers have a gap and the log cannot be read."""
+    """Mutant: after a full disk, the records' sequence numbers have a gap and the log cannot be read."""
 
     def append(self: LogFile, payload: bytes) -> None:
         self.sequence += 1

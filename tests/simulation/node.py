@@ -67,7 +67,7 @@ class World:
 
 @dataclasses.dataclass
 class _Admission:
-    """The progress of a node with an empty disk towards joining. It is reset if the node loses its disk again."""
+    """Tracks how far a node with an empty disk has got in joining. Another disk loss resets this progress."""
 
     was_removed: bool
     was_added: bool = False
@@ -112,7 +112,7 @@ class SimulatedNode:
 
     @property
     def durable_logs(self) -> tuple[HashChain, HashChain]:
-        """The logs on the current disk and on a lost one. Entries acknowledged before the loss still count."""
+        """The logs on the node's current disk and its lost disk. Entries acknowledged before the loss still count."""
         return self.witness.chain, self._lost
 
     @property

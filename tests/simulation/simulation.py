@@ -26,7 +26,7 @@ from utils.raft.io import (
     writer as writer_module,
 )
 
-# The safety phase is extended, up to the maximum, until the run has had enough activity to count.
+# The safety phase is extended, up to the maximum, until the run has had enough activity to be a meaningful test.
 SAFETY_PHASE_US = 5_500_000
 SAFETY_PHASE_US_MAX = 15_000_000
 LIVENESS_PHASE_US = 3_000_000
@@ -97,7 +97,7 @@ class Simulation:
         self._faults = Faults(self.world, self._network, list(self.nodes.values()))
 
     def run(self) -> Report:
-        """Raises SimulationFailed."""
+        """Runs the simulation, and raises SimulationFailed if the run fails."""
         try:
             with without_garbage_collection(), processes_that_can_end():
                 for node in self.nodes.values():

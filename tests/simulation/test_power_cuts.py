@@ -43,7 +43,7 @@ def _storage(files: SimulatedFiles, witness: Witness) -> WitnessedStorage:
 
 
 def _recover(files: SimulatedFiles, witness: Witness) -> StoredState:
-    """Opens the storage, which the witness checks. A power failure must never be reported as corruption."""
+    """Opens the storage and lets the witness check it. A power failure must never be reported as corruption."""
     try:
         return _storage(files, witness).open()
     except LogDamagedError as error:
@@ -136,7 +136,7 @@ def test_acknowledged_writes_survive_a_power_cut_at_any_point(step: Callable[[St
 
 
 def test_a_log_recovered_after_a_process_crash_survives_a_later_power_cut() -> None:
-    """The process is killed after renaming a new log file but before the directory sync. Its successor must sync."""
+    """A process is killed between renaming a new log file and syncing the directory, so the next one must sync it."""
     for disk in range(_DISKS_PER_POINT):
         for point in range(30):
             files, witness = CountedFiles(), Witness("n", lambda _: 0)

@@ -17,7 +17,7 @@ SEEDS_RUN_MAX = 200
 
 
 def test_the_invariants_hold_under_random_faults() -> None:
-    """Runs seeds until enough of them count, and every required kind of event has occurred."""
+    """Runs seeds until enough runs were meaningful tests, and every required kind of event has occurred."""
     counted: list[Report] = []
     for seed in range(FIRST_SEED, FIRST_SEED + SEEDS_RUN_MAX):
         report = Simulation(seed).run()
@@ -64,6 +64,6 @@ def test_a_leader_transfers_leadership_before_it_shuts_down() -> None:
     stage = Stage()
     old = stage.leader()
     old.shut_down()
-    # This is shorter than an election timeout, so only a leadership transfer can produce a leader in time.
+    # The wait is shorter than an election timeout, so only a leadership transfer can produce a leader in time.
     soon_s = ELECTION_TIMEOUT_MS / 2_000
     stage.run_while(lambda: not any(other.leads for other in stage.others(old)), seconds_max=soon_s)

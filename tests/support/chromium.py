@@ -47,5 +47,5 @@ def hook(page: Page, name: str) -> Locator:
 
 
 def press(page: Page) -> None:
-    """Places the order."""
+    """Clicks the submit button, which places the order."""
     hook(page, "submit-button").click()

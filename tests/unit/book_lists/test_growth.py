@@ -13,7 +13,7 @@ from bookstore.shop.connection import Shop
 from utils.db_client.client import DatabaseClient, DatabaseEntry
 
 FEW, MANY = 100, 1_000
-# Allows for the fixed overhead of an import.
+# The tolerance allows for the fixed overhead of importing a book list.
 TOLERANCE = 1.2
 
 

@@ -1,4 +1,4 @@
-"""A Shop that was not given the address of a service."""
+"""Tests how a Shop behaves when it was not given the address of a service."""
 
 from collections.abc import Callable
 

@@ -1,4 +1,4 @@
-"""An order's event history as sentences."""
+"""Tests how an order's event history is rendered as sentences."""
 
 from bookstore.shop.order_history import describe
 from tests.unit.lab.scenes import trace

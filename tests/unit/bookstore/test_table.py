@@ -1,4 +1,4 @@
-"""Tables in a pipe, and in a narrow terminal."""
+"""Tests how tables are printed to a pipe and to a narrow terminal."""
 
 import pytest
 

@@ -38,7 +38,7 @@ def refusal(folder: Path, ports: dict[str, int]) -> str:
 
 
 class FileOnFullDisk(io.StringIO):
-    """Like /dev/full, which macOS lacks."""
+    """Fails every write with ENOSPC. It stands in for /dev/full, which macOS lacks."""
 
     def write(self, text: str) -> int:
         raise OSError(errno.ENOSPC, "No space left on device")

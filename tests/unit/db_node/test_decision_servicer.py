@@ -59,7 +59,7 @@ async def test_an_epoch_is_raised_by_compare_and_set_and_read_again(primary: Pri
 
 
 async def test_an_epoch_is_above_every_attempt_that_the_database_has_seen(primary: Primary) -> None:
-    """Executors that used Raft earlier had its terms as epochs, and a new epoch must fence those too."""
+    """Executors that previously ran Raft used Raft terms as epochs, so a new epoch must also exceed those terms."""
     primary.db.prepare(attempt(epoch=7))
     primary.db.decide(abort(attempt(epoch=7)))
     # Raising `finished_below` garbage-collects the first order's record.
@@ -138,7 +138,7 @@ EPOCH = pb.Epoch(number=1, node_id="a", incarnation="a1")
         (EPOCH, [pb.DecisionCommand()]),
         (EPOCH, [pb.DecisionCommand(finished_order_id="1")]),
         (EPOCH, [pb.DecisionCommand(decision=pb.OrderDecision(commit=True))]),
-        # A rejection without a reason.
+        # This proposal is invalid because it rejects the order without giving a reason.
         (EPOCH, [proposal(commit=False)]),
         (EPOCH, [proposal(), pb.DecisionCommand(finished_order_id="x" * 32)]),
     ],

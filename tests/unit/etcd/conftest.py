@@ -1,4 +1,4 @@
-"""test_lease.py runs in virtual time. Tests that use sockets cannot."""
+"""Runs test_lease.py in virtual time. The tests that use sockets need real time."""
 
 import asyncio
 from collections.abc import Callable

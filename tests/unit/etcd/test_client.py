@@ -77,7 +77,7 @@ async def test_a_lease_is_renewed_on_another_member_after_a_timeout() -> None:
 
 
 async def test_a_cancellation_that_coincides_with_a_timeout_is_not_lost() -> None:
-    """gRPC swallows some of these cancellations. A node would then keep renewing its lease and never stop."""
+    """gRPC can swallow a cancellation that coincides with a timeout. A node would then renew its lease forever."""
     timeout_s, apart_s = 0.1, 0.000_2
 
     async def hold(client: EtcdClient) -> None:

@@ -198,7 +198,7 @@ def test_a_countrys_name_is_not_compared_with_a_code() -> None:
     assert assessed(billing_address=address, device_language="en-US", instrument_country="DE").score == 0
 
 
-# For each kind of signal, the order that scores highest.
+# Maps each kind of signal to the order fields that give that signal its highest risk score.
 WORST: dict[SignalKind, dict[str, Any]] = {
     SignalKind.CONTACT: {"customer": Customer("7uicll 91vfmuv", "x7k2qp9d@gmail.com")},
     SignalKind.BASKET: {"items": [OrderItem("A", 99), OrderItem("B", 99)], "amount_cents": 10**9},

@@ -99,7 +99,7 @@ def test_a_change_of_hosts_renews_the_certificate(authorities: Authorities, gran
 
 
 def test_all_certificates_are_trusted_at_all_times_for_two_years(tmp_path: Path, granted: Path, clock: Clock) -> None:
-    """This must also hold for a process that still uses the files from the previous distribution."""
+    """Certificates must also be trusted by a process that still uses the files from the previous distribution."""
     lifetime = timedelta(days=30)
     authorities = Authorities(tmp_path / "authority", lifetime=lifetime, overlap=timedelta(days=12), now=clock)
     signers = set()

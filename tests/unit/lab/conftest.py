@@ -52,7 +52,7 @@ class FakeLab:
         self._runtime.close()
 
     def put(self, parts: dict[str, Any]) -> None:
-        """Shows these parts on the page."""
+        """Puts each of `parts` on the board, so that the lab's page shows it."""
 
         async def put() -> None:
             for name, value in parts.items():

@@ -64,7 +64,8 @@ def a_process(page: Page) -> None:
 def an_order(page: Page) -> None:
     page.locator("#latest button").first.click()
     expect(page.get_by_role("dialog")).to_contain_text("Order Approved, confirmed as PAY-7K2Q9XMD")
-    # One message each leads to A, D, C, E, F and the queue. Transitively implied messages are not drawn.
+    # The diagram draws one message to each of events A, D, C, E and F, and one to the queue. It omits messages that are
+    # implied transitively.
     expect(page.locator(".space-time .message")).to_have_count(6)
 
 

@@ -73,7 +73,7 @@ class Script:
     def __init__(self, response: Finding | Exception | None = None, *, after_stop: Finding | None = None) -> None:
         # None means that the call hangs.
         self.response = response
-        # The response once the service is told to stop.
+        # The service returns this response once it is told to stop.
         self.after_stop = after_stop
 
 

@@ -143,7 +143,7 @@ def test_the_cache_serves_during_a_database_outage_and_catches_up_afterwards(
     assert cache.price_cents("Book A") == 1000
     database.prices_cents["Book A"] = 1100
     database.failure = None
-    # Once three more reads have returned, one that began after the change has also been stored.
+    # After three more refresh attempts, the cache has stored a read that began after the price change.
     _tries(tried, 3)
     assert cache.price_cents("Book A") == 1100
 

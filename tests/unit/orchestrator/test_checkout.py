@@ -275,7 +275,7 @@ def test_a_retry_of_an_accepted_order_never_reports_that_nothing_was_ordered() -
 
 
 def test_a_retry_of_an_accepted_order_never_reports_a_full_queue() -> None:
-    """The node that reports a full queue is a deposed leader that has not noticed yet."""
+    """The node that reports a full queue is a deposed leader that still believes it leads."""
     shop = Shop()
     first = shop.order("key")
     shop.queue.is_behind = True

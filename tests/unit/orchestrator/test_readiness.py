@@ -17,7 +17,7 @@ def follower(node_id: str, leader_id: str = "n1", term: int = 3) -> NodeStatus:
     [
         [leader(), follower("n2"), follower("n3")],
         [leader(), follower("n2")],
-        # A deposed leader that has not noticed yet.
+        # Node n3 is a deposed leader that still believes it leads.
         [leader(), follower("n2"), leader("n3", term=2)],
     ],
 )

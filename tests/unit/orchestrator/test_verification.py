@@ -114,7 +114,7 @@ def test_calls_to_services_that_do_not_stop_are_cancelled(verify: type[_Verify])
     assert [reason.code for reason in verdict.reasons] == ["items_missing"]
     assert services.calls[Service.FRAUD_DETECTION].cancelled()
     assert services.calls[Service.SUGGESTIONS].cancelled()
-    # A service that did not respond gets no final clock to check, because that clock may lack its events.
+    # A service that did not respond is not sent the final vector clock, which may lack that service's events.
     assert services.forget_calls[0][1] == {Service.TRANSACTION_VERIFICATION}
 
 

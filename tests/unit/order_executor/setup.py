@@ -127,7 +127,7 @@ class Setup:
         joined: Mapping[str, ParticipantDouble] = MappingProxyType({}),
         queue: OrderQueue | None = None,
     ) -> None:
-        """Pass `decisions` to share another executor's log, `joined` to add participants, or `queue` to replace it."""
+        """`decisions` shares another executor's log, `joined` adds participants, and `queue` replaces the queue."""
         self.world = world
         self.decisions = decisions or DecisionLog()
         self.node = MemoryNode(self.decisions, term=term)

@@ -63,7 +63,7 @@ async def test_a_decided_order_that_is_dequeued_again_keeps_its_decision(decline
 
 
 async def test_an_order_from_a_queue_that_lost_its_data_raises_an_alarm() -> None:
-    """The order reuses the position of a fully acknowledged one, so all participants refuse it."""
+    """The new order reuses the queue position of a fully acknowledged order, so all participants refuse it."""
     world = World()
     setup = Setup(world)
     setup.decisions.apply(1, encode([PublishFinished(300)]))
@@ -110,7 +110,7 @@ async def test_a_deposed_leader_stops_sending_and_the_next_term_fences_it() -> N
 
 
 async def test_an_epoch_that_ended_is_not_led_again() -> None:
-    """The node no longer has that epoch's attempt numbers, and must not reuse them."""
+    """A node forgets an ended epoch's attempt numbers, so leading that epoch again could reuse them."""
     setup = Setup(World(), term=4)
     task = asyncio.create_task(setup.executor.run())
     await eventually_async(lambda: len(setup.world.queue.polls) > 0, "it leads")

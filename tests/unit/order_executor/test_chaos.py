@@ -56,7 +56,7 @@ def resolve_in_doubt(executor: Executor, participant: ParticipantDouble) -> None
 
 
 def assert_histories_are_causal(results: Mapping[str, OrderResult]) -> None:
-    """Checks by vector clock that each order's votes happened before its decision, and that before its completion."""
+    """Checks by vector clock that each order's votes precede its decision, and its decision precedes its completion."""
     assert len(results) == ORDERS
     for result in results.values():
         history = [unpack(event) for event in result.story]

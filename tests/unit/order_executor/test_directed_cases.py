@@ -34,7 +34,7 @@ async def two_executors(world: World) -> AsyncIterator[tuple[Setup, Setup]]:
 
 
 async def ask(setup: Setup, attempt: Attempt) -> ResolutionKind:
-    """Sends an in-doubt inquiry to this node only. Raises NotLeader."""
+    """Asks only the executor in `setup` for an in-doubt attempt's outcome. Raises NotLeader if it is a follower."""
     servicer = ExecutorServicer(setup.executor._election, setup.executor)
     response = await servicer.Resolve(pb.ResolveRequest(attempts=[attempt_to_proto(attempt)]), None)
     return resolution_from_proto(response.resolutions[0]).kind
@@ -80,12 +80,12 @@ async def test_only_the_leader_resolves_an_inquiry_and_never_too_early() -> None
         assert await ask(a, first) is ResolutionKind.UNDECIDED
         with pytest.raises(NotLeader):
             await ask(b, first)
-        # B is now the leader, but A has not noticed. Neither A's messages nor its responses may decide anything.
+        # Executor b now leads, but executor a has not noticed. Nothing that executor a sends may decide an order.
         b.node.become(term=2, ready=True)
         await eventually_async(lambda: world.database.memory.in_doubt == (second,), "it has voted for the new leader")
         for own_and_later in (first, second):
             assert await ask(a, own_and_later) is ResolutionKind.UNDECIDED
-        # A learns that it is deposed. Then ask B about the old epoch, its own epoch, and a future one.
+        # Executor a learns that it is deposed. Then ask executor b about an old, the current and a future epoch.
         a.node.become(term=2, ready=False)
         with pytest.raises(NotLeader):
             await ask(a, first)

@@ -169,7 +169,7 @@ async def test_a_deposed_leader_that_prepares_a_fully_acknowledged_order_raises_
     deposed = asyncio.Event()
 
     async def finished_by_others(method: str, messages: Sequence[Message]) -> None:
-        """While our Prepare is in flight, the next leader completes the order and advances the watermark."""
+        """While this leader's Prepare is in flight, the next leader completes the order and advances the watermark."""
         if method == "prepare":
             world.database.memory.finish_below(5)
             world.payment.memory.finish_below(5)

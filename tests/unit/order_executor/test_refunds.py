@@ -51,7 +51,7 @@ async def test_a_refund_waits_for_an_unavailable_service(down: str) -> None:
         world.queue.request_refund(order_id(1))
         await asyncio.wait_for(asked.wait(), 20)
         world.payment.on_compensation = None
-        # This is longer than a refund takes when all services are available.
+        # The sleep is longer than a refund takes when all services are available.
         await asyncio.sleep(0.1)
         assert world.queue.refunds == {order_id(1): None}
         absent.is_down = False

@@ -53,7 +53,7 @@ async def test_a_drained_leader_polls_again_only_when_nobody_takes_over() -> Non
 
 
 async def test_a_slow_order_postpones_rotation_and_blocks_no_other_order(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Otherwise each new leader would restart the slow order from the beginning."""
+    """If rotation did not wait for a slow order, each new leader would restart that order from the beginning."""
     monkeypatch.setattr(leader_epoch, "DRAIN_TIMEOUT_S", 0.1)
     world = World()
     setup = Setup(world, rotate_after=1)

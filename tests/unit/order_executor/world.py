@@ -121,10 +121,11 @@ class ParticipantDouble:
         self.is_down = False
         self.calls = 0
         self.received: list[Message] = []
-        # Hooks that get the method name and its messages, before processing and before the response respectively.
+        # `on_arrival` runs before a call is processed, and `on_response` before its response is returned. Both hooks
+        # get the method name and the call's messages.
         self.on_arrival: Listener | None = None
         self.on_response: Listener | None = None
-        # The same two hooks for compensations, which get the order id.
+        # These hooks run before and after a compensation is processed, and get the order id.
         self.on_compensation: Callable[[str], Awaitable[None]] | None = None
         self.on_compensated: Callable[[str], Awaitable[None]] | None = None
         self.poison: frozenset[str] = frozenset()
@@ -178,7 +179,10 @@ class ParticipantDouble:
 
 
 class QueueDouble:
-    """Hands out orders by quantity, then by arrival. Each poll redefines the claims, and the first result wins."""
+    """A fake queue that hands out orders by quantity, then by arrival.
+
+    Each poll replaces the set of claimed orders. The first result reported for an order is final.
+    """
 
     def __init__(self) -> None:
         self.orders: dict[str, ClaimedOrder] = {}

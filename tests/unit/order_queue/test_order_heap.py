@@ -29,7 +29,7 @@ def test_removed_orders_do_not_pile_up_in_the_heap() -> None:
 
 
 def test_counting_the_orders_ahead_does_not_look_at_every_order() -> None:
-    """Thousands of customers may poll once a second, on the event loop that also sends Raft's heartbeats."""
+    """Counting must be cheap: thousands of customers may poll each second on the loop that sends Raft heartbeats."""
     looks = 0
 
     class Position(int):

@@ -17,7 +17,7 @@ from tests.unit.order_queue.harness import Harness
 from utils.domain.order_record import OrderRecord
 from utils.raft.errors import OutcomeUnknownError
 
-# With zero, the recorder looks for old orders after every batch.
+# A retention time of zero makes the recorder look for old orders after every batch.
 KEYS_REMEMBERED_S = 0.0
 
 

@@ -124,7 +124,7 @@ class Bench:
                 self.core.persisted(ready.entries[-1].index, ready.entries[-1].term)
         return readies
 
-    # These are methods, because mypy assumes that the value of a property does not change.
+    # The accessors below are methods, not properties, because mypy assumes that a property's value does not change.
 
     def role(self) -> RaftRole:
         return self.core.role
