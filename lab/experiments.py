@@ -175,7 +175,7 @@ class Experiments:
 
     async def _order_until(self, kind: FaultKind, point: str, process: str) -> Purchase:
         """Places an order, and returns when `process` has crashed or paused at `point` while handling it."""
-        # Place one order before arming the fault, so that the write that stocks the lab's title cannot trigger it.
+        # The first order writes the title's stock. Place it before arming the fault, which that write could trigger.
         await self._until_completed(await self._customers.order())
         self._add_step(f"{process} is restarted with a crash point for the next order.")
         self._inject(kind, process, _TIMEOUT_S, point)

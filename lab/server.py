@@ -59,7 +59,7 @@ class Lab:
         }
         services = session.Addresses(nodes, addresses[ORCHESTRATOR], addresses[PAYMENT])
         try:
-            # uvicorn closes its socket on exit, so it gets a duplicate and the original keeps the port.
+            # Give uvicorn a duplicate socket, because it closes its socket on exit. The original keeps the port.
             with self._listening.dup() as listening:
                 await session.run(self._board, services, self._faults, listening, self._token)
         finally:

@@ -25,7 +25,7 @@ log = get_logger()
 # A container is killed 10 s after SIGTERM, so all requests in flight must complete before that.
 DRAIN_S = 7.0
 STOP_S_MAX = 9.0
-# How long to wait for the drained server to exit. It can hang on a connection that is already closed.
+# How long to wait for the server to exit after draining. The server can hang on an already closed connection.
 SERVER_EXIT_S = 0.5
 HEADER_TIMEOUT_MS = 10_000
 HEADER_BYTES_MAX = 16 * 1024
@@ -89,7 +89,7 @@ async def main(stopping: asyncio.Event) -> None:
 
 
 def _check_port(host: str, port: int) -> None:
-    """Raises RuntimeError if the port is in use. Granian would share it silently and get only half of the requests."""
+    """Raises RuntimeError if the port is in use. Granian would silently share the port and get half the requests."""
     try:
         listen(host, port).close()
     except OSError as error:

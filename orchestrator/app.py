@@ -103,7 +103,7 @@ def _finish(response: Response) -> Response:
     duration_s = time.monotonic() - g.get("began_at", time.monotonic())
     labels = _labels() | {"http.response.status_code": response.status_code}
     metrics.record("http.server.request.duration", duration_s, labels)
-    # The edge logs only how many requests it refuses, so that a flood does not fill the log.
+    # Requests that edge.py refuses are logged only as a count, so that a flood does not fill the log.
     if PROBLEM in request.environ:
         return response
     if request.path not in _QUIET_PATHS or response.status_code >= 500:

@@ -59,7 +59,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         sealer=Sealer([*config.delivery_key.split(), config.order_id_key]),
         limits=CheckoutLimits(
             wait_s=config.checkout_wait_s,
-            # A quarter of the threads stay free for requests that do not long-poll.
+            # Long polls may use only three quarters of the threads, so that other requests can still be served.
             waiting_max=config.http_threads * 3 // 4,
         ),
         shutdown=shutdown,

@@ -21,6 +21,6 @@ class Deadline:
         self._shutdown = shutdown
 
     def remaining_s(self, at_most: float = math.inf) -> float:
-        """Returns the seconds that are left, from zero to `at_most`."""
+        """Returns the seconds until the deadline, clamped between zero and `at_most`."""
         remaining = max(0.0, min(self._at, self._shutdown.at) - time.monotonic())
         return min(remaining, at_most)

@@ -24,7 +24,7 @@ Receive = Callable[[], Awaitable[dict[str, Any]]]
 Send = Callable[[dict[str, Any]], Awaitable[None]]
 
 BODY_BYTES_MAX: Final = 256 * 1024
-# How much of a refused body is read and discarded, so that the client can read the error response.
+# How much of a refused request's body is read and discarded, so that the client can read the error response.
 DISCARDED_BYTES_MAX: Final = 16 * 1024 * 1024
 # Few orders exceed 16 KB. At most 64 larger bodies are read concurrently, which bounds memory use in a flood.
 _LARGE_BODY_BYTES: Final = 16 * 1024
@@ -81,7 +81,7 @@ class Edge:
             except Problem as problem:
                 is_still_sending = isinstance(problem, BodyTooLarge | Overloaded)
                 response = await self._refusal(scope, problem)
-                # Close the connection, or the unread rest of the body would be parsed as the next request.
+                # Close the connection. Otherwise the unread part of the body would be parsed as the next request.
                 response.headers.append(("Connection", "close"))
             else:
                 response = await self._respond(scope, body)

@@ -30,7 +30,7 @@ class Identities:
         return self._hash("order id", idempotency_key.encode()).hex()[:32]
 
     def fingerprint(self, body: Mapping[str, Any]) -> bytes:
-        """Returns a 32-byte hash of the body without the CVV. It tells a retry from another order with the same key."""
+        """Returns a 32-byte hash of the body without the CVV, to detect a key that is reused for another order."""
         named = dict(body)
         if isinstance(card := named.get("creditCard"), dict):
             named["creditCard"] = {name: value for name, value in card.items() if name != "cvv"}

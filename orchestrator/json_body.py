@@ -15,7 +15,7 @@ from orchestrator.model.problems import BodyInvalid
 DEPTH_MAX: Final = 16
 # The length of the longest signed 64-bit integer, including its sign.
 _INTEGER_LENGTH_MAX: Final = 20
-# The closing quote is optional, so that an unclosed string cannot make the search quadratic.
+# The pattern also matches a string with no closing quote. Otherwise such a string could cause quadratic search time.
 _STRING = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"?', re.DOTALL)
 _BRACKET = re.compile(r"[\[\]{}]")
 
@@ -34,7 +34,7 @@ def decode_object(body: bytes) -> dict[str, Any]:
     try:
         decoded = _DECODER.decode(text)
     except json.JSONDecodeError as error:
-        # The error is not chained, because its `doc` holds the whole body.
+        # Do not chain the decoder's exception, because its `doc` attribute holds the whole request body.
         raise BodyInvalid(f"the body is not JSON: {error.msg} at character {error.pos}") from None
     if not isinstance(decoded, dict):
         raise BodyInvalid("the body should be a JSON object")

@@ -27,7 +27,7 @@ def origin_patterns(origins: Sequence[str]) -> list[str | re.Pattern[str]]:
 
 
 def accept_host_aliases(app: WSGIApplication, origins: Sequence[str]) -> WSGIApplication:
-    """Wraps `app` so that it sees the configured origin in place of an alias."""
+    """Wraps `app`. If a request's origin is an alias of a configured origin, `app` sees the configured origin."""
 
     def with_aliases(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         origin = environ.get("HTTP_ORIGIN", "")

@@ -137,7 +137,7 @@ class Routes:
         if wanted == "json":
             return json_response(clock_response(history))
         if history.missing:
-            # The ShiViz format cannot mark a log as incomplete.
+            # The ShiViz log format has no way to say that some events are missing.
             raise ComponentUnavailable(f"Temporarily unavailable: {', '.join(history.missing)}. Please try again.")
         return Response(shiviz_response(history), mimetype="text/plain")
 

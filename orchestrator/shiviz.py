@@ -25,7 +25,7 @@ def in_causal_order(events: Iterable[HistoryEvent]) -> list[HistoryEvent]:
     for host, count in sorted(unique):
         counts.setdefault(host, []).append(count)
     recounted = [msgspec.structs.replace(event, clock=_recounted(event.clock, counts)) for event in unique.values()]
-    # Sorting by clock sum gives a causal order: an event that happened before another has the smaller sum.
+    # If event x happened before event y, x's clock has the smaller sum. So sorting by sum gives a causal order.
     return sorted(recounted, key=lambda event: (sum(event.clock.entries.values()), event.host))
 
 

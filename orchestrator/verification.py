@@ -23,7 +23,7 @@ from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, 
 
 log = get_logger()
 
-# After the first failure, the other services have this long to return their own reasons.
+# After one verification service fails, the others have this long to return their own rejection reasons.
 COLLECT_S: Final = 0.3
 # Suggestions are optional. A verified order waits only this long for them.
 SUGGESTIONS_S: Final = 0.5
@@ -122,7 +122,7 @@ class Verification:
 
     def _collect(self, running: dict[Future[Finding], Service], run: VerificationRun) -> _Collected:
         collected = _Collected()
-        # Each call has the run's timeout, so this deadline is only a fallback.
+        # This deadline is only a fallback, because each RPC already has its own timeout.
         ends_at = time.monotonic() + run.timeout_s + COLLECT_S
         while running:
             done, _ = wait(running, max(0.0, ends_at - time.monotonic()), FIRST_COMPLETED)

@@ -44,7 +44,7 @@ def environ(scope: dict[str, Any], body: bytes) -> WSGIEnvironment:
         "wsgi.input": BytesIO(body),
     }
     for name, value in scope["headers"]:
-        # A header name with an underscore could spoof the one with a hyphen, since WSGI maps both to one key.
+        # WSGI maps `X_Name` and `X-Name` to the same key, so a header with an underscore could spoof another.
         if b"_" in name or name in _FRAMING_HEADERS:
             continue
         variable = name.decode("latin-1").upper().replace("-", "_")

@@ -28,7 +28,7 @@ class ConsensusElection:
         return self._node.changed()
 
     async def record(self, commands: Sequence[Command], *, epoch: int) -> Sequence[OrderDecision | None]:
-        """Proposes the commands only in term `epoch`, so they can never follow an entry of a later term."""
+        """Proposes the commands only while the term is `epoch`, so they never follow a later term's log entry."""
         try:
             with raft_errors():
                 results: Sequence[OrderDecision | None] = await self._node.propose(

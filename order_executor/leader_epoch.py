@@ -57,7 +57,7 @@ PUBLISH_POSITIONS = 256
 class _Order:
     coordinator: Coordinator
     position: int
-    # None for an order that an earlier leader has decided, since such an order is not prepared again.
+    # None if an earlier leader has already decided the order, because a decided order is not prepared again.
     order: QueuedOrder | None
     clock: OrderClock
 
@@ -159,7 +159,7 @@ class LeaderEpoch:
         return await self._queue.dequeue(self.epoch, list(self._orders), room, POLL_WAIT_S)
 
     async def _publish_finished(self, ended_below: int) -> None:
-        """Garbage-collects the decisions of fully acknowledged orders, once there are enough of them."""
+        """Deletes the decisions that all participants have acknowledged, once enough of them have accumulated."""
         publishable = self._decisions.all_finished_below(ended_below) - self._decisions.finished_below
         if publishable >= PUBLISH_POSITIONS:
             with contextlib.suppress(ServiceError):
@@ -226,7 +226,7 @@ class LeaderEpoch:
     def _perform(self, order: _Order, actions: Sequence[Action]) -> None:
         coordinator = order.coordinator
         if self._orders.get(coordinator.order_id) is not order:
-            # Ignore a late response for an order that is already fully acknowledged.
+            # Ignore a late response if all participants have already acknowledged the order's decision.
             return
         for action in actions:
             if isinstance(action, Alarm):
@@ -247,7 +247,7 @@ class LeaderEpoch:
             self._has_room.clear()
 
     async def _carry_out(self, order: _Order, action: Request | TryAgain) -> None:
-        """Executes the action, and then schedules the actions that the coordinator returns for its response."""
+        """Executes the action, passes the response to the coordinator, and schedules the resulting actions."""
         if isinstance(action, TryAgain):
             log.info("attempt abandoned", **action.attempt.log_fields, why=action.why)
         if action.tries:
@@ -298,7 +298,7 @@ class LeaderEpoch:
                 count("executor.orders_finished")
                 return coordinator.finished()
             case ConfirmFinished():
-                # Submit a no-op, which fails on a deposed leader, so that only the current leader can raise the alarm.
+                # Only the current leader may raise the alarm. So first submit a no-op, which fails on a deposed leader.
                 await self._records.submit(PublishFinished(0))
                 following = coordinator.confirmed(self._decisions.finished_below)
                 if coordinator.is_finished:

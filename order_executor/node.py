@@ -27,7 +27,7 @@ from utils.rpc.server import RpcServer
 from utils.two_phase_commit.decision_log import DecisionLog
 from utils.two_phase_commit.io.participant_service import ParticipantClient
 
-# Each kind of election has its own decision log, so switching with orders in flight would decide them again.
+# Each election method has its own decision log. After a switch, the orders in flight would be decided again.
 _HOW_TO_SWITCH = "let the executors finish every order first, stop them all and the queue"
 
 

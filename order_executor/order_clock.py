@@ -22,7 +22,7 @@ from utils.two_phase_commit.messages import Attempt
 
 # Larger than the number of events that one leader can create for one order.
 COUNTS_PER_EPOCH = 1 << 20
-# An order's history must stay within this many events, or the queue refuses its result forever (utils.rpc.convert).
+# The most events in an order's history. The queue never accepts a result with a longer history (utils.rpc.convert).
 RESULT_EVENTS_MAX = 64
 
 

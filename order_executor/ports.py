@@ -40,7 +40,7 @@ class OrderQueue(Protocol):
     """Every method may raise ServiceError."""
 
     async def dequeue(self, epoch: int, held_order_ids: Sequence[str], max_orders: int, wait_s: float) -> Claimed:
-        """Replaces all claims with the held orders and the returned orders. Waits up to `wait_s` for an order."""
+        """Waits up to `wait_s` for orders. Afterwards, only the caller's held orders and the new ones are claimed."""
 
     async def complete(self, results: Sequence[OrderResult]) -> Sequence[None]:
         """Stores the results. The queue keeps only the first result for each order."""
@@ -92,7 +92,7 @@ class Election(Protocol):
         """This node's read-only copy of the decision log, which is complete while the node is ready."""
 
     def changed(self) -> Coroutine[Any, Any, object]:
-        """Waits until the epoch, the leader or the readiness differs from its value at the time of the call."""
+        """Waits until the epoch, the leader or this node's readiness changes."""
 
     async def record(self, commands: Sequence[Command], *, epoch: int) -> Sequence[OrderDecision | None]:
         """Applies the commands, and returns for each one the first decision recorded for its order.

@@ -21,7 +21,7 @@ from utils.two_phase_commit.io.participant_service import Participant
 
 log = get_logger()
 
-# The limit of concurrent refunds. It is high because a stuck refund keeps its slot and must not block the others.
+# The limit on concurrent refunds. It is high so that stuck refunds, which keep their slots, do not block others.
 REFUNDS_MAX = 1_000
 
 

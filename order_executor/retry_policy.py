@@ -16,7 +16,7 @@ from utils.rpc.transport import backoff_s
 log = get_logger()
 
 OPERATION_TIMEOUT_S = 5.0
-# How long the queue may block an empty long poll. Refunds are rare, so their poll waits longer.
+# How long a long poll waits at the queue when there is no work. Refunds are rare, so the refund poll waits longer.
 POLL_WAIT_S = 1.0
 REFUND_POLL_WAIT_S = 5.0
 # How long a leader waits for its orders in flight before a handover. A healthy order takes less. The wait delays both

@@ -16,7 +16,7 @@ def rotate_after(setting: str) -> int | None:
 
 
 class Rotation:
-    """Counts an epoch's orders. A slow order postpones the rotation, because the next leader would only restart it."""
+    """Counts the orders of one epoch. Rotation waits for a slow order, which the next leader would have to restart."""
 
     def __init__(self, after: int | None) -> None:
         self._after = after
@@ -28,7 +28,7 @@ class Rotation:
         return self._after is not None and self._taken >= self._after and self._slow.isdisjoint(held)
 
     def room(self, free: int) -> int:
-        """Returns how many of the `free` slots may be filled before the next rotation."""
+        """Returns how many more orders the leader may take before the next rotation, up to `free`."""
         if self._after is None or self._taken >= self._after:
             return free
         return min(free, self._after - self._taken)
@@ -37,6 +37,6 @@ class Rotation:
         self._taken += orders
 
     def tried(self, held: Iterable[str]) -> None:
-        """Restarts the count after a failed rotation: either the `held` orders were slow, or no node took over."""
+        """Restarts the order count after a rotation failed because the `held` orders were slow or no node took over."""
         self._taken = 0
         self._slow = frozenset(held)

@@ -12,7 +12,7 @@ from utils.rpc.convert import history_to_proto, order_id_from_proto
 from utils.rpc.errors import InvalidArgument
 from utils.two_phase_commit.convert import attempt_from_proto, attempt_to_proto, resolution_to_proto
 
-# The limit for one Resolve request. It is above the batch size that participants use.
+# The size limit of one Resolve request. Participants send smaller batches than this.
 ATTEMPTS_MAX = 1_024
 
 
@@ -24,7 +24,7 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
     async def Resolve(
         self, request: two_phase_commit_pb2.ResolveRequest, context: Any
     ) -> two_phase_commit_pb2.ResolveResponse:
-        """Responds to a participant in doubt. Raises InvalidArgument or NotLeader."""
+        """Responds to a participant that voted but does not know the decision. Raises InvalidArgument or NotLeader."""
         if len(request.attempts) > ATTEMPTS_MAX:
             raise InvalidArgument(f"a request must have at most {ATTEMPTS_MAX} attempts")
         attempts = [attempt_from_proto(message) for message in request.attempts]

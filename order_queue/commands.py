@@ -29,7 +29,7 @@ class Enqueue(msgspec.Struct, frozen=True, tag=True):
 
 
 class RecordRejection(msgspec.Struct, frozen=True, tag=True):
-    """Records an order that verification rejected. The order is completed without ever being pending."""
+    """Records an order that verification rejected. Such an order is stored as completed, and is never pending."""
 
     order_id: str
     fingerprint: bytes
@@ -46,7 +46,7 @@ class CompleteOrders(msgspec.Struct, frozen=True, tag="Complete"):
 
 
 class MarkRecorded(msgspec.Struct, frozen=True, tag=True):
-    """Notes that PostgreSQL has all changes to completed orders up to this log index."""
+    """Records that PostgreSQL has stored every change made to completed orders up to the given log index."""
 
     up_to_index: int
 
@@ -100,7 +100,7 @@ class TakeBackSent(msgspec.Struct, frozen=True, tag=True):
     bounds: Bounds
     # The record from PostgreSQL, if the queue has evicted the order.
     archived: OrderRecord | None = None
-    # If set, the order is unmarked only if it was shipped with this packing list.
+    # If set, the shipped mark is removed only if the order was shipped with this packing list.
     packing_list: str = ""
 
 
@@ -109,7 +109,7 @@ class ErasePersonalData(msgspec.Struct, frozen=True, tag=True):
 
     order_id: str
     bounds: Bounds
-    # The record from PostgreSQL with its personal data already removed, if the queue has evicted the order.
+    # If the queue has evicted the order, this is its record from PostgreSQL, with the personal data removed.
     archived: OrderRecord | None = None
 
 
@@ -140,7 +140,7 @@ class Full(msgspec.Struct, frozen=True):
 
 
 class ResultAlarm(msgspec.Struct, frozen=True):
-    """A result that contradicts the order's record. `kept` is None if the queue never had the order."""
+    """A reported result contradicts the order's record. `kept` is None if the queue never had the order."""
 
     result: OrderResult
     kept: OrderRecord | None

@@ -19,7 +19,7 @@ class QueueConfig(EtcdConfig):
     unrecorded_max: int = variable("QUEUE_UNRECORDED_MAX", default=100_000, minimum=1)
     # How long the recorder collects completed orders before it writes them as one batch.
     record_interval_ms: int = variable("QUEUE_RECORD_INTERVAL_MS", default=500, minimum=1, maximum=60_000)
-    # How long a completed order stays in memory to serve a repeated Idempotency-Key. Later, PostgreSQL is queried.
+    # How long a completed order stays in memory to answer retries of its Idempotency-Key. Later ones query PostgreSQL.
     keys_remembered_s: float = variable("IDEMPOTENCY_WINDOW_S", default=86_400.0, minimum=1, maximum=31_536_000)
     # The limit on completed orders cached in memory. Each takes 1.6 KB, and three times that during a snapshot.
     remembered_max: int = variable("QUEUE_REMEMBERED_MAX", default=50_000, minimum=1)

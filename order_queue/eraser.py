@@ -18,7 +18,7 @@ log = get_logger()
 
 _DAY_S: Final = 86_400.0
 _INTERVAL_S: Final = 60.0
-# The limit per interval, because each erasure loads the order's record back into the queue's memory for a while.
+# The most orders erased per interval. Each erasure temporarily loads the order back into the queue's memory.
 _ORDERS_MAX: Final = 500
 
 

@@ -23,7 +23,7 @@ log = get_logger()
 
 # Keeps a response well below the message size limit. See validation.ORDER_BYTES_MAX.
 _LISTED_MAX: Final = 100
-# Listing is refused above this backlog, because each page decodes every unrecorded order and blocks the event loop.
+# Listing is refused if more orders than this await PostgreSQL. Each page decodes them all, blocking the event loop.
 _UNRECORDED_MAX: Final = 2_000
 
 
@@ -40,7 +40,7 @@ class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
             raise Unavailable(f"{self._machine.unrecorded_count} orders are not yet in PostgreSQL: try again later")
         unarchived = {record.order_id: record for record in self._machine.unarchived()}
         archived = await self._archived(wanted)
-        # If PostgreSQL returned a full page, it may have more rows, so this page must stop at its last position.
+        # A full page from PostgreSQL may be followed by more rows, so end the merged page where that page ends.
         end = archived[-1].position if len(archived) >= _LISTED_MAX else float("inf")
         found = [record for record in archived if record.order_id not in unarchived]
         found += [record for record in unarchived.values() if wanted.includes(record) and record.position <= end]
@@ -94,7 +94,7 @@ class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         """Erases the order's personal data if its state allows that. Raises ServiceError."""
 
         def command(archived: OrderRecord | None) -> commands.Change:
-            # Keep personal data out of the log. Leave an unshipped order as is, so that the state machine refuses it.
+            # Strip personal data before it enters the log, unless the order awaits shipping and will be refused.
             if archived is not None and not archived.is_to_be_sent:
                 archived = without_personal_data(archived)
             return commands.ErasePersonalData(order_id, self._bounds, archived)

@@ -106,7 +106,7 @@ class QueueNode:
                 await self.consensus.changed()
                 continue
             seen = now
-            # A new leader keeps its claims: an executor may have polled it before it became ready.
+            # Keep the claims on a new leader: an executor may have polled this node before the node became ready.
             if status.leader_id != status.node_id:
                 self.claims.release_all()
             self.wakeups.wake_all()

@@ -8,7 +8,7 @@ from collections.abc import Collection
 # A heap entry is (rank, position, order id). The smallest entry has the highest priority.
 _HeapEntry = tuple[int, int, str]
 
-# The heap is rebuilt when its removed entries outnumber its live entries by more than this.
+# The heap is rebuilt when the number of removed entries exceeds the number of live entries plus this margin.
 _REMOVED_SURPLUS_MAX = 64
 
 
@@ -63,7 +63,7 @@ class OrderHeap:
         return chosen
 
     def ahead_of(self, order_id: str, *, excluding: Collection[str] = ()) -> int:
-        """Counts the orders ahead of this one, skipping those in `excluding`. Raises KeyError if it is absent."""
+        """Counts the orders ahead of the given order, except `excluding`. Raises KeyError for an unknown order."""
         with self._lock:
             own = self._present[order_id]
             excluded = sum(self._present.get(other, own) < own for other in excluding)

@@ -50,7 +50,7 @@ class QueueMachine:
         self._pending: dict[str, OrderRecord] = {}
         # Completed orders are kept encoded: they take a third of the memory, and the garbage collector skips them.
         self._completed: dict[str, bytes] = {}
-        # Log index and order id of each order's latest change that PostgreSQL may not have yet.
+        # The log index and order id of each order's latest change, until PostgreSQL is known to have that change.
         self._unrecorded: deque[tuple[int, str]] = deque()
         # An ordered set of order ids, oldest refund request first.
         self._unfinished_refunds: dict[str, None] = {}
@@ -302,7 +302,7 @@ class QueueMachine:
         self._heap.push(record.order_id, quantity=record.order.quantity, position=record.position)
 
     def _update_completed(self, record: OrderRecord) -> None:
-        # Drop the order's earlier unrecorded change, because PostgreSQL needs only the latest one.
+        # Remove the order's earlier change from those awaiting PostgreSQL. Only the latest must be written.
         self._unrecorded = deque(entry for entry in self._unrecorded if entry[1] != record.order_id)
         self._store_completed(record)
 
@@ -312,7 +312,7 @@ class QueueMachine:
 
 
 def _changed(record: OrderRecord, command: commands.Change, index: int) -> OrderRecord | None:
-    """Returns the changed record, `record` itself for a no-op, or None if the order's state forbids the change."""
+    """Returns the changed record. Returns `record` if nothing changes, and None if the change is not allowed."""
     match command:
         case commands.RequestRefund():
             if record.refund is not None:

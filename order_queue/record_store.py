@@ -109,7 +109,7 @@ WHERE position > %(after)s
 ORDER BY position FETCH FIRST %(count)s ROWS WITH TIES
 """).format(_TO_BE_SENT)
 
-# Orders with personal data that were completed, and shipped if at all, more than `age_s` seconds ago.
+# Selects orders with personal data whose completion and shipping (if any) are more than `age_s` seconds old.
 _ERASABLE: Final = SQL("""
 SELECT order_id FROM order_records
 WHERE recorded_at < now() - make_interval(secs => %(age_s)s)
@@ -175,7 +175,7 @@ class RecordStore:
         return [row["order_id"] for row in rows]
 
     async def recorded_before(self, age_s: float) -> int:
-        """Returns the log index up to which all orders were written more than `age_s` seconds ago, or 0."""
+        """Returns a log index such that all orders up to it were written over `age_s` seconds ago, or 0 if none."""
         async with self._cursor() as cursor:
             row = await (await cursor.execute(_RECORDED_BEFORE, (age_s,))).fetchone()
         return 0 if row is None else int(row["ended_index"])
@@ -187,7 +187,7 @@ class RecordStore:
 
     @contextlib.asynccontextmanager
     async def _cursor(self) -> AsyncIterator[psycopg.AsyncCursor[dict[str, Any]]]:
-        # A call that times out while it waits for the lock must not close the connection of another call.
+        # If a call times out while waiting for the lock, it must not close the connection that another call is using.
         async with asyncio.timeout(TIMEOUT_S), self._lock:
             try:
                 if self._connection is None:

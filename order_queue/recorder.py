@@ -69,7 +69,7 @@ class OrderRecorder:
             # A PostgreSQL error that coincides with a cancellation hides the CancelledError, so check explicitly.
             while not task.cancelling():
                 if not self._node.status.ready:
-                    # This wait also ends when this node becomes the leader, because that wakes every topic.
+                    # Becoming the leader wakes all waiting tasks, so this wait also ends then.
                     await self._wakeups.wait(UNRECORDED)
                 elif not self._machine.unrecorded_count:
                     await self._wakeups.wait(UNRECORDED)

@@ -49,7 +49,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         return pb.RecordRejectionResponse(record=order_record_to_proto(record))
 
     async def GetOrder(self, request: pb.GetOrderRequest, context: Any) -> pb.GetOrderResponse:
-        """Any node can return a completed order, because its outcome is final. Other cases need the leader."""
+        """Any node can return a completed order, whose outcome is final. All other lookups need the leader."""
         order_id = validation.order_id(request.order_id)
         deadline = poll_deadline(request.wait_ms, context)
         is_known = self._machine.record(order_id) is not None or self._machine.is_evicted(order_id)
@@ -62,7 +62,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             await self._confirm_leadership(context)
             record = self._machine.record(order_id)
         if record is None:
-            # Check for eviction again: a restarted leader may have replayed an Evict while confirming its leadership.
+            # Check again whether the order was evicted: a restarted leader may have replayed an Evict meanwhile.
             if not self._machine.is_evicted(order_id):
                 raise NotFound(f"order {order_id} is not known")
             record = await self._read_archived(order_id)

@@ -1,4 +1,4 @@
-"""Wakes this node's waiting calls when the commands that they wait for are applied."""
+"""Wakes a call that is waiting on this node when the command that it waits for is applied."""
 
 import asyncio
 from typing import Final

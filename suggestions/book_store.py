@@ -41,7 +41,7 @@ _CLOSE_TIMEOUT_S: Final = 1.0
 BOOKS_PER_BATCH: Final = 1_000
 # Recommendations use only this many of a customer's latest orders. Older ones add little.
 _ORDERS_MAX: Final = 50
-# Spelling correction matches names on a prefix of this length, because the first letters are rarely misspelt.
+# Spelling correction looks up names by this many first letters, because those letters are rarely misspelt.
 _PREFIX_LENGTH: Final = 3
 
 _T = TypeVar("_T")
@@ -120,7 +120,7 @@ class BookStore:
         return int(count)
 
     async def digests(self, *, timeout_s: float) -> dict[str, bytes]:
-        """Returns the digest of the text of each stored vector, by book_id."""
+        """Returns, by book_id, the hash of the text from which each stored vector was computed."""
         query = "SELECT book_id, text_sha256 FROM book_embeddings WHERE model = %(model)s"
         return {book_id: bytes(digest) for book_id, digest in await self._fetch(query, {"model": MODEL}, timeout_s)}
 
@@ -166,7 +166,7 @@ class BookStore:
         return tuple(name for row in await self._fetch(queries.NAMES_NEAR, parameters, timeout_s) for name in row)
 
     async def bought(self, customer_hash: str, *, timeout_s: float) -> frozenset[str]:
-        """Returns the titles in a customer's latest approved orders, as far as they have been recorded."""
+        """Returns the titles in a customer's latest approved orders. Orders not yet in PostgreSQL are left out."""
         parameters = {"customer_hash": customer_hash, "orders": _ORDERS_MAX}
         try:
             return frozenset(title for (title,) in await self._fetch(queries.BOUGHT, parameters, timeout_s))

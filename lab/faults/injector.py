@@ -30,7 +30,7 @@ DURATION_S_MAX: Final = 60
 # A DIE_AT or PAUSE_AT fault shows this text as its `effect` until an order reaches the crash point.
 WAITS: Final = "waiting for an order to reach the crash point"
 LOST_PACKETS_WHEN_SLOW: Final = 0.25
-# The interval at which a packet-loss fault is applied to the process's newly opened connections.
+# How often a packet-loss fault is extended to the connections that the process has newly opened.
 _SPREAD_INTERVAL_S: Final = 0.005
 
 
@@ -151,7 +151,7 @@ async def _keep_down(process: Process, others: list[Process], show: _Show) -> No
 
 
 async def _end(process: Process, show: _Show) -> None:
-    """Kills the process. It stays down until `may_run` is set, at the latest when the fault ends."""
+    """Kills the process and keeps it down until `may_run` is set. The end of the fault always sets `may_run`."""
     process.may_run.clear()
     killed = process.pid
     process.send_signal(signal.SIGKILL)

@@ -89,7 +89,7 @@ def _filter(share: float) -> bytes:
 
 
 def _tcp_sockets(pid: int, known: set[str]) -> Iterator[socket.socket]:
-    """Yields duplicates of the process's TCP sockets that are not in `known`, and adds them to it."""
+    """Yields a duplicate of each TCP socket of the process that is not in `known`, and adds the socket to `known`."""
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
         process = portability.open_pidfd(pid)
         try:

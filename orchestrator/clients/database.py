@@ -28,7 +28,7 @@ class Snapshot(msgspec.Struct, frozen=True):
 
     prices_cents: dict[str, int]
     stock: dict[str, Stock]
-    # An upper bound on the snapshot's age when it was read, or None if unknown.
+    # The maximum age of the snapshot at the time of reading, or None if the age is unknown.
     stale_ms: int | None
     details: Mapping[str, BookDetails] = {}
 

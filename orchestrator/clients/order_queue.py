@@ -61,7 +61,7 @@ class BlockingOrderQueue:
         *,
         timeout_s: float,
     ) -> OrderRecord:
-        """Returns the record of this rejection, or of an earlier request with the same id."""
+        """Records the rejection and returns its record. If the order id already has a record, returns that record."""
         request = pb.RecordRejectionRequest(
             order_id=order_id,
             fingerprint=fingerprint,

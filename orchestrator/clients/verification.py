@@ -35,7 +35,7 @@ from utils.verification import wire
 log = get_logger()
 
 SUGGESTIONS_MAX: Final = 5
-# The timeout of the Stop and Forget RPCs. If a service misses them, its run expires anyway.
+# The timeout of the Stop and Forget RPCs. A service that misses these RPCs lets the run expire.
 _NOTICE_TIMEOUT_S: Final = 2.0
 # Forget requests are piggybacked on the next order. If none arrives within this time, they are sent as separate RPCs.
 FORGET_AFTER_S: Final = 0.2
@@ -53,7 +53,7 @@ class VerificationRun(msgspec.Struct, frozen=True):
     """One attempt to verify an order."""
 
     order_id: str
-    # 16 random hex digits that distinguish this attempt from a retry through another orchestrator.
+    # 16 random hex digits. They distinguish this verification from a retry through another orchestrator.
     run: str
     clock: VectorClock
     timeout_s: float
@@ -132,7 +132,7 @@ class VerificationClient:
         """
         clock = convert.clock_to_proto(final_clock.entries)
         for service, unsent in self._unsent.items():
-            # A service whose result was not merged gets no final clock, because that clock may lack its events.
+            # Send the final clock only to services whose results were merged. It may lack other services' events.
             unsent.append(
                 verification_pb2.ForgetRequest(run_id=_run_id(run), final_clock=clock if service in services else None)
             )
@@ -220,7 +220,7 @@ class VerificationClient:
         return Finding(_outcome(Service.SUGGESTIONS, response.outcome), books=books)
 
     def _order_fields(self, order: PricedCheckout, run: VerificationRun, service: Service) -> dict[str, Any]:
-        """The fields that transaction verification and fraud detection both take."""
+        """The request fields that are sent to both transaction verification and fraud detection."""
         request = order.request
         by_card = request.payment_method is PaymentMethod.CARD
         with_cvv = service is Service.TRANSACTION_VERIFICATION

@@ -10,7 +10,7 @@ from utils.domain.order_record import OrderRecord
 
 # Maps a participant's event to its vote.
 VOTES: Final = {"prepared": "commit", "declined": "abort", "busy": "busy"}
-# Maps the coordinator's decision event to the event that a participant records when it applies the decision.
+# For each decision event of the coordinator, the event that a participant records on applying that decision.
 DECISIONS: Final = {"commit decided": "committed", "reject decided": "aborted"}
 
 # The epoch and the number of an attempt.
@@ -46,7 +46,7 @@ class OrderHistory(msgspec.Struct, frozen=True):
         if (decided := self.decided) is None:
             return ""
         ends = [event for event in self.events if event.host == participant and event.name == DECISIONS[decided.name]]
-        # An abort also covers all earlier attempts, so the abort of a later attempt counts too.
+        # Aborting an attempt also aborts all earlier ones, so a later attempt's abort applies to this attempt.
         return ends[-1].name if ends and attempt_of(ends[-1]) >= attempt_of(decided) else ""
 
 

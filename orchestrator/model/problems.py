@@ -57,7 +57,7 @@ class BookNotFound(Problem, status=404, code="book_not_found"):
 
 
 class TotalRaised(Problem, status=409, code="total_raised"):
-    """The order costs more than the customer was shown, so nothing was ordered."""
+    """Nothing was ordered, because the order's total is higher than the total that the customer saw."""
 
     def __init__(self, message: str, *, total_cents: int) -> None:
         super().__init__(message)

@@ -78,7 +78,7 @@ class PricedCheckout(msgspec.Struct, frozen=True):
     order_id: str
     request: CheckoutRequest
     items: tuple[PricedItem, ...]
-    # Titles that are not for sale. The item check (event A) rejects an order that has any.
+    # The requested titles that are not for sale. If there are any, the item check (event A) rejects the order.
     unknown_titles: tuple[str, ...]
     shipping_cents: int
     amount_cents: int
@@ -149,7 +149,7 @@ class _Object:
         raise self.invalid(name, f"should be one of: {', '.join(dict.fromkeys(choices.values()))}")
 
     def whole_number(self, name: str, least: int, most: int) -> int:
-        """Accepts 1.0, too, because JSON Schema counts it as an integer."""
+        """Reads an integer. A number such as 1.0 is accepted, because JSON Schema counts it as an integer."""
         number: Any = self.members.get(name)
         is_whole = isinstance(number, int | float) and not isinstance(number, bool) and number == int(number)
         if not is_whole or not least <= number <= most:

@@ -25,7 +25,7 @@ class Titles:
         self._titles = titles
 
     def resolve(self, title: str) -> str:
-        """Returns the title in the catalogue, or `title` itself unless exactly one book matches."""
+        """Returns the catalogue title of the one matching book. With no match or several, returns `title`."""
         titles = self._titles.get(_key(title), {title})
         return next(iter(titles)) if len(titles) == 1 else title
 

@@ -60,7 +60,7 @@ class Role(enum.Enum):
     # A higher node has sent ANSWER, and this node is waiting for its COORDINATOR message.
     WAITING = enum.auto()
     LEADER = enum.auto()
-    # The node was the leader until another node raised the epoch.
+    # The node has stepped down as leader, because another node raised the epoch.
     FENCED = enum.auto()
     # The node is shutting down and takes no part in elections.
     RESIGNED = enum.auto()
@@ -163,7 +163,7 @@ class BullyCore:
         return [Message(self.node_id, other, Kind.COORDINATOR) for other in to]
 
     def _outrank(self, sender: str) -> list[Message]:
-        """Challenges a lower node: a leader announces itself, and a follower starts an election."""
+        """Responds to a lower-ranked node: a leader announces itself, and a follower starts an election."""
         if self.role is Role.LEADER:
             return self._announce([sender])
         return self._call_election() if self.role is Role.FOLLOWER else []
@@ -180,7 +180,7 @@ class BullyCore:
         if rank(sender) < rank(self.node_id):
             return self._outrank(sender)
         if self.role is Role.FOLLOWER and self.leader_id is not None and rank(sender) < rank(self.leader_id):
-            # Ignore a sender that ranks below the current leader. If that leader is down, pings to it will time out.
+            # Ignore a sender that ranks below the current leader. If the leader is down, a ping timeout detects that.
             return []
         self.role = Role.FOLLOWER
         self.leader_id = sender

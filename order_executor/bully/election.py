@@ -156,12 +156,12 @@ class BullyElection:
     async def _begin(self, incarnation: str) -> Epoch | None:
         """Raises the epoch and reads all decisions. Returns None if another node raises the epoch meanwhile."""
         epoch = await self._fenced_log.epoch()
-        # Skip the raise if an earlier try already raised the epoch and only its response was lost.
+        # An earlier try may have raised the epoch and lost the response. In that case, do not raise it again.
         if epoch.incarnation != incarnation:
             epoch = await self._fenced_log.raise_epoch(epoch.number, self._core.node_id, incarnation)
         if epoch.incarnation == incarnation:
             await self._fenced_log.read_into(self.decisions)
-            # Check the epoch again: another leader may have changed the log between two pages.
+            # Check the epoch again: another leader may have changed the log while this node read it page by page.
             epoch = await self._fenced_log.epoch()
         if epoch.incarnation != incarnation:
             self._fenced(None, f"{epoch.node_id} has raised the epoch to {epoch.number}")
@@ -175,7 +175,7 @@ class BullyElection:
             try:
                 current = await self._fenced_log.epoch()
             except ServiceError:
-                # Skipping a check is safe, because the database also checks the epoch on every write.
+                # It is safe to miss one epoch check here, because the database also checks the epoch on every write.
                 continue
             if current != epoch:
                 self._fenced(epoch, f"{current.node_id} has raised the epoch to {current.number}")

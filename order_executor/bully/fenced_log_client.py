@@ -23,7 +23,7 @@ class FencedLogClient:
         return convert.epoch_from_proto(response.epoch)
 
     async def raise_epoch(self, expected_number: int, node_id: str, incarnation: str) -> Epoch:
-        """Returns the epoch after the call. The caller holds it if it carries the caller's incarnation."""
+        """Returns the epoch after the call. The caller holds the epoch if the result has the caller's incarnation."""
         request = pb.RaiseEpochRequest(expected_number=expected_number, node_id=node_id, incarnation=incarnation)
         response = await self._stub.RaiseEpoch(request, timeout=OPERATION_TIMEOUT_S)
         return convert.epoch_from_proto(response.epoch)
@@ -42,7 +42,7 @@ class FencedLogClient:
         ]
 
     async def read_into(self, log: DecisionLog) -> None:
-        """Replaces the content of `log`. The copy is complete if the caller holds the epoch throughout the call."""
+        """Copies the database's decisions into `log`. The copy is complete if the caller keeps the epoch meanwhile."""
         decisions: list[OrderDecision] = []
         while True:
             request = pb.ReadDecisionsRequest(after=len(decisions))

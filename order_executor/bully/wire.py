@@ -11,7 +11,7 @@ from utils.rpc.channel import Channel
 from utils.rpc.errors import InvalidArgument, ServiceError
 from utils.rpc.gate import check_sender
 
-# Messages beyond this many concurrent calls to a peer are dropped, because a frozen peer never responds to its calls.
+# The limit on concurrent calls to one peer. Further messages are dropped, because a frozen peer never responds.
 CALLS_MAX = 8
 
 _KINDS_TO_PROTO = {kind: pb.BullyMessage.Kind.Value(f"KIND_{kind.name}") for kind in Kind}
@@ -47,7 +47,7 @@ class Messenger:
 
     def send(self, message: Message, epoch: int) -> None:
         calls = self._calls[message.recipient]
-        # Peers can still send requests after `close`, when there are no channels left to reply on.
+        # A peer's request can arrive after `close`, when this node no longer has channels to reply on.
         if self._channels and len(calls) < CALLS_MAX:
             task = asyncio.create_task(self._tell(message, epoch))
             calls.add(task)
