@@ -118,7 +118,7 @@ def print_sizes(results: dict[str, dict[str, Any]]) -> None:
 
 
 def ratios(ours: dict[str, Any], plain: dict[str, Any]) -> dict[str, float]:
-    """Returns the plain shop's advantage in throughput, latency and CPU time, each as a factor."""
+    """Returns the factors by which the plain shop beats the bookstore in throughput, latency and CPU time."""
     ours, plain, most = ours["clients"], plain["clients"], str(CLIENTS[-1])
     return {
         "orders_per_s": round(plain[most]["orders_per_s"] / ours[most]["orders_per_s"], 1),

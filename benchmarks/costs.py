@@ -14,7 +14,7 @@ from bookstore.testing.shop_client import CLUSTERS, runtime
 from utils.pb import introspection_pb2, introspection_pb2_grpc
 from utils.rpc.channel import Channel
 
-# A process that uses less CPU time per second than this is idle, apart from pings and timers.
+# A process counts as idle if it uses less CPU time per second than this. The limit allows for pings and timers.
 _IDLE_CPU_MS: Final = 60
 _IDLE_TIMEOUT_S: Final = 120
 _NUMBER: Final = re.compile(r"[-_]?(node)?\d+$")
@@ -92,7 +92,7 @@ def settle(system: RunningSystem) -> None:
     """Waits until the suggestions service has computed the embeddings of all books. Raises TimeoutError."""
     deadline = time.monotonic() + _IDLE_TIMEOUT_S
     before, after = 0, _cpu_ms(system)["suggestions"]
-    # Use abs(): the total drops when an embedding worker exits, just before the next worker starts.
+    # Use abs(), because the total CPU time drops when an embedding worker exits and the next has not yet started.
     while abs(after - before) >= _IDLE_CPU_MS:
         if time.monotonic() > deadline:
             raise TimeoutError(f"the suggestions service is still busy after {_IDLE_TIMEOUT_S} s")

@@ -43,7 +43,8 @@ class LoadPhase:
     began_at: datetime = field(default_factory=lambda: datetime.now(UTC))
     seconds: float = 0.0
     latencies_ms: list[float] = field(default_factory=list)
-    # One entry per request that got no final order status: the order's id if it was accepted, else "".
+    # Lists the requests that got no final order status. An entry is the order's id, or "" if the order was not
+    # accepted.
     errors: list[str] = field(default_factory=list)
 
     def summary(self) -> dict[str, float]:

@@ -14,7 +14,8 @@ from utils.domain.order import Customer, OrderItem
 DAY_S: Final = 86_400.0
 DAYS: Final = 14
 READERS: Final = 2_400
-# The load test is small, so that its orders do not outnumber other honest ones. Its size does not affect precision.
+# The simulated load test is kept small, so that its orders do not outnumber the other honest orders. The size of the
+# load test does not affect the measured precision.
 LOAD_ORDERS: Final = 400
 TEST_CARDS: Final = ("4111111111111111", "5555555555554444", "378282246310005", "4242424242424242")
 
@@ -47,7 +48,8 @@ class Behaviours:
         fraud = (
             self._throw_away, self._hoarders, self._card_testers, self._rings, self._single_hits, self._imitators
         )  # fmt: skip
-        # These two behaviours run last, so that they do not change the other behaviours' orders for a given seed.
+        # Generate these two behaviours last. Otherwise their random draws would change the orders that a given seed
+        # produces for the other behaviours.
         shared = (self._shared_addresses, self._movers)
         labelled = [
             Labelled(at_s, behaviour.__name__.removeprefix("_"), behaviour in fraud, facts)

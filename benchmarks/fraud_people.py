@@ -44,7 +44,8 @@ FREE_MAIL: Final = (
     "gmail.com", "gmail.com", "gmail.com", "outlook.com", "hotmail.com", "yahoo.com", "mail.ru", "zoho.eu",
 )  # fmt: skip
 LOCAL_MAIL: Final = ("mail.ee", "hot.ee", "gmx.de", "elisa.fi", "wp.pl", "orange.fr", "telia.se")
-# The best-known disposable email providers. The last two stand for new ones that few blocklists include.
+# The domains of the best-known disposable email providers. The last two domains represent new providers, which few
+# blocklists include.
 DISPOSABLE_MAIL: Final = (
     "mailinator.com", "yopmail.com", "guerrillamail.com", "temp-mail.org", "10minutemail.com", "sharklasers.com",
     "trashmail.com", "getnada.com", "tempmail.com", "maildrop.cc", "throwawaymail.com", "dispostable.com",

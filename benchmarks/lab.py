@@ -23,7 +23,8 @@ from bookstore.testing.running import RunningSystem
 
 CLIENTS: Final = 32
 WARM_UP_S: Final = 5.0
-# Whether the page is open in each turn. The ABBA order cancels out a slowdown of the bookstore over time.
+# Says for each turn whether the lab's page is open. The turns follow an ABBA pattern, so that a gradual slowdown of the
+# bookstore affects both cases equally.
 ORDER: Final = (False, True, True, False)
 
 
@@ -42,7 +43,7 @@ def watched(system: RunningSystem) -> Iterator[None]:
         reader = threading.Thread(target=read)
         reader.start()
         yield
-        # The reader exits soon, because the stream sends events or pings regularly.
+        # The reader thread notices the stop soon, because it wakes for each of the stream's regular events or pings.
         is_over.set()
         reader.join()
 

@@ -23,7 +23,10 @@ _STEPS: Final = {
 
 
 def step_times_ms(logs: Path, since: datetime, until: datetime) -> dict[str, float]:
-    """Returns each step's median time since the request arrived, for orders received between `since` and `until`."""
+    """Returns the median time that an order took from its arrival to each step.
+
+    Only orders received between `since` and `until` are included.
+    """
     began_at: dict[str, datetime] = {}
     ended_at: defaultdict[str, dict[str, datetime]] = defaultdict(dict)
     for log in logs.iterdir():

@@ -21,7 +21,7 @@ class DatabaseConfig(EtcdConfig):
     cluster_id: str = variable("CLUSTER_ID", default="db_node")
     # The consensus engine that stores the database's log.
     engine: str = variable("STORE", default=RAFT, choices=ENGINES)
-    # A hint that affects only the first Raft election.
+    # The role only influences which node wins the first Raft election.
     role: str = variable("DB_ROLE", default="replica", choices=("primary", "replica"))
     # DB_PEERS must list this many nodes, so that an incomplete list cannot shrink the quorum.
     node_count: int = variable("DB_NODE_COUNT", default=3, minimum=1, maximum=9)
@@ -31,7 +31,7 @@ class DatabaseConfig(EtcdConfig):
     in_doubt_s: float = variable("IN_DOUBT_S", default=5.0, minimum=0.05, maximum=3_600)
 
     def __post_init__(self) -> None:
-        # Add this node to `peers` only if it is the one missing entry. Any other mismatch is a configuration error.
+        # Add this node to `peers` if it is the only node missing. Any other mismatch is a configuration error.
         if self.node_id not in self.peers and len(self.peers) == self.node_count - 1:
             object.__setattr__(self, "peers", {**self.peers, self.node_id: f"{self.node_id}:{self.port}"})
         super().__post_init__()

@@ -105,7 +105,7 @@ class _State(msgspec.Struct):
     # `epoch` and `decisions` are used only if the executors elect their leader by Bully.
     epoch: Epoch = NO_EPOCH
     decisions: bytes | None = None
-    # The highest epoch of any attempt, including garbage-collected ones.
+    # The highest epoch seen in any attempt to commit an order, even if that attempt has been garbage-collected.
     highest_epoch: int = 0
     # The ids of the orders that were restocked, from OrderIds.dump.
     restocked: bytes = b""
@@ -173,7 +173,7 @@ class DatabaseMachine:
             case Restock():
                 return self._restock(command)
             case RaiseEpoch(expected_number, node_id, incarnation):
-                # The new epoch must exceed any Raft term that the executors used as an epoch before switching to Bully.
+                # Before switching to Bully, the executors may have used Raft terms as epochs. Exceed those too.
                 return self.executors.raise_epoch(expected_number, node_id, incarnation, above=self._highest_epoch)
             case RecordDecisions(epoch, commands):
                 return self.executors.record(epoch, commands)
@@ -205,7 +205,7 @@ class DatabaseMachine:
         return append_event((), DATABASE, "restocked", unpack_clock(command.clock))
 
     def _is_committed(self, order_id: str, position: int) -> bool:
-        """Returns whether the order committed. Assumes it did if its finished record has been garbage-collected."""
+        """Returns whether the order committed. An order whose record was garbage-collected counts as committed."""
         if (record := self.records.get(order_id)) is None:
             return 0 < position < self.records.finished_below
         return record.phase is Phase.COMMITTED

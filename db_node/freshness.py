@@ -17,7 +17,7 @@ from utils.rpc.errors import ServiceError
 
 INTERVAL_S = 0.5
 RPC_TIMEOUT_S = 1.0
-# The most samples that may wait for this replica to catch up. Further ones are dropped, since older ones resolve first.
+# At most this many staleness samples wait for the replica to catch up. Newer ones are dropped, as they resolve last.
 _PENDING_MAX = 16
 _STALE_MS_MAX = 2**32 - 1
 
@@ -51,7 +51,7 @@ class Freshness:
 
     async def measure(self) -> None:
         """Takes one sample of the staleness. Raises RaftError or ServiceError."""
-        # Drain old samples here too. If nobody reads `stale_ms`, they would pile up and new ones would be dropped.
+        # Resolve waiting samples here too. If nobody read `stale_ms`, the queue would fill up and drop new samples.
         self._catch_up()
         status = self._node.status
         started_at = asyncio.get_running_loop().time()

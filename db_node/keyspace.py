@@ -32,7 +32,7 @@ class Entry(msgspec.Struct, frozen=True):
 
 class Stored(msgspec.Struct, frozen=True):
     value: Value
-    # 1 after the first write, and incremented by each further write.
+    # The version is 1 after the key's first write, and grows by one with each further write.
     version: int
 
 
@@ -67,7 +67,7 @@ WriteResult = Written | StockLeft | Refusal
 
 
 class Keyspace:
-    """The store, and its ResourceManager in two-phase commit. Invariant: 0 <= reserved <= stock for every book."""
+    """The key-value store, which is also a two-phase commit ResourceManager. Keeps 0 <= reserved <= stock per book."""
 
     def __init__(self, stored: dict[str, Stored], held: Iterable[Quantities] = ()) -> None:
         """`held` has the reservations of each undecided order."""

@@ -7,13 +7,13 @@ import msgspec
 
 from db_node.keyspace import Refusal, RefusalReason, WriteResult
 
-# A client is evicted once this many others have written after it. By then it has long stopped retrying.
+# A client's result is forgotten once this many other clients have written. By then its retries have long ended.
 CLIENTS_MAX = 10_000
 
 
 class RequestId(msgspec.Struct, frozen=True):
     client_id: str
-    # 1 for the client's first request.
+    # Each client numbers its requests, starting at 1.
     sequence: int
 
 

@@ -52,7 +52,7 @@ class ReplicatedParticipant:
         return Compensated(story=result)
 
     async def in_doubt(self) -> Sequence[Attempt]:
-        """Returns the in-doubt attempts, or none on a replica: the primary resolves them and replicates the result."""
+        """Returns the in-doubt attempts. A replica returns none, because only the primary resolves them."""
         return self._machine.records.in_doubt if self._node.status.ready else ()
 
     async def story(self, order_id: str) -> EventHistory:

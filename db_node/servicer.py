@@ -28,7 +28,7 @@ TEXT_LENGTH_MAX = 4_096
 ENTRIES_MAX = 1_000
 RESERVATIONS_MAX = 1_000
 CLIENT_ID_LENGTH_MAX = 64
-# Half of the size limit of a log entry.
+# A write may be at most this large, which is half of the size limit of a log entry.
 WRITTEN_BYTES_MAX = 1024 * 1024
 _LAB_KEYS = (price_key(LAB_EDITION), stock_key(LAB_EDITION))
 
@@ -141,7 +141,7 @@ def _check_key(key: str) -> None:
 
 
 def _check_writer(caller: Identity | None, key: str) -> None:
-    """Raises PermissionDenied if the lab writes a key that is not its own. The lab may run beside a real shop."""
+    """Raises PermissionDenied if the lab writes any key but its own. This protects the data of a real shop."""
     if caller is not None and caller.service == LAB and not key.startswith(_LAB_KEYS):
         raise PermissionDenied(f"{caller.uri} may write only the price and stock of its own books, not {key!r}")
 

@@ -16,7 +16,7 @@ from utils.identity.distribution import CertificateOwner, distribute
 from utils.identity.files import CERTIFICATE, KEY, TRUSTED
 from utils.identity.permissions import OPERATOR
 
-# Long enough for an operator to renew certificates only once a month.
+# Certificates last long enough that an operator needs to run the renewal only once a month.
 _CERTIFICATE_LIFETIME: Final = timedelta(days=90)
 _AUTHORITY_OVERLAP: Final = timedelta(days=1)
 

@@ -24,7 +24,7 @@ class FraudDetectionConfig(GenerativeAiConfig):
     # are commercial, so none is included. Without one, only bank accounts have a known country.
     fraud_card_countries: tuple[str, ...] = variable("FRAUD_CARD_COUNTRIES", default=())
     fraud_window_s: float = variable("FRAUD_WINDOW_S", default=60.0, minimum=1, maximum=86_400)
-    # The limit on tracked customers, and separately on cards and accounts. The least recently seen are evicted.
+    # The detector tracks at most this many customers, and as many cards and accounts. It evicts the longest unseen.
     fraud_window_keys_max: int = variable("FRAUD_WINDOW_KEYS_MAX", default=20_000, minimum=1)
     # How long a card stays linked to the contact and the address that used it.
     fraud_link_window_s: float = variable("FRAUD_LINK_WINDOW_S", default=86_400.0, minimum=1, maximum=604_800)

@@ -13,10 +13,10 @@ _FREE_MAIL: Final = re.compile(
 )
 
 _LETTERS: Final = re.compile(r"[a-z]+")
-# _CONSONANTS treats y as a consonant. _VOWELLESS treats it as a vowel, as is usual in names.
+# The pattern _CONSONANTS counts y as a consonant, while _VOWELLESS counts y as a vowel, as is usual in names.
 _CONSONANTS: Final = re.compile(r"[^aeiou]+")
 _VOWELLESS: Final = re.compile(r"[b-df-hj-np-tv-xz]+")
-# Matches digits before a letter. Trailing digits, such as a year of birth, are common and are ignored.
+# Matches a run of digits that a letter follows. Digits at the end, such as a birth year, are common and do not match.
 _DIGITS_INSIDE: Final = re.compile(r"[0-9]+(?=[a-z])")
 # Matches 2 and 4 used as the words "to" and "for", as in "web4you" and "4kids".
 _TO_AND_FOR: Final = re.compile(r"([a-z]{3}|\b)[24](?=[a-z]{3})")
@@ -53,7 +53,7 @@ def looks_random(contact: str, name: str) -> bool:
 
 
 def unlike_name(contact: str, name: str) -> bool:
-    """Returns whether the email address contains neither the start of any word in the name nor its initials.
+    """Returns whether the email address is unrelated to the name: it has neither the initials nor any word's start.
 
     Always returns False for a name without Latin letters.
     """
@@ -83,7 +83,7 @@ def random_name(name: str) -> bool:
 
 
 def _has_word(text: str) -> bool:
-    """Returns whether `text` has a plausible word: four or more letters, with no consonant run over half its length."""
+    """Returns whether `text` has a word of four or more letters in which no consonant run exceeds half the word."""
     return any(
         len(letters) >= 4 and _longest(_CONSONANTS, letters) <= len(letters) // 2 for letters in _LETTERS.findall(text)
     )

@@ -10,8 +10,8 @@ class LinkWindow:
         self._window_s = window_s
         self._keys_max = keys_max
         self._links_max = links_max
-        # Maps each key to its links and when each was last seen. A plain inner dict is a third of an OrderedDict's
-        # size.
+        # Maps each key to {link: time last seen}. The inner maps are plain dicts, as an OrderedDict is three times as
+        # big.
         self._links: OrderedDict[int, dict[int, float]] = OrderedDict()
 
     def observe(self, key: bytes, other: bytes, now_s: float) -> int:

@@ -50,12 +50,12 @@ _BOOKS_MANY: Final = 50
 _PACE_WEIGHTS: Final = ((100, 10), (10, 5))
 _INTERVAL_S_MIN: Final = 2.0
 _CUSTOMER_LINK_WEIGHTS: Final = ((6, 65), (5, 40))
-# Two or three cards add risk only with a random email address, since honest customers also retry after a decline.
+# Honest customers try another card after a decline, so two or three cards add risk only if the email looks random.
 _RANDOM_CONTACT_LINK_WEIGHTS: Final = (*_CUSTOMER_LINK_WEIGHTS, (3, 30), (2, 15))
 _ADDRESS_LINK_WEIGHTS: Final = ((7, 30), (4, 10))
 # The codes that the European Union uses in place of those of ISO 3166.
 _ISO_CODES: Final = {"UK": "GB", "EL": "GR"}
-# Link counts are capped at this value, because no rule needs a higher one.
+# The detector stops counting cards per contact or address at this value, because no rule needs a higher count.
 LINKS_MAX: Final = 16
 
 
@@ -83,7 +83,7 @@ CAPS: Final = {
 
 
 _STRONG_KINDS: Final = frozenset({SignalKind.DECISIVE, SignalKind.MODEL})
-# The minimum weight at which each signal is strong. An address reaches it at seven new cards, more than a family uses.
+# A signal is strong from the weight given here. For an address that takes seven new cards, more than a family uses.
 _STRONG_WEIGHTS: Final = {"random_contact": 1, "random_name": 1, "many_cards": 1, "many_cards_at_address": 30}
 
 
@@ -164,12 +164,12 @@ class Assessment:
 
     @property
     def user_reasons(self) -> tuple[Reason, ...]:
-        """The reasons why event D fails, or none if it passes."""
+        """Returns the reasons for failing the user check (event D). The result is empty if the check passes."""
         return _reasons(self.user_signals, self.thresholds.reject_score)
 
     @property
     def payment_reasons(self) -> tuple[Reason, ...]:
-        """The reasons why event E fails, based on the signals of both D and E, or none if it passes."""
+        """Returns the reasons for failing the payment check (event E), if any. The user's signals count here too."""
         if not self.payment_signals or self.user_reasons:
             return ()
         return _reasons(self.signals, self.thresholds.reject_score)

@@ -24,7 +24,7 @@ from utils.verification.wire import outcome_to_proto
 
 log = get_logger()
 
-# The fraction of the order's remaining time that the model may use. The rest is left for suggestions.
+# The AI model may use this fraction of the time until the order's deadline. The rest is kept for book suggestions.
 AI_SHARE: Final = 0.5
 
 
@@ -51,7 +51,7 @@ class FraudDetectionServicer(pb_grpc.FraudDetectionServiceServicer):
         deadline = asyncio.get_running_loop().time() + request.start.deadline_ms / 1_000
         facts = _facts(request)
         assessment = self._detector.judge(facts, self._now_s())
-        # `ask` extends this list before the check of event E reads it.
+        # `ask` adds the model's reasons to this list before the payment check (event E) reads the list.
         payment_reasons: list[Reason] = list(assessment.payment_reasons)
 
         async def ask() -> None:

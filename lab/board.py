@@ -11,7 +11,7 @@ GATHER_S: Final = 0.05
 
 
 class Audience:
-    """Counts viewers, who enter `with audience:`. The event `some` is set while there are any, otherwise `none` is."""
+    """Counts the viewers inside `with audience:`. The event `some` is set while the count is above 0, `none` at 0."""
 
     def __init__(self) -> None:
         self._count = 0
@@ -53,7 +53,7 @@ class Board:
         changed.set()
 
     async def changes(self) -> AsyncGenerator[dict[str, Any], None]:
-        """Yields all parts, and then the changed ones. A slow page gets only the newest value of each."""
+        """Yields the whole board, then each part that changes. A slow reader gets only a part's newest value."""
         with self.pages:
             seen = 0
             while True:

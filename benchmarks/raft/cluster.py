@@ -20,7 +20,7 @@ from bookstore.launcher.ports import reserve_ports
 
 WAIT_S_MAX = 60.0
 SNAPSHOT_ENTRIES = 10_000
-# A snapshot threshold that no benchmark run reaches.
+# This snapshot threshold is so high that no node takes a snapshot during a benchmark.
 NEVER = 10**6
 
 _T = TypeVar("_T")
@@ -62,7 +62,7 @@ class Worker:
         self._process.stdin.write(msgspec.json.encode(request) + b"\n")
         async for line in self._process.stdout:
             response = msgspec.json.decode(line, type=Response)
-            # Skip a late response to an earlier request, which finished before the current request could cancel it.
+            # Skip a late response to an earlier request. The worker finished that request before it could be cancelled.
             if response.number != request.number:
                 continue
             if response.error:
@@ -95,7 +95,7 @@ class WorkerCluster:
         self._leader = ""
 
     async def start(self) -> None:
-        """Starts every node that does not run. Kills paused ones first."""
+        """Starts every node that is not running. A paused node is killed and then started again."""
         await asyncio.gather(*(worker.start() for worker in self._workers.values() if not worker.is_running))
 
     async def first_commit(self) -> None:
@@ -113,7 +113,10 @@ class WorkerCluster:
             await asyncio.gather(*(worker.request("settle") for worker in self._workers.values()))
 
     async def load(self, in_flight: int, **limit: float) -> Figures:
-        """Runs a load on the leader that `first_commit` found. `limit` goes to Load. Raises LostLeadershipError."""
+        """Runs a load on the leader that `first_commit` found. Raises LostLeadershipError.
+
+        `limit` holds the arguments for `Load` that say when the load ends.
+        """
         figures = (await self._workers[self._leader].request("load", in_flight, **limit)).figures
         assert figures is not None
         return figures
@@ -147,7 +150,7 @@ class OurCluster(WorkerCluster):
         })  # fmt: skip
 
     async def unary_load(self, in_flight: int, **limit: float) -> Figures:
-        """Loads the leader from this process, with one unary RPC for each command."""
+        """Sends commands from this process to the leader, with one unary RPC for each command."""
         return await unary_load(self._leader, METHOD, bytes, in_flight, Load(**limit))
 
 

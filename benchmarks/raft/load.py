@@ -29,7 +29,7 @@ def key_of(command: bytes) -> bytes:
 
 
 class Load:
-    """A load that ends after `seconds` or after `count` commands. Commands still in flight then are counted."""
+    """A load that ends after `seconds` or after `count` commands. The result includes commands in flight at the end."""
 
     def __init__(self, *, seconds: float = math.inf, count: float = math.inf) -> None:
         self._started_at = time.perf_counter()
@@ -65,9 +65,9 @@ class Load:
 
 
 async def drive(propose: Callable[[bytes], Awaitable[object]], in_flight: int, load: Load) -> None:
-    """Runs `in_flight` proposers. Each waits for its command before it proposes the next.
+    """Runs `in_flight` proposers, each of which waits for its command to commit before proposing the next.
 
-    Raises the error of one proposer, because all usually fail for the same reason.
+    If several proposers fail, only one error is raised, because they usually fail for the same reason.
     """
 
     async def proposer() -> None:

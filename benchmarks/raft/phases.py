@@ -12,10 +12,12 @@ from typing import Any
 from benchmarks.raft.busy import busy_machine
 from benchmarks.raft.rates import Cluster, steady_load
 
-# The pause before each failover is random, so that the leader dies at any time between two heartbeats.
+# The benchmark waits a random time before each failover, so that the leader can die at any point between two
+# heartbeats.
 _REST_S = (0.5, 1.0)
 _FILL_IN_FLIGHT = 256
-# The fraction of failovers that is repeated with a paused leader. Few are needed, as their times vary little.
+# This fraction of the failovers is repeated with the leader paused instead of killed. A few repeats are enough, because
+# those failover times vary little.
 _PAUSED_FRACTION = 0.25
 
 
@@ -67,7 +69,7 @@ class Runner:
         return {"median": round(median_s, 3), "max": round(max_s, 3)}
 
     async def restart_s(self, cluster: Cluster, where: str) -> float:
-        """Returns the seconds from the restart of all nodes, with `self.entries` in their logs, to the first commit."""
+        """Restarts all nodes with `self.entries` entries in their logs. Returns the seconds until the first commit."""
         try:
             await cluster.start()
             await steady_load(cluster, cluster.load, _FILL_IN_FLIGHT, count=self.entries)

@@ -18,7 +18,8 @@ from benchmarks.raft.load import Figures
 Cluster = OurCluster | PySyncObjCluster | EtcdCluster
 
 IN_FLIGHT = (1, 16, 64, 1024)
-# Our cluster also gets this load as unary RPCs, which is how etcd gets all loads.
+# Our cluster is also measured with this many unary RPCs in flight. That allows a fair comparison with etcd, which
+# receives all commands by RPC.
 _RPCS_IN_FLIGHT = 64
 _RPC_LOAD = f"{_RPCS_IN_FLIGHT} unary RPCs"
 ROUNDS = 3
@@ -32,9 +33,9 @@ class Rate(Figures, frozen=True):
 
 
 async def compare(systems: Sequence[type[Cluster]], directory: Path, seconds: float) -> dict[str, Any]:
-    """Returns each system's medians by load, and the first system's commits/s divided by those of each rival.
+    """Returns each system's median results for each load, and the first system's speed relative to each rival.
 
-    Each system runs each load for `seconds` in total, split over the rounds.
+    Speed is measured in commits/s. Each system runs each load for `seconds` in total, split over the rounds.
     """
     rounds: dict[str, list[dict[str, Rate]]] = {system.name: [] for system in systems}
     for number in range(1, ROUNDS + 1):
@@ -101,9 +102,10 @@ def _medians(rounds: Sequence[dict[str, Rate]]) -> dict[str, dict[str, float]]:
 
 
 def ratios(ours: Sequence[dict[str, Rate]], rival: Sequence[dict[str, Rate]], rival_name: str) -> dict[str, float]:
-    """Returns the median ratio of commits/s for each load that both systems received in the same way.
+    """Returns, for each load, the median ratio of the two systems' commits/s.
 
-    An RPC costs more than a commit, so a load of RPCs is never compared with in-process calls.
+    A load is compared only if both systems received it by RPC or both by in-process calls, because an RPC costs more
+    than a commit.
     """
     alike = {str(_RPCS_IN_FLIGHT): _RPC_LOAD} if rival_name == EtcdCluster.name else {load: load for load in rival[0]}
     return {

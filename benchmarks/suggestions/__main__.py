@@ -37,7 +37,7 @@ EXPECTED: Final = Path(__file__).with_name("expected.json")
 CATALOGUE: Final = load_catalogue()
 TITLES: Final = {book.book_id: book.title for book in CATALOGUE}
 POPULAR: Final = [book.book_id for book in sorted(CATALOGUE, key=lambda book: -book.stock)]
-# The length of each ranked list, and so the cut-off for the reciprocal rank.
+# Each ranked list has this many books. An expected book that ranks lower adds nothing to the reciprocal rank.
 LIMIT: Final = 20
 TIMEOUT_S: Final = 10.0
 
@@ -81,7 +81,7 @@ async def _vectors_of(texts: Sequence[str]) -> list[list[float]]:
 
 
 class Rankings:
-    """Each method returns book ids, for a query or for the titles in a basket."""
+    """The ranking methods to compare. Each takes a query or the titles in a basket, and returns book ids."""
 
     def __init__(self, store: BookStore, searcher: Searcher) -> None:
         self._store = store

@@ -136,7 +136,7 @@ class _Cluster:
 
     @property
     def newest(self) -> Description:
-        """The leader's view of the cluster if the leader responded, else that of a node with the highest term."""
+        """Returns the cluster as the leader sees it or, failing that, as a node with the highest term sees it."""
         descriptions = [description for _, description in self.nodes.values()]
         return max(descriptions, key=lambda each: (each.status.term, each.status.role == "leader"))
 

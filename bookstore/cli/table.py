@@ -9,7 +9,7 @@ from rich.table import Table
 from bookstore.launcher.state import SystemState
 from bookstore.launcher.system import HOST
 
-# A console width that exceeds any table's, so that rich never wraps or truncates a cell.
+# The console is made wider than any table, so that the rich library never wraps or truncates a cell.
 _WIDTH: Final = 10_000
 
 

@@ -15,7 +15,7 @@ def without_others(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 def with_own(environment: Mapping[str, str], own: Mapping[str, str]) -> dict[str, str]:
-    """Returns `environment` overridden by `own`. An override also removes the matching `<NAME>_FILE` variable."""
+    """Returns `environment` with the variables in `own` applied. Setting NAME also removes any `NAME_FILE`."""
     return {name: value for name, value in environment.items() if name.removesuffix("_FILE") not in own} | dict(own)
 
 

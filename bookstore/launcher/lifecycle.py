@@ -91,7 +91,7 @@ def _fixed_setting(data_directory: Path, name: str, *, wanted: str, default: str
     """Returns a setting that the first start stores permanently. An empty `wanted` selects the default."""
     file = data_directory / name
     if not file.exists():
-        # Data without this file comes from an older version, which always used the default.
+        # Existing data that lacks this settings file was written by an older version, which always used the default.
         is_new = not (data_directory / system.DB_NODES[0]).exists()
         system.write_durably(file, wanted if wanted and is_new else default)
     return file.read_text()
@@ -105,7 +105,7 @@ def _sample_books(data_directory: Path, *, is_empty: bool) -> str:
 
 
 def _cluster_nodes(data_directory: Path) -> int:
-    """Returns the cluster size, which the first start fixes: a smaller size would let a minority act as a quorum."""
+    """Returns the cluster size chosen at the first start. Shrinking it later would let a minority form a quorum."""
     text = os.environ.get("CLUSTER_NODES", "")
     if text and not (text.isdecimal() and 1 <= int(text) <= CLUSTER_NODES_MAX):
         raise CannotStart(f"CLUSTER_NODES must be from 1 to {CLUSTER_NODES_MAX}, not {text!r}")
@@ -141,7 +141,7 @@ def _check_machine(data_directory: Path, ports: Mapping[str, int]) -> None:
     if (free_bytes := shutil.disk_usage(data_directory).free) < DISK_BYTES_MIN:
         problem = f"only {free_bytes // 2**20} MB are free in {data_directory}"
         raise CannotStart(f"{problem}, and the bookstore needs {DISK_BYTES_MIN // 2**20} MB", "disk_space")
-    # The data directory itself may have any mode, so a new directory tests whether the file system supports modes.
+    # Test support for file permissions on a new directory, since the data directory may have any permissions.
     with tempfile.TemporaryDirectory(dir=data_directory) as probe:
         mode = Path(probe).stat().st_mode & 0o777
     if mode != 0o700:

@@ -8,7 +8,7 @@ from bookstore.launcher.state import SystemState
 
 
 def memory_by_process(state: SystemState) -> dict[str, int]:
-    """Returns PSS in bytes by process name. Children count with their parent."""
+    """Returns the PSS in bytes by process name. Each figure includes the memory of the process's children."""
     return {process.name: _family_pss(process.pid) for process in state.processes if process.pid is not None}
 
 

@@ -39,7 +39,7 @@ def is_in_use(port: int) -> bool:
 
 @functools.cache
 def _untried() -> Iterator[int]:
-    # A process can lock the same byte twice, so it tries each port only once to avoid reserving a port twice.
+    # A lock does not stop its own process from reserving the same port again, so each port is tried only once.
     return iter(random.SystemRandom().sample(RESERVABLE, len(RESERVABLE)))
 
 

@@ -96,7 +96,7 @@ def _works_in(process: psutil.Process, directory: Path) -> bool:
 
 
 def _environment() -> dict[str, str]:
-    """Returns a minimal environment, since the user's may name another PostgreSQL's libraries or a missing locale."""
+    """Returns a minimal environment. The user's variables could select the wrong libraries or a missing locale."""
     # Without a locale, macOS looks one up in a second thread, and the server refuses to start with threads.
     return {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C"}
 

@@ -17,10 +17,10 @@ import rattler
 from platformdirs import user_cache_path
 
 CHANNEL: Final = "conda-forge"
-# Another major version could not read the existing data.
+# The major version is pinned, because another major version of PostgreSQL could not read the existing data.
 PACKAGES: Final = ("postgresql 18.*", "pgvector")
 VARIABLE: Final = "POSTGRES_BIN"
-# Enough to download 40 MB over a slow connection. The rattler library has no timeout of its own.
+# This timeout allows for a 40 MB download over a slow connection. The rattler library has no timeout of its own.
 FETCH_TIMEOUT_S: Final = 600.0
 _IS_VIRTUAL: Final = sys.prefix != sys.base_prefix
 _HOME: Final = (Path(sys.prefix) if _IS_VIRTUAL else user_cache_path("bookstore", appauthor=False)) / "postgresql"

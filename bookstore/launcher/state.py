@@ -75,7 +75,7 @@ def lock(data_directory: Path) -> IO[bytes] | None:
     for _ in range(_LOCK_TRIES):
         if file := _try_lock(data_directory):
             return file
-        # Retry, because `is_locked` in another process holds the lock briefly.
+        # Retry, because another process may be holding the lock for a moment, only to test it in `is_locked`.
         time.sleep(_LOCK_PAUSE_S)
     return None
 

@@ -26,7 +26,7 @@ PROBE_INTERVAL_S_STEADY = 2.0
 LOG_BYTES_MAX = 10 * 1024 * 1024
 LOG_INTERVAL_S = 5.0
 
-# How much of a log's end is searched for the exit reason. This is enough for a traceback.
+# The supervisor searches this many bytes at the end of a log for the exit reason. A traceback fits in that space.
 _EXIT_OUTPUT_BYTES = 64 * 1024
 
 

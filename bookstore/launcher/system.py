@@ -35,7 +35,7 @@ TRIO: Final = VERIFICATION_SERVICES
 _FIRST_PORTS: Final = {"db_node": 15066, "order_queue": 15071, "order_executor": 15061}
 # A process serves Prometheus metrics on its own port plus this offset.
 METRICS_PORTS_FROM: Final = 10_000
-# Below this much free space the disk counts as full: Raft logs grow by 1 MB at a time, so writes fail early.
+# The disk counts as full below this much free space, since Raft logs grow in 1 MB steps and fail before it runs out.
 DISK_BYTES_FULL: Final = 20 * 1024 * 1024
 # With the Bully algorithm, the executor with the highest id leads, and takes over again when it recovers.
 BULLY_EXECUTORS: Final = 4

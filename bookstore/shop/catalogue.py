@@ -90,7 +90,7 @@ def add_book(shop: Shop, title: str, **fields: Unpack[BookFields]) -> ShopBook:
 
 
 def edit_book(shop: Shop, name: str, **fields: Unpack[BookFields]) -> Change:
-    """Updates the non-empty fields of the book that `get_book` finds. `after` equals `before` if nothing changed."""
+    """Applies the non-empty fields to the book from `get_book`. The result has `after == before` if none differ."""
     book = get_book(shop, name)
     # Pass a placeholder title: `read_fields` requires a title, but `merged` ignores it.
     change = Change(book, merged(book, read_fields({"title": "unused", **fields})))
@@ -107,7 +107,7 @@ def remove_book(shop: Shop, name: str) -> ShopBook:
 
 
 def take_copies(shop: Shop, title: str, copies: int) -> int:
-    """Atomically decrements the stock and returns what is left. Raises RefusedError if too few are unreserved."""
+    """Atomically lowers the stock and returns the rest. Raises RefusedError if too few unreserved copies exist."""
     return shop.run(shop.database.decrement_stock, title, copies, timeout_s=TIMEOUT_S)
 
 

@@ -28,7 +28,7 @@ _T = TypeVar("_T")
 
 
 def _requires(argument: str) -> Any:
-    """Returns a class attribute that raises ShopError, unless the instance has replaced it with a client."""
+    """Returns a placeholder for a client that the connection was not given. Reading it raises ShopError."""
 
     def missing(_: object) -> None:
         raise ShopError(f"this operation needs a Shop that was created with {argument}", argument=argument)

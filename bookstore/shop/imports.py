@@ -49,7 +49,7 @@ def apply_import(
     """Writes the changes, and reports the number of books written so far. After an error, repeat the import."""
     if preview.problems and not skip_problems:
         raise RefusedError("nothing was imported, because some rows have problems", argument="skip_problems")
-    # Call write_changes even with no changes: an interrupted import may have written its books but not published them.
+    # Call write_changes even if nothing changed, so that it publishes any books that an interrupted import wrote.
     catalogue.write_changes(shop, preview.changes, on_progress)
 
 

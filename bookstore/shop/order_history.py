@@ -47,7 +47,7 @@ _SENTENCES: Final = {
 
 
 class OrderHistory(msgspec.Struct, frozen=True):
-    """`events` are in causal order. They lack the events of the services in `unavailable`."""
+    """An order's history, with `events` in causal order. Events from the services in `unavailable` are missing."""
 
     events: list[str]
     pending: list[str]
@@ -67,7 +67,7 @@ def get_history(orchestrator: str, order_id: str) -> OrderHistory:
 
 
 def describe(trace: Mapping[str, Any]) -> OrderHistory:
-    """Gives each event of a trace a sentence. Abandoned attempts can be numerous, so they share a single one."""
+    """Describes each event of a trace in a sentence. All abandoned attempts are summarized in one sentence."""
     abandoned = [
         {"epoch": attempt["epoch"], "number": attempt["number"]}
         for attempt in trace["attempts"]

@@ -124,7 +124,7 @@ def mark_not_shipped(
     listed = [record.order_id for record in iter_orders(shop, packing_list=packing_list)] if packing_list else []
     outcomes = []
     for order_id in dict.fromkeys((*order_ids, *listed)):
-        # Send the expected packing list, so that an order that has since moved to another list stays marked as sent.
+        # Name the packing list in the request, so that an order now on another list stays marked as sent.
         expected = "" if order_id in order_ids else packing_list
         request = TakeBackSentRequest(order_id=order_id, operator=operator, packing_list=expected)
         try:

@@ -102,7 +102,7 @@ def _secrets(source: str, target: str, files: SecretFiles, secrets: Spec) -> lis
     options: Spec
     if target == _GRANTED_AT:
         holder = source.removesuffix("_secrets")
-        # Relative targets are below /run/secrets.
+        # Swarm mounts a secret with a relative target path under /run/secrets.
         paths, directory, options = files.granted(holder), "", {"mode": 0o444}
     elif target == _TLS_AT:
         holder = source.removesuffix("_identity")
@@ -116,7 +116,7 @@ def _secrets(source: str, target: str, files: SecretFiles, secrets: Spec) -> lis
 
 
 def _deploy(name: str, service: Spec) -> Spec:
-    # Two processes must not share an identity, a volume or a port, so the old one stops first.
+    # Stop the old task before starting the new one, because they must not share an identity, a volume or a port.
     update = {"parallelism": 1, "order": "stop-first", "failure_action": "pause", "monitor": "15s"}
     deploy: Spec = {
         # Resolve names directly to task addresses. A virtual IP would drop connections that are idle for 15 minutes.
@@ -145,7 +145,7 @@ def _healthcheck(healthcheck: Spec) -> Spec:
         connects = f"exec 3<>/dev/tcp/127.0.0.1/{found[1]}"
         command, target = ["CMD", "timeout", "--signal=KILL", "8", "bash", "-c"], connects
     target = target.replace("/readyz", "/healthz")
-    # A task gets its DNS entry only after a check passes, so check often, and allow more retries to compensate.
+    # Swarm adds a task to DNS only after a health check passes, so check often and allow more failed checks.
     return {**healthcheck, "test": [*command, target], "interval": "2s", "retries": 30}
 
 

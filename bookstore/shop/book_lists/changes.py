@@ -66,7 +66,7 @@ class BookIndex:
         return self._by_title.get(_key(title), ())
 
     def free_title(self, row: BookRow) -> str | None:
-        """Returns the row's title, with the author or ISBN appended if it is taken. None if all are taken."""
+        """Returns an unused title for the row, appending the author or ISBN if needed. Returns None if none is free."""
         free = (title for title in _titles(row) if _key(title) not in self._by_title and len(title) <= TITLE_LENGTH_MAX)
         return next(free, None)
 

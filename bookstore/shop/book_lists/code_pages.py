@@ -9,7 +9,7 @@ import re
 import unicodedata
 from typing import Final
 
-# Code pages of Windows, DOS (Excel still offers them) and classic Mac OS. If two give the same text, the first wins.
+# The code pages of Windows, DOS (still offered by Excel) and classic Mac OS. On a tie, the earlier code page wins.
 _CODE_PAGES: Final = (
     "cp1252", "cp1250", "cp1257", "cp1254", "cp1251", "cp1253", "cp1255", "cp1256", "cp850", "cp852", "cp437", "cp866",
     "koi8_r", "mac_roman", "mac_latin2", "mac_cyrillic",
@@ -33,7 +33,7 @@ _WORD: Final = re.compile(r"[^\W\d_]*[^\W\d_\x00-\x7f][^\W\d_]*")
 _SYMBOL: Final = re.compile(r"(.?)([^\w\x00-\x7f]|[²³¹ºª¼½¾])(?=(.?))", re.DOTALL)
 _SYMBOLS: Final = frozenset("’“”„«»–—…€©®™°§·№\xa0")
 _OPENING: Final = frozenset("“„«©№§")
-# The Windows euro sign decodes to one of these letters in DOS and Mac code pages.
+# A euro sign in a Windows file turns into one of these letters if the file is decoded with a DOS or Mac code page.
 _GARBLED_EURO: Final = re.compile(r"\d ?[ÇÄА](?!\w)")
 _SAMPLES_MAX: Final = 2_000
 # Penalties: high for an impossible word or a misplaced symbol, low for a less common language.

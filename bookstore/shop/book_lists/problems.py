@@ -4,7 +4,7 @@ import msgspec
 
 
 class CellError(Exception):
-    """A cell is invalid. The message continues a sentence that starts with the cell's text."""
+    """A cell is invalid. The message is written to follow the cell's text, so that the two form one sentence."""
 
 
 class RowProblem(msgspec.Struct, frozen=True):

@@ -30,7 +30,7 @@ _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 # Excel saves letters that the file's encoding lacks as question marks: "Stanis?aw", or "????? ? ???".
 _LOST_LETTER: Final = re.compile(r"(.?)\?([^\W\d_])")
 _LOST_WORDS: Final = re.compile(r"\?[? ]*\?")
-# Mojibake is repaired only if the result is Western text. Otherwise a correct "CAFÉ’S" would be "repaired" too.
+# Wrongly decoded text is repaired only if the result is Western text. This keeps a correct "CAFÉ’S" unchanged.
 _WESTERN_TEXT: Final = re.compile(r"[\x00-\x7f\xa0-\xff\u2010-\u20ac]*")
 _YEAR: Final = re.compile(r"(?<!\d)(1\d{3}|20\d\d)(?!\d)")
 _ANCIENT: Final = re.compile(r"(-?)(\d{1,4})(?:\.0+)?\s*(bce?)?", re.IGNORECASE)
@@ -38,7 +38,7 @@ _BETWEEN_AUTHORS: Final = re.compile(r"\s*(?:[;|\n]|\s&\s)\s*")
 _BETWEEN_SUBJECTS: Final = re.compile(r"\s*[;|,\n>]\s*")
 # Matches a year that a spreadsheet formatted with a thousands separator, such as 1,862.
 _GROUPED_YEAR: Final = re.compile(r"([12])[.,' ](\d{3})")
-# Placeholders for "no value". They apply only to optional fields: "?" can be a title, and "-" can mean 0 copies.
+# These texts mean "no value", but only in optional fields. Elsewhere "?" can be a title, and "-" can mean 0 copies.
 _PLACEHOLDERS: Final = frozenset({"-", "--", "–", "—", "?", "n/a", "#n/a", "nan", "null"})
 _OPTIONAL: Final = ("author", "isbn", "year", "subjects", "description")
 _TOTALS: Final = frozenset({"total", "totals", "subtotal", "grandtotal", "sum", "summe", "kokku"})
