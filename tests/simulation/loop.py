@@ -88,7 +88,7 @@ class SimulatedLoop:
 
     def __init__(self) -> None:
         self.now_us = 0
-        # Set by a task that detects an invariant violation. It aborts the run.
+        # A task stores an invariant violation here, which aborts the simulation run.
         self.failure: BaseException | None = None
         self._ready: deque[Handle] = deque()
         self._agenda: list[tuple[int, int, Handle]] = []

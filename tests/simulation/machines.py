@@ -78,7 +78,10 @@ class SimulatedMachine:
         return Applied(index, self.digest)
 
     def snapshot(self) -> bytes:
-        """Adds random padding, so that mixing chunks from two nodes' snapshots of the same state fails the checksum."""
+        """The snapshot gets random padding, so two nodes' snapshots of one state differ.
+
+        A mix of their chunks then fails the checksum.
+        """
         state = self.state
         body = state + self._rng.randbytes(self._rng.randint(0, _FILLER_BYTES_MAX))
         return len(state).to_bytes(4, "little") + body + zlib.crc32(body).to_bytes(4, "little")

@@ -190,7 +190,7 @@ def reads_before_its_first_own_commit(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_READS}responses_to_requests_from_before_the_read_do_not_confirm_it")
 def takes_old_confirmations_for_new_reads(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a response to a request sent before the read confirms the read, which may then be stale."""
+    """Mutant: the leader confirms a read with a response to a request that predates the read. The read may be stale."""
 
     def acknowledged(self: Reads, peer: str, read_id: int) -> None:
         del read_id

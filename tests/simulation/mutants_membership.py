@@ -70,7 +70,7 @@ def changes_members_while_another_change_is_in_flight(patch: pytest.MonkeyPatch)
 
 
 def _let_count(patch: pytest.MonkeyPatch, counted: Callable[[Replication, Configuration], Collection[str]]) -> None:
-    """Patches the leader to count the nodes that `counted` returns towards the majority that commits an entry."""
+    """Patches how the leader finds the majority that commits an entry: it counts the nodes that `counted` returns."""
 
     def committed_index(replication: Replication) -> int:
         configuration = replication._log.configuration
@@ -112,7 +112,9 @@ def campaigns_without_being_a_voter(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_SCENARIOS}a_learner_votes_when_it_is_a_voter_by_a_configuration_that_it_has_not_seen_4_2_2")
 def gives_no_vote_while_it_is_a_learner(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: an election fails if it needs the vote of a node unaware of its promotion (dissertation, 4.2.2)."""
+    """Mutant: a node does not vote until it learns of its own promotion, so an election that needs its vote fails
+    (dissertation, 4.2.2).
+    """
     handle = Campaign.handle_request_vote
 
     def handle_request_vote(campaign: Campaign, sender: str, request: RequestVoteRequest) -> None:

@@ -94,7 +94,7 @@ def commits_what_the_fastest_follower_has(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ACCIDENTS}a_follower_commits_no_further_than_the_leader_has_verified_figure_2_rule_5")
 def commits_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a follower commits a deposed leader's entries that follow the prefix that AppendEntries verified."""
+    """Mutant: a follower commits entries that AppendEntries has not verified. They may come from a deposed leader."""
     append = Follower._append
 
     def eager(follower: Follower, request: AppendEntriesRequest) -> AppendEntriesResponse:
@@ -108,7 +108,7 @@ def commits_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_FOLLOWER}only_what_the_request_verified_is_acknowledged_figure_2")
 def acknowledges_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: the leader counts another leader's entries in a follower's log as replicas of its own."""
+    """Mutant: the leader counts a follower's entries as copies of its own, although another leader wrote them."""
     append = Follower._append
 
     def boastful(follower: Follower, request: AppendEntriesRequest) -> AppendEntriesResponse:
@@ -304,7 +304,7 @@ def takes_a_sent_snapshot_for_an_installed_one(patch: pytest.MonkeyPatch) -> Non
 
 @mutant(killer=f"{_COMPACTION}a_log_is_kept_only_if_it_continues_from_the_snapshot_figure_13[deposed]")
 def keeps_the_log_that_a_snapshot_made_obsolete(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a power failure while a snapshot is installed leaves a deposed leader's entries after the snapshot."""
+    """Mutant: if the power fails while a node installs a snapshot, the node keeps a deposed leader's entries."""
 
     def continues_from(snapshot: RaftSnapshot, base: LogBase, entries: Sequence[LogEntry]) -> bool:
         return base.index + len(entries) >= snapshot.last_included_index

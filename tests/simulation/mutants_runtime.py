@@ -43,7 +43,7 @@ def responds_before_the_write_is_durable(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PROMISES}a_vote_is_sent_only_when_it_is_durable")
 def overtakes_a_write_in_progress(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a response that needs no write of its own is sent before an earlier write it depends on is durable."""
+    """Mutant: a response that needs no disk write is sent at once, although it depends on an unsynced write."""
     patch.setattr(LogWriter, "is_idle", property(lambda _: True))
 
 
@@ -60,7 +60,7 @@ def writes_only_the_first_of_a_group(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_WRITER}a_compaction_is_written_in_order_and_after_its_snapshot")
 def groups_a_compaction_with_earlier_writes(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a compaction shares a write with earlier Readies, so it is not applied."""
+    """Mutant: a compaction is grouped into one disk write with earlier Readies, and the compaction is then skipped."""
     patch.setattr(writer_module, "_groups", lambda readies: [list(readies)])
 
 
@@ -135,7 +135,7 @@ def reports_proposals_in_flight_at_a_stop_as_not_proposed(patch: pytest.MonkeyPa
 
 @mutant(killer=f"{_PROPOSALS}a_command_for_another_term_is_not_proposed")
 def ignores_the_required_term(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a command that a leader decided on in one term is committed in a later term."""
+    """Mutant: a leader chooses a command during one term, but the command is committed in a later term."""
     propose = Proposals.propose
 
     def careless(self: Proposals, core: RaftCore, leader_address: str | None) -> None:

@@ -143,7 +143,9 @@ def takes_damage_for_a_torn_record(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_STORAGE}a_broken_end_of_an_older_file_is_damage")
 def cuts_the_end_of_any_file(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: corruption at the end of an older file counts as a torn write, although acknowledged records follow."""
+    """Mutant: corruption at the end of an older log file is mistaken for a torn write, although later files hold
+    acknowledged records.
+    """
     original = LogFile.open.__func__
 
     def open_as_last(cls: type[LogFile], /, files: Files, path: Path, *, is_last: bool, **options: Any) -> Any:

@@ -67,7 +67,7 @@ class World:
 
 @dataclasses.dataclass
 class _Admission:
-    """Tracks how far a node with an empty disk has got in joining. Another disk loss resets this progress."""
+    """Tracks the progress of a node that joins the cluster with an empty disk. Losing the disk again resets it."""
 
     was_removed: bool
     was_added: bool = False
@@ -112,7 +112,10 @@ class SimulatedNode:
 
     @property
     def durable_logs(self) -> tuple[HashChain, HashChain]:
-        """The logs on the node's current disk and its lost disk. Entries acknowledged before the loss still count."""
+        """Returns the logs of the node's current disk and its lost disk.
+
+        Entries that the node acknowledged before it lost the disk still count as durable.
+        """
         return self.witness.chain, self._lost
 
     @property
@@ -295,7 +298,7 @@ class SimulatedNode:
         try:
             await raft.start()
         except (OSError, StorageFullError):
-            # The process exits, and the fault injector restarts it later.
+            # The storage failed, so the process exits. The fault injector restarts the process later.
             self.cut_power()
             return
         core = raft._owner.core
@@ -405,7 +408,10 @@ def _read(storage: FileStorage) -> StoredState:
 
 
 def _bytes_checked(name: str, contents: dict[str, bytearray]) -> int:
-    """Returns the length of the file's prefix in which corruption cannot be mistaken for a torn last write."""
+    """Returns how many leading bytes of the file are safe to corrupt.
+
+    Damage after them could look like a torn write.
+    """
     logs = sorted(other for other in contents if other.startswith("log-") and other.endswith(".raft"))
     if name.endswith(".new") or not name.endswith(".raft"):
         return 0

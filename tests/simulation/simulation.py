@@ -26,7 +26,7 @@ from utils.raft.io import (
     writer as writer_module,
 )
 
-# The safety phase is extended, up to the maximum, until the run has had enough activity to be a meaningful test.
+# The safety phase continues until the run has had enough activity to be meaningful, or reaches its maximum length.
 SAFETY_PHASE_US = 5_500_000
 SAFETY_PHASE_US_MAX = 15_000_000
 LIVENESS_PHASE_US = 3_000_000
@@ -197,7 +197,7 @@ class Simulation:
             return
         node = self._rng.choice(leaders)
         choice = self._rng.random()
-        # The liveness phase has few requests, so each step both reads and proposes.
+        # Clients send few requests in the liveness phase, so each step sends both a read and a proposal.
         if choice < 0.2 or self._is_healed:
             node.read()
         if choice >= 0.26 or self._is_healed:

@@ -43,7 +43,7 @@ def _storage(files: SimulatedFiles, witness: Witness) -> WitnessedStorage:
 
 
 def _recover(files: SimulatedFiles, witness: Witness) -> StoredState:
-    """Opens the storage and lets the witness check it. A power failure must never be reported as corruption."""
+    """Opens the storage, and has `witness` check the recovered state. Fails if the storage reports corruption."""
     try:
         return _storage(files, witness).open()
     except LogDamagedError as error:
@@ -136,7 +136,10 @@ def test_acknowledged_writes_survive_a_power_cut_at_any_point(step: Callable[[St
 
 
 def test_a_log_recovered_after_a_process_crash_survives_a_later_power_cut() -> None:
-    """A process is killed between renaming a new log file and syncing the directory, so the next one must sync it."""
+    """A process is killed after it renames a new log file, but before it syncs the directory.
+
+    The next process must sync the directory.
+    """
     for disk in range(_DISKS_PER_POINT):
         for point in range(30):
             files, witness = CountedFiles(), Witness("n", lambda _: 0)

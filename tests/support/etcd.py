@@ -22,7 +22,7 @@ WAIT_S_MAX = 30.0
 _NODE = "node"
 
 needs_etcd = needs("etcd", is_there=bool(shutil.which("etcd")), otherwise="etcd is not installed (Debian: etcd-server)")
-# Parameters for contract tests that run against both replication engines.
+# These pytest parameters run a contract test once on Raft and once on etcd.
 ENGINES = ("raft", pytest.param("etcd", marks=needs_etcd))
 
 

@@ -60,7 +60,7 @@ class EtcdCluster(RaftCluster[_M]):
         return member
 
     def partition(self, *groups: Sequence[Member[_M]]) -> None:
-        """Disconnects all but the largest group from etcd, as if etcd were on the majority's side."""
+        """Simulates a partition: only the largest group of nodes can still reach etcd."""
         largest = max(groups, key=len)
         for group in groups:
             for member in group:

@@ -18,7 +18,7 @@ Reply = Callable[[asyncio.StreamWriter], Awaitable[None]]
 
 # Google rejects a request whose deadline is shorter than this.
 SERVER_TIMEOUT_S_MIN = 10
-# A reasoning model can use this many tokens before its response begins, and they count as output tokens.
+# A reasoning model can spend this many tokens on thinking before it responds. They count as output tokens.
 THINKING_TOKENS = 4_000
 # Generation settings that newer models no longer accept.
 REMOVED_SETTINGS = frozenset({"temperature", "topP", "topK", "candidateCount"})
@@ -40,7 +40,7 @@ class Received:
 
     @property
     def data(self) -> Any:
-        """The JSON document between the two marker lines of the user message."""
+        """Returns the JSON document that the user message contains between its two marker lines."""
         first, *document, last = self.message.split("\n")
         assert first == last
         return json.loads("\n".join(document))

@@ -59,7 +59,7 @@ class _Link:
 
 
 class _Proxy:
-    """The proxy of one process. `is_bypassed` is True if the process was configured to use it and never has."""
+    """The proxy of one process. `is_bypassed` is True if the process should use this proxy but has never connected."""
 
     def __init__(self) -> None:
         self._links: dict[str, _Link] = {}
@@ -173,7 +173,10 @@ class Network:
         return self._proxies[name].proxy
 
     async def entrance(self, source: str, target: str) -> int:
-        """Returns a port through which `source` reaches `target`, whose address is looked up for each connection."""
+        """Returns a port that forwards connections from process `source` to process `target`.
+
+        The target's address is looked up for each connection.
+        """
         return await self._proxies[source].entrance(lambda: self._where().get(target))
 
     def settings_of(self, name: str) -> dict[str, str]:
@@ -183,7 +186,7 @@ class Network:
         return {**inside.SETTINGS, **proxy}
 
     def cut(self, senders: Collection[str], receivers: Collection[str]) -> None:
-        """Blocks data from `senders` to `receivers`, whichever side opened the connection."""
+        """Blocks data from `senders` to `receivers`, even on connections that a receiver opened."""
         if all(self._proxies[name].is_bypassed for name in (*senders, *receivers) if name in self._proxies):
             raise RuntimeError("these processes bypass their proxies, so they cannot be partitioned")
         addresses = self._where()

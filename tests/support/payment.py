@@ -18,7 +18,7 @@ class PaymentCore:
 
     def __init__(self, gateway: SimulatedGateway, path: Path = IN_MEMORY) -> None:
         self.journal = open_journal(path)
-        # Simulations discard thousands of instances, and Python warns about each unclosed database.
+        # Python warns about each unclosed SQLite database, and simulations discard thousands of these participants.
         weakref.finalize(self, self.journal.close)
         self.payments = Payments(self.journal.database, gateway)
         self.records = StoredRecords(self.journal.database, Record[Charge])

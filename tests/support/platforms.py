@@ -9,7 +9,7 @@ from utils.portability import is_linux
 
 
 def needs_linux(what: str) -> pytest.MarkDecorator:
-    """`what` names the feature that the test needs and that only Linux has."""
+    """Marks a test as Linux-only. `what` names the Linux feature that the test needs."""
     return pytest.mark.skipif(not is_linux(), reason=f"only Linux has {what}")
 
 

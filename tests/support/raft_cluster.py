@@ -95,7 +95,7 @@ class Member(Generic[_M]):
 
 
 class RaftCluster(Generic[_M]):
-    """Create one with `raft_cluster`."""
+    """A cluster of Raft nodes for a test. Create it with `raft_cluster`."""
 
     def __init__(
         self,
@@ -119,7 +119,10 @@ class RaftCluster(Generic[_M]):
         return tuple(next(iter(self.configs.values())).peers.values())
 
     def add_config(self, node_id: str, directory: Path, *, join: str) -> None:
-        """Adds the settings of a new node that knows only its own address and `join`, the address of a member."""
+        """Configures a new node.
+
+        The node knows only its own address and `join`, which is an existing member's address.
+        """
         [port] = reserve_ports(1)
         self.configs[node_id] = dataclasses.replace(
             next(iter(self.configs.values())),

@@ -3,7 +3,7 @@
 import time
 from typing import Final
 
-# The duration of the loop below on a typical idle machine.
+# The timing loop in `_measured` takes this many seconds on a typical idle machine.
 _ORDINARY_S: Final = 0.035
 
 

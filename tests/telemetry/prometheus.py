@@ -1,4 +1,4 @@
-"""Runs a Prometheus server that scrapes the metrics that a deployment sends to Grafana by OTLP."""
+"""Runs a Prometheus server for tests. It scrapes the same metrics that a deployment sends to Grafana by OTLP."""
 
 import json
 import shutil

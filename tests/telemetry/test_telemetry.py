@@ -164,7 +164,9 @@ def test_the_next_leader_continues_the_trace(shop: Shop, http: httpx.Client) -> 
 
 
 def test_every_process_exports_its_metrics(shop: Shop) -> None:
-    """The OTLP exporter rejects some values that Prometheus accepts, and then drops all metrics of the process."""
+    """A value that Prometheus accepts can be invalid for the OTLP exporter, which then drops all of the process's
+    metrics.
+    """
     eventually(lambda: set(shop.receiver.measured()) == set(SERVICES), "metrics come from each process")
     clusters = {name for name, metrics in shop.receiver.measured().items() if "bookstore.cluster.leading" in metrics}
     assert clusters == {*DB_NODES, *QUEUE_NODES, *EXECUTOR_NODES}

@@ -1,4 +1,4 @@
-"""The code page of a short list is guessed from its words, unless the guess would be ambiguous."""
+"""The importer guesses a short book list's code page from its words, unless several code pages fit."""
 
 import pytest
 

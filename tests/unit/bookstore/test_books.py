@@ -19,7 +19,7 @@ SOLARIS = "Title,Price,Copies\nSolaris,12.50,5\n"
 
 
 class FakeDatabase(DatabaseClient):
-    """An in-memory database. `write` fails while `is_dying`, and `write_all` is unimplemented if `is_old`."""
+    """An in-memory database. If `is_dying` is set, `write` fails. If `is_old` is set, `write_all` is unimplemented."""
 
     def __init__(self) -> None:
         self.values: dict[str, int | str] = {}

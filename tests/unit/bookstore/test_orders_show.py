@@ -31,7 +31,7 @@ class Orchestrator(BaseHTTPRequestHandler):
 
 @pytest.fixture(autouse=True)
 def shop(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Skips the call to the queue, and serves a fake orchestrator at the default port."""
+    """Replaces the call to the queue with a stub, and runs a fake orchestrator on the default port."""
     monkeypatch.setattr(orders, "_act", lambda *_: None)
     with HTTPServer((HOST, 0), Orchestrator) as server:
         monkeypatch.setitem(PORTS, ORCHESTRATOR, server.server_port)

@@ -44,7 +44,7 @@ async def test_without_tls_the_named_sender_is_trusted(servicer: BullyServicer, 
 
 
 async def test_a_stopping_node_does_not_try_to_reply() -> None:
-    """If a stopping node replied on its closed channels, it would leave a traceback in the log."""
+    """A stopping node has closed its channels, so an attempt to reply would log a traceback."""
     messenger = Messenger("order_executor_1", PEERS, timeout_s=1)
     await messenger.close()
     before = asyncio.all_tasks()

@@ -140,7 +140,7 @@ async def test_one_client_id_never_has_two_writes_in_flight(monkeypatch: pytest.
         assert len({client_id for client_id, _ in node.writes}) == len(node.writes) == 2
         node.gate.set()
         await asyncio.gather(*first)
-        # Sequential writes reuse one of the two client ids, with an increasing sequence number.
+        # The client has two client ids by now. Sequential writes reuse one id and increase its sequence number.
         for _ in range(2):
             await client.write("motd", "x", timeout_s=60)
         (identity, third), (same, fourth) = node.writes[2:]

@@ -23,7 +23,8 @@ class FakeConsensus:
         self._machine = machine
         self.status = FakeStatus()
         self.commands: list[bytes] = []
-        # The next proposals and read barriers raise these errors. With `applied_anyway`, the command is applied first.
+        # The next proposals and read barriers raise these errors. If `applied_anyway` is set, a failing proposal is
+        # applied before its error is raised.
         self.failures: list[RaftError] = []
         self.applied_anyway = False
         # Clear this event to simulate a lost quorum: proposals and read barriers then block.

@@ -26,7 +26,7 @@ def test_each_write_increments_the_version_and_a_version_conflict_changes_nothin
     assert db.write("motd", "a", expected_version=0) == Written(1)
     assert reason(db.write("motd", "b", expected_version=0)) is RefusalReason.VERSION_CONFLICT
     assert [db.write("motd", "b", expected_version=1), db.write("motd", "b")] == [Written(2), Written(3)]
-    # A key's first value fixes its type.
+    # The first value written to a key determines the type of all its later values.
     assert reason(db.write("motd", 3)) is RefusalReason.WRONG_VALUE
     entry = db.keyspace.get("motd")
     assert entry is not None
@@ -132,7 +132,7 @@ def test_a_retry_gets_the_stored_result_and_is_not_executed_again(db: Database) 
     command = DecrementStock("Book A", 4, RequestId("c", 1))
     assert db.run(command) == db.run(command) == StockLeft(stock=6, version=2)
     assert db.stock("Book A") == (6, 0, 2)
-    # A refusal is also returned again, even if the request would now succeed.
+    # A retry of a refused request is refused again, even if there is enough stock by then.
     refused = DecrementStock("Book B", 3, RequestId("c", 2))
     first = db.run(refused)
     db.write("stock:Book B", 50)
@@ -241,7 +241,7 @@ def test_a_restored_database_behaves_like_the_original(db: Database) -> None:
 
 
 def test_a_restored_database_has_the_same_highest_epoch_as_the_original(db: Database) -> None:
-    """Aborting an attempt that was never prepared leaves a record with that attempt's epoch."""
+    """The database records an abort, with the attempt's epoch, even if it never prepared the attempt."""
     db.prepare(attempt(order=1, epoch=2))
     db.decide(abort(attempt(order=2, epoch=3)))
     again = Database()

@@ -59,7 +59,10 @@ async def test_an_epoch_is_raised_by_compare_and_set_and_read_again(primary: Pri
 
 
 async def test_an_epoch_is_above_every_attempt_that_the_database_has_seen(primary: Primary) -> None:
-    """Executors that previously ran Raft used Raft terms as epochs, so a new epoch must also exceed those terms."""
+    """Executors may have used their own Raft terms as epochs before.
+
+    A new epoch must be higher than those terms too.
+    """
     primary.db.prepare(attempt(epoch=7))
     primary.db.decide(abort(attempt(epoch=7)))
     # Raising `finished_below` garbage-collects the first order's record.

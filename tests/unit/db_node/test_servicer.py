@@ -114,7 +114,7 @@ async def test_a_write_without_request_id_or_value_is_refused(primary: Primary) 
         with pytest.raises(InvalidArgument):
             await primary.write_all(values)
     assert primary.consensus.commands == []
-    # An expected version of 0 is checked, and not treated as unset.
+    # The database treats an expected version of 0 as a real condition, not as an unset field.
     with pytest.raises(FailedPrecondition):
         await primary.write("price:Book A", 1, expected_version=0)
 

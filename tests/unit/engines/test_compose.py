@@ -1,4 +1,4 @@
-"""docker/etcd.yaml moves every node that has a log to etcd, and gives no other service access to etcd."""
+"""Tests docker/etcd.yaml: every node with a replicated log uses etcd, and no other service can reach etcd."""
 
 from pathlib import Path
 from typing import Any
@@ -16,7 +16,7 @@ def services(file: str) -> dict[str, Any]:
 
 def test_all_nodes_with_a_log_are_on_etcd_and_only_they_reach_it() -> None:
     usual, added = services("docker-compose.yaml"), services("docker/etcd.yaml")
-    # Skip the executor that is in a Compose profile: it is only for Bully elections, which need no log.
+    # Skip the executor that has a Compose profile. That executor runs only with Bully elections, which need no log.
     nodes = {
         name for name, service in usual.items() if service.get("command") in WITH_A_LOG and "profiles" not in service
     }

@@ -1,4 +1,4 @@
-"""A lease expires for its holder before it expires in etcd, and then stays expired."""
+"""A node considers its lease expired before etcd does, and never considers that lease valid again."""
 
 import asyncio
 

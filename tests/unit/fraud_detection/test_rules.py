@@ -81,7 +81,7 @@ def test_known_domains_are_fraud(address: str) -> None:
 )
 def test_other_contacts_raise_no_signal(address: str) -> None:
     assessment = assessed(customer=contact(address))
-    # The only signal allowed is that the email address does not resemble the name.
+    # The order may raise only one fraud signal: that the email address does not resemble the customer's name.
     assert {signal.reason.code for signal in assessment.signals} <= {"unlike_name"}
     assert not assessment.user_reasons
 
@@ -198,7 +198,7 @@ def test_a_countrys_name_is_not_compared_with_a_code() -> None:
     assert assessed(billing_address=address, device_language="en-US", instrument_country="DE").score == 0
 
 
-# Maps each kind of signal to the order fields that give that signal its highest risk score.
+# For each kind of fraud signal, this table holds the order fields that maximise the signal's risk score.
 WORST: dict[SignalKind, dict[str, Any]] = {
     SignalKind.CONTACT: {"customer": Customer("7uicll 91vfmuv", "x7k2qp9d@gmail.com")},
     SignalKind.BASKET: {"items": [OrderItem("A", 99), OrderItem("B", 99)], "amount_cents": 10**9},

@@ -69,9 +69,9 @@ class FakeOrchestrator:
     baskets: list[list[str]] = field(default_factory=list)
     # If True, search and recommendations respond with 503.
     guide_unavailable: bool = False
-    # The response to each of these queries is held until its event is set.
+    # The fake delays its response to each of these search queries until the test sets the query's event.
     held: dict[str, threading.Event] = field(default_factory=dict)
-    # The number of checkouts to accept and then disconnect without a response.
+    # The fake accepts this many checkouts and then closes their connections without responding.
     hang_up: int = 0
     # The idempotency keys of the checkouts that were accepted without a response.
     arrived: set[str] = field(default_factory=set)

@@ -43,7 +43,7 @@ def granted(tmp_path: Path) -> Path:
 
 
 def accepts(verifier: Path, shown: Path, at: datetime) -> bool:
-    """Returns whether a process with the files in `verifier` accepts the certificate in `shown`."""
+    """Returns whether a process accepts a peer. `verifier` has the process's TLS files, and `shown` has the peer's."""
     store = Store(x509.load_pem_x509_certificates((verifier / TRUSTED).read_bytes()))
     certificate = x509.load_pem_x509_certificate((shown / CERTIFICATE).read_bytes())
     try:
@@ -99,7 +99,7 @@ def test_a_change_of_hosts_renews_the_certificate(authorities: Authorities, gran
 
 
 def test_all_certificates_are_trusted_at_all_times_for_two_years(tmp_path: Path, granted: Path, clock: Clock) -> None:
-    """Certificates must also be trusted by a process that still uses the files from the previous distribution."""
+    """A process may not have reloaded its TLS files yet. It must still trust the newly distributed certificates."""
     lifetime = timedelta(days=30)
     authorities = Authorities(tmp_path / "authority", lifetime=lifetime, overlap=timedelta(days=12), now=clock)
     signers = set()

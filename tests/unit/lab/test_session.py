@@ -1,4 +1,4 @@
-"""The lab polls the bookstore only while a page is open, and cleans up after the last one closes."""
+"""The lab polls the bookstore only while a browser has the lab's page open, and cleans up when the last page closes."""
 
 import asyncio
 

@@ -19,7 +19,7 @@ from utils.observe.metrics import METRICS
 
 GRAFANA = ROOT / "docker/grafana"
 DASHBOARDS = sorted(GRAFANA.glob("*.json"))
-# The suffix that Prometheus appends to a metric's name for each unit.
+# Maps each unit to the suffix that Prometheus appends to the names of metrics with that unit.
 SUFFIXES = {"s": "_seconds", "By": "_bytes"}
 
 

@@ -26,7 +26,7 @@ from utils.sealing import Sealer
 
 SEALER = Sealer(["a key of the shop"])
 CARD_NUMBER = "4111111111111111"
-# A value that cannot appear by chance in an id, clock or duration in a log.
+# Tests search logs for this value, so it must not occur by chance in a logged id, clock or duration.
 CVV = "cvv-737"
 BOOK = Book("book-c", "Book C", "C. Author")
 INSTRUMENT = PaymentInstrument(PaymentMethod.CARD, "visa", "1111")
@@ -62,7 +62,7 @@ def passed(service: Service) -> Finding:
 
 
 def rejected(service: Service, *codes: str) -> Finding:
-    """Returns the service's response for a rejected order. Without `codes`, another service stopped the run."""
+    """Returns a service's response for a rejected order. Empty `codes` mean that another service rejected the order."""
     reasons = tuple(Reason(code, f"{code} in words.", "/items") for code in codes)
     return Finding(ServiceResult(VectorClock({str(service): 1}), reasons, stopped=True))
 
@@ -73,7 +73,7 @@ class Script:
     def __init__(self, response: Finding | Exception | None = None, *, after_stop: Finding | None = None) -> None:
         # None means that the call hangs.
         self.response = response
-        # The service returns this response once it is told to stop.
+        # The fake service returns this response after the orchestrator tells it to stop verifying.
         self.after_stop = after_stop
 
 

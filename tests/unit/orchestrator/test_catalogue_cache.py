@@ -143,7 +143,7 @@ def test_the_cache_serves_during_a_database_outage_and_catches_up_afterwards(
     assert cache.price_cents("Book A") == 1000
     database.prices_cents["Book A"] = 1100
     database.failure = None
-    # After three more refresh attempts, the cache has stored a read that began after the price change.
+    # Wait for three more refresh attempts. By then the cache holds data that was read after the price changed.
     _tries(tried, 3)
     assert cache.price_cents("Book A") == 1100
 

@@ -81,7 +81,7 @@ class Shop:
         )
 
     def use_virtual_time(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        """Makes only retry delays count against deadlines, so that a slow machine does not affect the test."""
+        """Patches the deadline clock to advance only by retry delays, so that a slow machine cannot fail the test."""
         monkeypatch.setattr("orchestrator.deadline.time", SimpleNamespace(monotonic=lambda: sum(self.pauses)))
 
     def order(self, key: str | None = None, **changes: Any) -> OrderRecord:

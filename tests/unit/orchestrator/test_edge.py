@@ -95,7 +95,9 @@ async def test_a_body_that_never_arrives_is_408_and_closes_the_connection(edge: 
 
 
 async def test_nothing_refers_to_a_request_that_was_refused() -> None:
-    """A lingering reference would keep the connection open until the garbage collector runs, perhaps for minutes."""
+    """A leftover reference to a refused request would keep its connection open until the next garbage collection, which
+    may be minutes away.
+    """
     kept: list[Exception] = []
 
     def raising(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:

@@ -45,7 +45,7 @@ def test_every_operation_describes_its_errors() -> None:
     error = API["components"]["schemas"]["Error"]
     for method, path in operations():
         responses = API["paths"][path][method]["responses"]
-        # The edge can refuse every request that needs a thread.
+        # An overloaded server can refuse any request except /healthz, so every other path must document 429 and 503.
         assert path == "/healthz" or {"429", "503"} <= responses.keys(), path
         for status, response in responses.items():
             if int(status) >= 400:

@@ -31,14 +31,14 @@ def may_read(origin: str, host: str, origins: tuple[str, ...]) -> bool:
     [
         ("http://localhost:8080", "localhost:8081", DEFAULT, True),
         ("http://127.0.0.1:8080", "localhost:8081", DEFAULT, True),
-        # The page was opened by this machine's name or IP address.
+        # The browser opened the storefront by this machine's host name or IP address.
         ("http://nuc:8080", "nuc:8081", DEFAULT, True),
         ("http://NUC:8080", "nuc:8081", DEFAULT, True),
         ("http://nuc.local:8080", "nuc.local:8081", DEFAULT, True),
         ("http://192.0.2.7:8080", "192.0.2.7:8081", DEFAULT, True),
         ("http://[2001:db8::7]:8080", "[2001:db8::7]:8081", DEFAULT, True),
         (f"http://{socket.gethostname().lower()}:8080", f"{socket.gethostname()}:8081", DEFAULT, True),
-        # The page is on another machine, or is a different site on this one.
+        # These origins belong to another machine, or to another site on this machine.
         ("http://192.0.2.8:8080", "192.0.2.7:8081", DEFAULT, False),
         ("http://other:8080", "nuc:8081", DEFAULT, False),
         ("http://nuc:3000", "nuc:8081", DEFAULT, False),
@@ -49,7 +49,7 @@ def may_read(origin: str, host: str, origins: tuple[str, ...]) -> bool:
         ("http://nuc:x", "nuc:8081", DEFAULT, False),
         # An attacker's domain that resolves to this machine (DNS rebinding).
         ("http://rebound.example:8080", "rebound.example:8081", DEFAULT, False),
-        # Aliases apply only to configured loopback origins.
+        # A configured origin has aliases only if it is a loopback origin.
         ("http://nuc:8080", "nuc:8081", ("http://shop.example.org:8080",), False),
         ("https://shop.example.org", "api.example.org", PUBLIC, True),
         ("https://SHOP.example.org", "api.example.org", PUBLIC, True),

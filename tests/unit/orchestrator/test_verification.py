@@ -114,7 +114,8 @@ def test_calls_to_services_that_do_not_stop_are_cancelled(verify: type[_Verify])
     assert [reason.code for reason in verdict.reasons] == ["items_missing"]
     assert services.calls[Service.FRAUD_DETECTION].cancelled()
     assert services.calls[Service.SUGGESTIONS].cancelled()
-    # A service that did not respond is not sent the final vector clock, which may lack that service's events.
+    # The final vector clock may lack the events of a service that never responded. The orchestrator therefore does not
+    # send the clock to that service.
     assert services.forget_calls[0][1] == {Service.TRANSACTION_VERIFICATION}
 
 

@@ -29,7 +29,8 @@ class Status:
     ready: bool
 
 
-# A "late" proposal first has an unknown outcome. It commits with the next leader's no-op, or on `commit_late`.
+# A proposal with the fate "late" first reports an unknown outcome. It commits when the node next becomes a ready
+# leader, or when the test calls `commit_late`.
 Fate = Literal["refused", "lost", "unknown", "late"]
 
 
@@ -54,7 +55,10 @@ class MemoryNode:
         return Status("executor_1", self.term, "executor_1" if self.leads else None, None, self.index, self.ready)
 
     def become(self, *, term: int, ready: bool, leads: bool | None = None) -> None:
-        """`leads` defaults to `ready`. They differ during a handover, when the leader is not ready."""
+        """Sets the node's term and role.
+
+        `leads` defaults to `ready`. During a handover, a node leads but is not ready.
+        """
         if ready:
             self.commit_late()
         self.term, self.ready, self.leads = term, ready, ready if leads is None else leads
@@ -79,7 +83,7 @@ class MemoryNode:
         self.become(term=term, ready=False, leads=True)
         self.transfers += 1
         while self.term == term:
-            # Bind the current event now, so that a change before the task runs is not missed.
+            # Bind `self._change` now: `become` replaces that event, possibly before the new task first runs.
             change = asyncio.create_task(self._change.wait())
             failing = asyncio.create_task(self.transfer_fails.wait())
             await asyncio.wait((change, failing), return_when=asyncio.FIRST_COMPLETED)
@@ -127,7 +131,9 @@ class Setup:
         joined: Mapping[str, ParticipantDouble] = MappingProxyType({}),
         queue: OrderQueue | None = None,
     ) -> None:
-        """`decisions` shares another executor's log, `joined` adds participants, and `queue` replaces the queue."""
+        """Pass `decisions` to share another executor's log, `joined` to add participants, or `queue` to replace the
+        fake queue.
+        """
         self.world = world
         self.decisions = decisions or DecisionLog()
         self.node = MemoryNode(self.decisions, term=term)

@@ -30,7 +30,7 @@ async def test_a_new_leader_delivers_earlier_decisions_while_it_takes_new_orders
     commit = OrderDecision(Attempt(order_id(0), 6, 2), 0, commit=True)
     no = Reason("out_of_stock", "Sold out.")
     reject = OrderDecision(Attempt(order_id(1), 6, 2), 1, commit=False, reasons=(no,))
-    # No participant has prepared this order, so delivering its commit keeps raising alarms.
+    # No participant has prepared order 2, so every attempt to deliver its commit raises an alarm.
     broken = OrderDecision(Attempt(order_id(2), 6, 1), 2, commit=True)
     setup.decisions.apply(1, encode([RecordDecision(decision) for decision in (commit, reject, broken)]))
     world.queue.put(queued_order(3), queued_order(4))
@@ -110,7 +110,10 @@ async def test_a_deposed_leader_stops_sending_and_the_next_term_fences_it() -> N
 
 
 async def test_an_epoch_that_ended_is_not_led_again() -> None:
-    """A node forgets an ended epoch's attempt numbers, so leading that epoch again could reuse them."""
+    """A node forgets which attempt numbers it used once an epoch ends.
+
+    If it led the same epoch again, it could reuse those numbers.
+    """
     setup = Setup(World(), term=4)
     task = asyncio.create_task(setup.executor.run())
     await eventually_async(lambda: len(setup.world.queue.polls) > 0, "it leads")

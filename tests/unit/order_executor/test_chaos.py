@@ -56,7 +56,7 @@ def resolve_in_doubt(executor: Executor, participant: ParticipantDouble) -> None
 
 
 def assert_histories_are_causal(results: Mapping[str, OrderResult]) -> None:
-    """Checks by vector clock that each order's votes precede its decision, and its decision precedes its completion."""
+    """Uses vector clocks to check that each order's events are in sequence: votes, then decision, then completion."""
     assert len(results) == ORDERS
     for result in results.values():
         history = [unpack(event) for event in result.story]
@@ -70,7 +70,8 @@ def assert_histories_are_causal(results: Mapping[str, OrderResult]) -> None:
             event for event in attempt if event.name == "declined" or (result.approved and event.name == "prepared")
         ]
         received = [event for event in votes if event.clock.happened_before(decided.clock)]
-        # A participant that responded "busy" can decline a duplicate of the Prepare, whose response is ignored.
+        # The leader may miss a vote in only one case: a participant responded "busy", and then declined a duplicate of
+        # the same Prepare.
         was_busy = {event.host for event in attempt if event.name == "busy"}
         assert all(event.name == "declined" and event.host in was_busy for event in votes if event not in received)
         assert received or not votes
@@ -97,7 +98,8 @@ async def test_all_agree_on_the_decision_despite_lost_duplicated_and_late_messag
     unfinished = 0
     try:
         for term in range(2, TERMS + 1):
-            # Alternate between deposing the leader while a decision is being delivered and while only one vote is in.
+            # Depose the leader at two moments in turn: while it delivers a decision, and while it has received only one
+            # vote.
             moment = (lambda: bool(decisions.unfinished())) if term % 2 else half_prepared
             await eventually_async(
                 lambda moment=moment: moment() or world.queue.is_done, "something is under way", is_brief=True

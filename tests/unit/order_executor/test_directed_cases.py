@@ -34,7 +34,10 @@ async def two_executors(world: World) -> AsyncIterator[tuple[Setup, Setup]]:
 
 
 async def ask(setup: Setup, attempt: Attempt) -> ResolutionKind:
-    """Asks only the executor in `setup` for an in-doubt attempt's outcome. Raises NotLeader if it is a follower."""
+    """Asks the executor in `setup` for the outcome of an in-doubt attempt.
+
+    Raises NotLeader if that executor is a follower.
+    """
     servicer = ExecutorServicer(setup.executor._election, setup.executor)
     response = await servicer.Resolve(pb.ResolveRequest(attempts=[attempt_to_proto(attempt)]), None)
     return resolution_from_proto(response.resolutions[0]).kind

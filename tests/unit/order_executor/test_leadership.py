@@ -114,7 +114,7 @@ async def test_an_unavailable_queue_gets_the_results_after_it_recovers() -> None
 
 
 async def test_the_last_copy_goes_to_whoever_can_pay() -> None:
-    """While the order that holds the copy is undecided, its competitors retry instead of being rejected."""
+    """An undecided order has reserved the copy. Other orders for that copy must be retried, not rejected."""
     world = World({"Book A": 1}, declined=[1])
     setup = Setup(world)
     declining = asyncio.Event()

@@ -22,7 +22,7 @@ from utils.two_phase_commit.messages import Attempt, Transaction
 
 
 class Points(Ledger):
-    """Customers earn points, and get a code for them."""
+    """A sample participant that awards loyalty points to customers and returns a code for the points."""
 
     def commit(self, attempt: Attempt, work: Transaction) -> str:
         return f"POINTS-{super().commit(attempt, work)}"
@@ -83,7 +83,10 @@ async def test_an_order_waits_for_a_participant_that_is_not_configured_any_more(
 
 
 async def test_the_queue_takes_the_result_of_an_order_that_many_participants_tried_many_times() -> None:
-    """Every participant adds to the event history, and the queue would refuse one that is too long on every retry."""
+    """Each participant and each try lengthens an order's event history.
+
+    The history must stay within the queue's limit, or the queue would never accept the result.
+    """
     world = World()
     joined = {name: ParticipantDouble(Points()) for name in ("points", "gifts")}
     world.payment.is_down = True

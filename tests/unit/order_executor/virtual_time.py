@@ -18,7 +18,7 @@ class _Clock(selectors.DefaultSelector):
 
 
 class VirtualTimeLoop(asyncio.SelectorEventLoop):
-    """Only for tests that run entirely in this loop, because it does not wait for threads, processes or sockets."""
+    """This loop does not wait for threads, processes or sockets, so use it only for tests that need none of them."""
 
     def __init__(self) -> None:
         self._clock = _Clock()

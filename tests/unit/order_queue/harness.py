@@ -27,7 +27,7 @@ class Context:
 
 
 class FakeArchive(RecordStore):
-    """Holds the records that a test puts into it. Raises `failure` instead, if that is set."""
+    """A fake archive that holds the records a test gives it. If `failure` is set, the archive raises that error."""
 
     def __init__(self) -> None:
         self.records: dict[str, OrderRecord] = {}

@@ -156,7 +156,7 @@ async def test_a_rejected_order_keeps_no_personal_data() -> None:
 async def test_evicted_orders_can_be_shipped_and_erased() -> None:
     queue = Fulfilment(1, 2)
     queue.evict(1)
-    # Both orders were completed at the same log index, so both were evicted.
+    # Evicting order 1 also evicted order 2, because both were completed at the same log index.
     queue.archive.records[words.order_id(2)] = msgspec.structs.replace(
         queue.archive.records[words.order_id(1)], order_id=words.order_id(2), position=2
     )

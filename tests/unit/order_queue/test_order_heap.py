@@ -29,7 +29,10 @@ def test_removed_orders_do_not_pile_up_in_the_heap() -> None:
 
 
 def test_counting_the_orders_ahead_does_not_look_at_every_order() -> None:
-    """Counting must be cheap: thousands of customers may poll each second on the loop that sends Raft heartbeats."""
+    """Counting must be cheap.
+
+    Thousands of customers may poll each second, and the same event loop sends Raft heartbeats.
+    """
     looks = 0
 
     class Position(int):

@@ -102,7 +102,7 @@ def test_too_many_unrecorded_orders_block_new_orders_but_not_results() -> None:
 
 
 def test_completed_orders_from_an_earlier_version_are_re_encoded() -> None:
-    """Without re-encoding, nodes with the same state would have different snapshots."""
+    """A node must re-encode records from an older version, or nodes with equal state would have different snapshots."""
     machine, restored = words.machine(), words.machine()
     applied(machine, enqueue(1), complete(approved(1)))
     state = SNAPSHOT.decode(machine.snapshot())
@@ -114,7 +114,10 @@ def test_completed_orders_from_an_earlier_version_are_re_encoded() -> None:
 
 
 def test_restoring_takes_little_more_memory_than_the_state() -> None:
-    """If restoring needed much more memory, a node that runs within its limit could be killed at every start."""
+    """Restoring a snapshot must need little extra memory.
+
+    Otherwise a node near its memory limit could be killed at every start.
+    """
     bounds = Bounds(pending_max=1, unrecorded_max=9_999)
     machine, copy = words.machine(), words.machine()
     applied(machine, *(rejection(number, bounds=bounds) for number in range(5_000)))

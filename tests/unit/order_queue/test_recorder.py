@@ -28,7 +28,7 @@ class FakeStore(RecordStore):
         self.batches: list[list[str]] = []
         self.failures: list[Exception] = []
         self.closed = 0
-        # The return value of `recorded_before`.
+        # The fake's `recorded_before` method returns this value.
         self.old_up_to = 0
         self.tried = asyncio.Event()
 

@@ -68,7 +68,7 @@ def evict(up_to_index: int, orders_max: int = 100) -> Evict:
 def request_refund(
     number: int, *, restock: bool = True, bounds: Bounds = BOUNDS, archived: bool = False
 ) -> RequestRefund:
-    """With `archived`, the request carries an approved order's record, as if read from PostgreSQL."""
+    """If `archived` is set, the request includes the record of an approved order, as if it came from PostgreSQL."""
     known = OrderRecord(order_id(number), OrderState.APPROVED, 1, fingerprint(1), order=order(number), ended_index=1)
     at_ms = 1_900_000_000_000
     return RequestRefund(

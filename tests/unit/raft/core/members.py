@@ -5,7 +5,7 @@ from utils.raft.core.configuration import AddLearner, Change, Promote
 
 
 def change(bench: Bench, *changes: Change) -> None:
-    """Makes each change, and has the new configuration's voters acknowledge it."""
+    """Applies each membership change, and then delivers acknowledgements from the voters of the new configuration."""
     for one in changes:
         bench.core.change_membership(one)
         bench.drain()

@@ -172,7 +172,7 @@ class Bench:
             self.receive(voter, RequestVoteResponse(self.core.current_term, granted=True))
 
     def lead(self) -> None:
-        """Wins an election, and has the peers acknowledge the whole log except the no-op."""
+        """Makes the node win an election. Its peers then acknowledge every entry except the new leader's no-op."""
         self.campaign_and_win()
         for voter in self.voters[1:]:
             self.accept(voter, self.core.last_index - 1)
