@@ -19,7 +19,7 @@ _ALIASES: Final = {
 }  # fmt: skip
 # The optional parts of a country's name, such as "Republic of" or the "(Malvinas)" in "Falkland Islands (Malvinas)".
 _FORMAL: Final = re.compile(r"\b(the|(republic|kingdom|commonwealth) of|sar|city)\b|\(.*\)", re.IGNORECASE)
-# Typical beginnings of the placeholder entry in a form's country drop-down.
+# A form's country drop-down often has a placeholder entry that starts with one of these words.
 _PLACEHOLDERS: Final = ("select", "choose", "pleaseselect", "pleasechoose", "pickacountry")
 _NOTHING: Final = frozenset({"country", "yourcountry", "none", "null", "undefined"})
 
@@ -37,7 +37,7 @@ def country_code(text: str) -> str:
 
 @cache
 def _in_other_languages() -> dict[str, str]:
-    """Loads about 30,000 translated names, so it is called only for input that is not an English name or a code."""
+    """Loads about 30,000 translated country names. Call it only if the input is not an English name or a code."""
     names: set[tuple[str, str]] = set()
     for file in Path(pycountry.LOCALES_DIR).glob("*/LC_MESSAGES/iso3166-1.mo"):
         with file.open("rb") as opened:

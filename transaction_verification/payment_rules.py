@@ -92,7 +92,7 @@ def is_card_number(number: str) -> bool:
 
 
 def is_made_up(number: str) -> bool:
-    """Returns whether the digits are all equal or consecutive, which is deliberate rather than a typo."""
+    """Returns whether the digits are all equal or consecutive. Such a number is made up, not mistyped."""
     return _CARD_NUMBER.fullmatch(number) is not None and (len(set(number)) == 1 or number in _COUNTING_UP)
 
 

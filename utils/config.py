@@ -57,7 +57,7 @@ def from_environment(config_type: type[_T], environment: Mapping[str, str] | Non
         text = _text(name, environment)
         if text is None and (alias := field.metadata["alias"]) is not None:
             name, text = alias, _text(alias, environment)
-        # An empty variable counts as not set, except for free text.
+        # An empty variable counts as unset, unless the field is a string with no fixed choices.
         is_text = hints[field.name] is str and not field.metadata["choices"]
         if text is None or (text == "" and not is_text):
             if field.default is dataclasses.MISSING:
@@ -110,7 +110,7 @@ def _parse(name: str, text: str, hint: Any, limits: Mapping[str, Any]) -> Any:
 
 
 def _node(name: str, text: str) -> tuple[str, str]:
-    """Returns the name and the address of a node."""
+    """Parses `name=host:port` or `name:port` into a node's name and address."""
     node, separator, address = text.partition("=")
     if not separator:
         node, address = text.rpartition(":")[0], text

@@ -16,10 +16,10 @@ T = TypeVar("T")
 
 
 class FormatTooNewError(Exception):
-    """A later version of the program wrote this data. Nothing was changed."""
+    """The data was written by a later version of the program, and has been left unchanged."""
 
     def __init__(self, what: str, version: int, known: int, where: str = "") -> None:
-        """`where` is the file or table."""
+        """`where` names the file or table that holds the data."""
         super().__init__(
             f"{where or what}: {what} of format {version} cannot be read; this program knows formats up to {known}. "
             "A later version of the program wrote it: start that one again (docs/formats.md)"

@@ -19,10 +19,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-# The open-file limit that every process except the orchestrator needs. The default on macOS is only 256.
+# Every process except the orchestrator needs this many open files. The default limit on macOS is only 256.
 OPEN_FILES: Final = 1024
 
-# OPEN_MAX. macOS may refuse a higher soft limit, even if it reports no hard limit.
+# This is macOS's OPEN_MAX. macOS may refuse a higher soft limit, even if it reports no hard limit.
 _MACOS_OPEN_FILES_MAX: Final = 10_240
 _UNSUPPORTED: Final = frozenset({errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL})
 _FALLOC_FL_COLLAPSE_RANGE: Final = 8

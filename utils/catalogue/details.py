@@ -43,7 +43,7 @@ class DetailsReader:
 
     def __init__(self, database: DatabaseClient) -> None:
         self._database = database
-        # The version of DETAILS_CHANGED before the last load, or None before the first load.
+        # The version that the key DETAILS_CHANGED had just before the last load. None until the first load.
         self._seen: int | None = None
         self._details: Mapping[str, BookDetails] = {}
 

@@ -88,7 +88,7 @@ def unpack_clock(data: PackedClock) -> VectorClock:
 
 
 def last_clock(story: EventHistory) -> VectorClock:
-    """Returns the clock of the last event. Within one host's history, that clock covers all earlier events."""
+    """Returns the last event's clock, which covers all earlier events if the history is from a single host."""
     return unpack(story[-1]).clock if story else VectorClock()
 
 

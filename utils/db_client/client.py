@@ -20,7 +20,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unavailable
 from utils.rpc.transport import Credentials
 
-# A stale read moves on to the next node if a response, or one page of it, takes longer than this.
+# A stale read tries the next node if the current node takes longer than this to return a response or a page.
 STALE_TRY_TIMEOUT_S = 1.0
 WRITES_IN_FLIGHT_MAX = 64
 _PAGE = 1_000
@@ -74,7 +74,7 @@ class DatabaseClient:
         await self._primary_channel.close()
         await asyncio.gather(*(channel.close() for channel in self._channels.values()))
 
-    # contextlib.aclosing calls a method with this name.
+    # This method exists because contextlib.aclosing calls `aclose`.
     aclose = close
 
     async def read(self, key: str, *, timeout_s: float) -> DatabaseEntry:
@@ -171,7 +171,7 @@ class DatabaseClient:
     async def _read_round_robin(
         self, ask: Callable[[database_pb2_grpc.DatabaseServiceStub, float], Awaitable[StaleEntries]], timeout_s: float
     ) -> StaleEntries:
-        """Returns the first response with a staleness bound, or else any response. Raises if every node fails."""
+        """Returns the first response with a known staleness, or any response if none has one. Raises if all fail."""
         deadline = asyncio.get_running_loop().time() + timeout_s
         nodes = list(self._nodes.values())
         self._turn = (self._turn + 1) % len(nodes)

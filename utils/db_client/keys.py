@@ -3,7 +3,7 @@
 STOCK_PREFIX = "stock:"
 PRICE_PREFIX = "price:"
 DETAILS_PREFIX = "book:"
-# Written after each change to book details, so that readers can detect changes from its version.
+# This key is written after each change to book details. Readers watch its version to detect changes.
 DETAILS_CHANGED = "books:changed"
 # The title prefix of the books that the lab's simulated customers buy. They are not part of the shop's catalogue.
 LAB_EDITION = "Lab Edition"

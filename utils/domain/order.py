@@ -11,7 +11,7 @@ import msgspec
 
 ORDER_ID: Final = re.compile(r"[0-9a-f]{32}")
 
-# The limits of one order. A request that exceeds them is an error (INVALID_ARGUMENT or 400), not a rejected order.
+# These limits apply to each order. Exceeding one causes an error (INVALID_ARGUMENT or 400), not a rejection.
 ITEMS_MAX: Final = 100
 QUANTITY_MAX: Final = 10_000
 TITLE_LENGTH_MAX: Final = 200

@@ -37,7 +37,7 @@ class OrderIds:
             self._count -= 1
 
     def dump(self) -> bytes:
-        """Equal sets give equal bytes on machines with the same byte order."""
+        """Serializes the set. Equal sets give equal bytes on machines with the same byte order."""
         return b"".join(self._buckets[first_digits].tobytes() for first_digits in sorted(self._buckets))
 
     def __contains__(self, order_id: str) -> bool:

@@ -44,7 +44,7 @@ class Sent(msgspec.Struct, frozen=True, omit_defaults=True):
     sent_at_ms: int
     # The log index at which the order was marked as shipped, or unmarked.
     sent_index: int = 0
-    # True if an operator undid the shipment mark. Only the queue keeps an undone mark, to remember its `sent_index`.
+    # True if an operator undid the mark. Only the queue keeps such a record, because it needs `sent_index`.
     taken_back: bool = False
 
 
@@ -64,7 +64,7 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     reasons: tuple[Reason, ...] = ()
     confirmation_code: str = ""
     ended_index: int = 0
-    # The event history: the events of verification and the queue, and those of all services once completed.
+    # The events from verification and the queue. Completing the order adds the events of the other services.
     story: EventHistory = ()
     refund: Refund | None = None
     # A `utils.domain.delivery.Delivery`, encrypted and bound to the order id. Empty if the order was rejected, was
@@ -73,7 +73,7 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     sent: Sent | None = None
     # The log index at which the customer's data was erased, or 0.
     erased_index: int = 0
-    # The number of orders that will be executed before this pending one. Set only in responses, and never stored.
+    # How many orders will run before this pending order. It is set only in responses, and never stored.
     orders_ahead: int | None = None
 
     @property
@@ -99,7 +99,7 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class OrderResult(msgspec.Struct, frozen=True):
-    """An order's outcome, as reported by the executors' leader of `epoch`."""
+    """An order's outcome, as reported by the executor that was the leader in `epoch`."""
 
     order_id: str
     epoch: int

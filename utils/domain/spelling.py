@@ -11,7 +11,7 @@ from typing import Final
 # Direction marks, soft hyphens, byte order marks and the like. Joiners are excluded, because some scripts need them.
 _INVISIBLE: Final = re.compile("[\u00ad\u061c\u180e\u200b\u200e\u200f\u202a-\u202e\u2060-\u206f\ufeff]")
 _JOINERS: Final = re.compile("[\u200c\u200d]")
-# Lookalikes of ASCII characters that cannot be recognized by their Unicode category.
+# These characters look like ASCII characters, but their Unicode category does not identify them.
 _SIGNS: Final = str.maketrans({"−": "-", "ー": "-", "⁄": "/", "∕": "/", "‘": "'", "’": "'", "ʼ": "'"})
 # Letters that Unicode does not decompose, with their usual ASCII spellings.
 _PLAIN: Final = str.maketrans({

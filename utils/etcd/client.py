@@ -16,7 +16,7 @@ from utils.etcd.errors import EtcdRefusedError, EtcdUnavailableError
 from utils.pb import etcd_pb2 as pb, etcd_pb2_grpc
 from utils.rpc.transport import CHANNEL_OPTIONS, backoff_s, open_channel, own_credentials
 
-# Long enough for a healthy member with a slow disk, and short enough for a second attempt within one lease.
+# This timeout allows for a healthy member with a slow disk, yet leaves time to retry before a lease expires.
 TRY_TIMEOUT_S = 1.0
 
 # The status codes after which a call is retried on another member.
@@ -120,7 +120,7 @@ class EtcdClient:
         return await self._call_member(self._current, ask)
 
     async def watch(self, key: bytes, range_end: bytes) -> AsyncGenerator[None, None]:
-        """Yields once the watch is established, then on each change in the key range. Use with contextlib.aclosing."""
+        """Yields when the watch starts, and again whenever a watched key changes. Use with contextlib.aclosing."""
 
         async def begin(member: _EtcdMember) -> Any:
             stream = member.watch.Watch()

@@ -12,7 +12,7 @@ from utils.raft.config import RaftConfig
 class EtcdConfig(RaftConfig):
     # The host:port of each member of etcd.
     etcd_endpoints: tuple[str, ...] = variable("ETCD_ENDPOINTS", default=())
-    # How long an unresponsive leader keeps its leadership. etcd grants at least 1.5 times its own election timeout.
+    # How long an unresponsive leader stays the leader. etcd raises this to at least 1.5 times its election timeout.
     etcd_lease_s: int = variable("ETCD_LEASE_S", default=2, minimum=1, maximum=60)
     # PEM data, for an etcd that uses a different CA than our services. Usually set through ETCD_CA_FILE and so on.
     etcd_ca: str = variable("ETCD_CA", default="")

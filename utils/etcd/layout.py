@@ -23,7 +23,7 @@ from utils.pb import etcd_pb2 as pb
 VERSION = 1
 _ROOT = b"/bookstore/v"
 
-# The most batches that one read returns. Even with the largest commands, they fit into one gRPC message.
+# The maximum number of batches per read. That many fit in one gRPC message, even with the largest commands.
 APPENDS_PER_READ = 12
 
 
@@ -104,7 +104,7 @@ class Layout:
         )
 
     def term_won(self, response: pb.TxnResponse, lease_id: int) -> int | None:
-        """Returns the term that was won, or None if another node leads. Handles a `campaign` that was retried."""
+        """Decodes the response to `campaign`, even a retried one. Returns the term won, or None if another leads."""
         if response.succeeded:
             return response.header.revision
         found = response.responses[0].response_range.kvs

@@ -30,7 +30,7 @@ class TermOverError(Exception):
 
 
 class LeaderTerm:
-    """A term that lasts while `lease` is held. Create it after the replica has applied all earlier terms' entries."""
+    """A term that lasts while `lease` is held. Create it only after all entries of earlier terms are applied."""
 
     def __init__(self, client: EtcdClient, layout: Layout, replica: Replica, lease: Lease, term: int) -> None:
         self._client = client
@@ -112,7 +112,7 @@ class LeaderTerm:
         if not response.succeeded:
             view = self._layout.view(response)
             found = dict(view.entries).get(first_index)
-            # Only this node appends in this term, so an entry of this term comes from an earlier try of this append.
+            # Only this node appends in this term. So if the entry has this term, an earlier try already wrote it.
             if found is None or found.term != self.term:
                 assert view.term != self.term, f"the log ends at {view.head}, but {first_index} was to be appended"
                 if found is not None or view.head < first_index:

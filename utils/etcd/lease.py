@@ -17,7 +17,7 @@ _REVOKE_TIMEOUT_S = 1.0
 
 
 class Lease:
-    """A lease that expires locally before it expires in etcd. Once expired, it is never held again."""
+    """A lease that this process treats as expired before etcd does. An expired lease is never held again."""
 
     def __init__(self, client: EtcdClient, lease_id: int, granted_s: int, requested_at: float) -> None:
         self._client = client
@@ -45,7 +45,7 @@ class Lease:
         while self.is_held:
             requested_at = self._loop.time()
             try:
-                # A short timeout leaves time to try another member.
+                # The renewal uses a short timeout, to leave time for trying another etcd member.
                 timeout_s = min(self.ends_at - requested_at, interval_s)
                 ttl_s = await self._client.keep_lease_alive(self.id, timeout_s=timeout_s)
             except EtcdError as error:

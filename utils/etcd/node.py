@@ -36,7 +36,7 @@ from utils.rpc.transport import backoff_s
 
 log = get_logger()
 
-# A follower also polls the log this many times per lease, because a watch on a partitioned member reports nothing.
+# A follower polls the log this many times per lease period, because a watch on a partitioned member stays silent.
 _POLLS_PER_LEASE = 3
 
 
@@ -163,7 +163,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
                 end_process(INVARIANT_BROKEN, "this node on etcd cannot continue", error)
 
     async def _follow(self) -> None:
-        """Applies the log until there is no leader, the replica is up to date, and this node may campaign."""
+        """Follows the log. Returns when there is no leader, the replica is up to date, and this node may campaign."""
         while True:
             self._etcd_changed.clear()
             view = await self._look()

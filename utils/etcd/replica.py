@@ -16,7 +16,7 @@ CALL_TIMEOUT_S = 5.0
 
 
 class LogLostError(Exception):
-    """etcd's log is shorter than what this node has applied, so etcd was replaced or restored from a backup."""
+    """etcd has fewer commands than this node has applied. etcd must have been replaced or restored from a backup."""
 
 
 class Replica:

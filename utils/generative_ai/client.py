@@ -27,10 +27,10 @@ if TYPE_CHECKING:
 
 log = get_logger()
 
-# The circuit breaker opens for COOLDOWN_S after FAILURES_MAX consecutive failures, and after each further one.
+# After FAILURES_MAX failures in a row, calls are skipped for COOLDOWN_S. Each further failure restarts that pause.
 FAILURES_MAX: Final = 5
 COOLDOWN_S: Final = 30.0
-# A call with a shorter timeout is skipped, because no response could arrive in time.
+# A call whose timeout is below this value is skipped, because no response could arrive in time.
 TIMEOUT_S_MIN: Final = 0.02
 # These failures mean that no request was sent. They are not the model's fault, so they are logged at DEBUG.
 _NOT_SENT: Final = frozenset({Failure.LOADING, Failure.BUSY, Failure.CIRCUIT_OPEN, Failure.NO_TIME})
@@ -123,7 +123,7 @@ class GenerativeAi:
 
 
 def open_generative_ai(config: GenerativeAiConfig) -> GenerativeAi | None:
-    """Returns None if no API key is set. Run the result's `load` in the background, because it is slow."""
+    """Returns a client, or None if no API key is set. Run the client's slow `load` method in the background."""
     if not config.google_api_key:
         log.info("generative AI is off: GOOGLE_API_KEY is not set")
         return None

@@ -13,7 +13,7 @@ class GenerativeAiConfig:
     google_api_base_url: str = variable("GOOGLE_API_BASE_URL", default="")
     # The default is Google's alias for its newest small, fast model.
     google_model: str = variable("GOOGLE_MODEL", default="gemini-flash-lite-latest")
-    # The longest that an order waits for the model. It is also limited to half of the order's remaining time.
+    # The longest that an order waits for the model. The wait never exceeds half of the order's remaining time.
     ai_timeout_s: float = variable("AI_TIMEOUT_S", default=1.5, minimum=0.05, maximum=30)
     # The limit on concurrent calls to the model. Orders beyond it proceed without the model.
     ai_calls_max: int = variable("AI_CALLS_MAX", default=8, minimum=1, maximum=256)

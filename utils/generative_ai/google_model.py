@@ -1,4 +1,4 @@
-"""Calls Google's generative AI through google-genai. Import it only if a key is set: that takes seconds and 65 MB."""
+"""Calls Google's generative AI through google-genai. The import costs seconds and 65 MB, so skip it without a key."""
 
 from collections.abc import AsyncIterator
 from typing import Any, Final
@@ -63,7 +63,7 @@ class GoogleModel:
                 httpx_async_client=self._http,
                 # Retries are disabled, because an order cannot wait for one.
                 retry_options=types.HttpRetryOptions(attempts=1),
-                # No timeout is set here, because Google rejects timeouts under 10 s. GenerativeAi enforces ours.
+                # Google rejects timeouts under 10 s, so none is set here. The class GenerativeAi enforces the timeout.
             ),
         )
 

@@ -44,7 +44,7 @@ class Prompt(Generic[ResponseT]):
 
 
 def document(data: object, marker: str) -> str:
-    """Encodes `data` as the user message. Pass a new random marker each time, so that the data cannot forge it."""
+    """Encodes `data` as the user message. Use a new random marker each time, so the data cannot fake the marker."""
     return f"{marker}\n{msgspec.json.encode(data).decode()}\n{marker}"
 
 

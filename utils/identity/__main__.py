@@ -55,7 +55,7 @@ def _issue(authorities: Authorities, config: AuthorityConfig) -> None:
 
 
 def _keep(authorities: Authorities, config: AuthorityConfig) -> None:
-    """Renews certificates until signalled, checking several times in the second half of a certificate's lifetime."""
+    """Renews certificates until a stop signal. Each is checked several times in the second half of its life."""
     stopping = threading.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: stopping.set())

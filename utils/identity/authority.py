@@ -129,7 +129,7 @@ class Authorities:
 
     @property
     def signer(self) -> Authority:
-        """The newest authority that every process has had time to trust. Call `refresh` first."""
+        """Returns the newest CA that every process has had time to start trusting. Call `refresh` first."""
         now, trusted = self.now(), self._trusted()
         return next((each for each in reversed(trusted) if each.made_at + self.overlap <= now), trusted[0])
 

@@ -52,7 +52,7 @@ class TlsFiles:
         return self._material
 
     def expiry_error(self) -> str | None:
-        """Returns the reason why peers would reject the certificate that `current` last returned, or None."""
+        """Returns why peers would reject the certificate from the last call of `current`, or None if it is fine."""
         return self._material.certificate.expiry_error(datetime.now(UTC), f" in {self._directory}")
 
     def _read_again(self, stamp: tuple[tuple[int, int], ...]) -> None:
@@ -67,7 +67,7 @@ class TlsFiles:
             log.info("the certificate was renewed", identity=certificate.identity.uri, until=until)
 
     def _stamp_now(self) -> tuple[tuple[int, int], ...]:
-        """Returns stamps that change when the files do. The key is skipped: it is written before its certificate."""
+        """Returns values that change when the files do. The key needs none, as its certificate is written later."""
         return _stamp(self._trusted), _stamp(self._certificate)
 
     def _read(self) -> TlsMaterial:

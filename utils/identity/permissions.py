@@ -17,11 +17,11 @@ ORDER_QUEUE: Final = "order_queue"
 ORDER_EXECUTOR: Final = "order_executor"
 DB_NODE: Final = "db_node"
 PAYMENT: Final = "payment"
-# The two-phase commit participants other than the database, each a single process. Add new participants here.
+# These single-process services take part in two-phase commit, besides the database. Add new participants here.
 PARTICIPANTS: Final = (PAYMENT,)
 # The identity of people who run `python -m bookstore`.
 OPERATOR: Final = "operator"
-# The lab page, when it runs in a container.
+# The identity of the lab page when it runs in a container.
 LAB: Final = "lab"
 SERVICES: Final = (
     ORCHESTRATOR, TRANSACTION_VERIFICATION, FRAUD_DETECTION, SUGGESTIONS, ORDER_QUEUE, ORDER_EXECUTOR, DB_NODE,

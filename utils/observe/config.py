@@ -26,5 +26,5 @@ class TelemetryConfig:
     logs_delay_ms: int = variable("OTEL_BLRP_SCHEDULE_DELAY", default=5_000, minimum=0)
     prometheus_host: str = variable("OTEL_EXPORTER_PROMETHEUS_HOST", default="localhost")
     prometheus_port: int = variable("OTEL_EXPORTER_PROMETHEUS_PORT", default=9464, minimum=1, maximum=65535)
-    # The usage of this directory's file system is reported as a metric.
+    # A metric reports how full the file system that holds this directory is.
     data_dir: str = variable("DATA_DIR", default="")

@@ -63,7 +63,7 @@ class Meter(Protocol):
         """Implements `metrics.record`."""
 
     def watch(self, name: str, read: Callable[[], Iterable[Figure]]) -> None:
-        """Calls `read` on each collection of the metric, from any thread."""
+        """Registers `read`, which may be called from any thread each time the metric is collected."""
 
 
 _meter: Meter | None = None

@@ -53,7 +53,7 @@ _SEVERITIES: Final = {
 _CLIENTS_CONTEXT: Final = TraceContextTextMapPropagator()
 # OpenTelemetry's log records have dedicated fields for these keys, so the keys are not repeated as attributes.
 _RECORD_FIELDS: Final = frozenset({"event", "level", "timestamp", "trace_id", "span_id", "service", "node_id"})
-# The histogram buckets cover durations from a 1 ms call up to an order that waits for a service to restart.
+# The histogram buckets range from 1 ms (a fast call) to the time that an order waits for a service to restart.
 _BUCKETS_S: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
 # The buffer size per metric and set of labels. Flushing a larger buffer would stall the event loop.
 _WAITING_VALUES_MAX: Final = 100
@@ -65,7 +65,7 @@ def start(config: TelemetryConfig, service: str, node_id: str) -> Callable[[], N
     The SDK itself reads the variables for endpoints, headers, sampling and batch sizes.
     """
     own = {"service.name": service, "service.instance.id": node_id}
-    # OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES take precedence.
+    # The variables OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES override these defaults.
     process = Resource.create(own | dict(OTELResourceDetector().detect().attributes))
     ending = ExitStack()
     # The readers are created first, because this step fails if the Prometheus port is in use.

@@ -13,7 +13,7 @@ _EXPORTERS: Final = {
     "OTEL_METRICS_EXPORTER": ("otlp", "prometheus", "console", "none"),
     "OTEL_LOGS_EXPORTER": ("otlp", "none"),
 }
-# A container is killed 10 s after it was asked to stop.
+# The final flush must be short, because a container is killed 10 s after it is asked to stop.
 STOP_S_MAX: Final = 1.0
 
 
@@ -43,7 +43,7 @@ def stop_telemetry() -> None:
 
 
 def _exporters(name: str, named: tuple[str, ...], endpoint: str) -> tuple[str, ...]:
-    """Returns the exporters to use. Unlike OpenTelemetry's default, there are none unless a variable asks for one."""
+    """Returns the exporters to use. Unlike in OpenTelemetry, none is used unless a variable asks for it."""
     if unknown := set(named) - set(_EXPORTERS[name]):
         raise ConfigError(f"{name} must be of {', '.join(_EXPORTERS[name])}, not {', '.join(sorted(unknown))}")
     if not named and endpoint:

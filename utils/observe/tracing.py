@@ -15,7 +15,7 @@ from typing import Any, Final, Protocol
 Traceparents = tuple[str, ...]
 
 _SAMPLED = re.compile(r"00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-01")
-# The limit on parent spans is higher than the number of orders in any batched call.
+# This limit on parent spans is high enough for one span per order in the largest batched call.
 _PARENTS_MAX: Final = 256
 _CLOCK_ENTRY: Final = "trace-"
 _NOTHING: Final = nullcontext()
@@ -35,7 +35,7 @@ class Tracer(Protocol):
 
 
 _tracer: Tracer | None = None
-# The list is mutable, so that ending a span also detaches the background tasks that inherited it.
+# Background tasks inherit this list. It is mutable so that they lose a span as their parent when the span ends.
 _parents: ContextVar[list[str] | None] = ContextVar("traceparents", default=None)
 
 

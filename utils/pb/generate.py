@@ -36,7 +36,7 @@ def generate(output: Path) -> None:
 
 
 def stale_files(fresh: Path) -> list[str]:
-    """Returns the names of generated files that are changed, missing or extra compared with the tree at `fresh`."""
+    """Returns the names of the generated files that differ from, or exist in only one of, this tree and `fresh`."""
 
     def generated(root: Path) -> dict[str, bytes]:
         directory = root / PROTO_DIRECTORY

@@ -11,7 +11,11 @@ from utils.rpc.errors import DeadlineExceeded, InvalidArgument, NotLeader, Resou
 
 
 class Peer:
-    """A fake peer that doubles numbers. Items in `slow` block the call until `released`. Items in `errors` fail it."""
+    """A fake peer that doubles numbers.
+
+    A call that contains an item in `slow` blocks until `released` is set. A call that contains an item in `errors`
+    fails.
+    """
 
     def __init__(self) -> None:
         self.batches: list[list[int]] = []

@@ -247,7 +247,7 @@ def test_no_book_in_the_basket_or_bought_before_is_ever_suggested(
     basket: list[str], bought: set[str], near: list[CatalogueBook], sold_out: set[str], unavailable: bool
 ) -> None:
     async def suggest() -> tuple[Suggestions, Suggestions]:
-        # Unlike the real store, this one also returns the titles of the basket.
+        # Unlike the real store, this fake store also returns books that are already in the basket.
         store = FakeStore(tuple(book.book for book in near), bought)
         recommender = of(store, sold_out)
         await recommender.suggest(basket, 8, customer_hash=CUSTOMER)

@@ -118,13 +118,17 @@ async def test_connecting_hangs_while_either_direction_is_partitioned(pair: Pair
 
 
 async def test_held_bytes_arrive_when_tcp_would_retransmit_them(pair: Pair) -> None:
-    """Held bytes arrive at the next TCP retransmission (after 0.2 s, 0.6 s or 1.4 s), not when the partition heals."""
+    """Bytes that a partition held back do not arrive as soon as it heals.
+
+    They arrive at the next TCP retransmission (after 0.2 s, 0.6 s or 1.4 s).
+    """
     caller, server = await pair.connected()
     loop = asyncio.get_running_loop()
     pair.network.cut(["caller"], ["server"])
     sent_at = loop.time()
     caller.send(b"late")
-    # The proxy's timer starts when it reads the bytes. Once it has relayed the barrier, it has read them.
+    # The proxy starts its timer when it reads the bytes. The arrival of the barrier proves that the proxy has read
+    # those bytes.
     server.send(b"barrier")
     await caller.receives(b"barrier")
     partition_s = 0.8

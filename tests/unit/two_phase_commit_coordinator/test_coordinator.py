@@ -109,16 +109,16 @@ def test_late_and_duplicate_votes_are_ignored(driver: Driver) -> None:
     driver.vote(PAYMENT, VoteKind.COMMIT)
     assert driver.vote(PAYMENT, VoteKind.ABORT, 1, DECLINED) == []  # Attempt 1 is already abandoned.
     driver.coordinator.try_again(attempt())
-    assert driver.vote(DB, VoteKind.COMMIT, 1) == []  # a vote for the previous attempt
+    assert driver.vote(DB, VoteKind.COMMIT, 1) == []  # This vote is for the previous attempt, so it is ignored.
     assert driver.vote(PAYMENT, VoteKind.COMMIT, 1) == []
     assert driver.vote(DB, VoteKind.COMMIT, 2) == []
-    assert driver.vote(DB, VoteKind.COMMIT, 2) == []  # A repeated vote does not count for the payment service.
+    assert driver.vote(DB, VoteKind.COMMIT, 2) == []  # The payment service's vote is still missing.
     assert driver.coordinator.failed(SendPrepare(DB, attempt(2))) == []  # A failed duplicate Prepare is ignored.
     assert driver.coordinator.failed(SendPrepare(PAYMENT, attempt(1))) == []
     assert driver.state() is AttemptState.PREPARING
     assert driver.vote(PAYMENT, VoteKind.COMMIT, 2) == [Propose(committed(2))]
     assert driver.coordinator.try_again(attempt()) == []  # The previous attempt's timer is ignored.
-    assert driver.coordinator.try_again(attempt(2)) == []  # a proposed attempt is never abandoned
+    assert driver.coordinator.try_again(attempt(2)) == []  # A proposed attempt is never abandoned.
     assert driver.vote(PAYMENT, VoteKind.ABORT, 2, DECLINED) == []
 
 
@@ -126,8 +126,8 @@ def test_late_and_duplicate_votes_are_ignored(driver: Driver) -> None:
     ("other", "following"),
     [
         (attempt(1), 2),  # The attempt was aborted before its Prepare arrived.
-        (attempt(4), 5),  # numbering continues after this epoch's highest attempt
-        (attempt(9, EPOCH + 1), 2),  # The attempt is a newer leader's. The election will depose this coordinator.
+        (attempt(4), 5),  # The next attempt is numbered after the highest one seen in this epoch.
+        (attempt(9, EPOCH + 1), 2),  # A newer leader made this attempt, so this coordinator will be deposed.
         (attempt(9, EPOCH - 1), 2),
     ],
 )

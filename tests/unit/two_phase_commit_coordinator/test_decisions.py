@@ -41,7 +41,7 @@ def test_an_unknown_outcome_repeats_the_same_proposal_and_nothing_else(driver: D
         action = again
         assert not driver.coordinator.has_abandoned(attempt())
     assert len(driver.coordinator.recorded(committed())) == 2
-    # Responses to earlier tries of the same proposal arrive late.
+    # The coordinator has retried its proposal, and the responses to the earlier tries now arrive late.
     assert driver.coordinator.recorded(committed()) == []
     assert driver.coordinator.failed(action) == []
 
@@ -50,7 +50,8 @@ def test_the_recorded_decision_wins_whichever_leader_proposed_it(driver: Driver)
     driver.vote(DB, VoteKind.COMMIT)
     driver.vote(PAYMENT, VoteKind.COMMIT)
     earlier = rejected(1, EPOCH - 1)
-    # The abort names the highest attempt, so it also covers everything prepared since the rejection.
+    # The abort names the highest attempt number. It therefore also aborts every attempt that was prepared after the
+    # rejection.
     decision_message = Decision(attempt(), commit=False)
     assert driver.coordinator.recorded(earlier) == [
         SendDecision(DB, decision_message),
@@ -74,7 +75,7 @@ def test_a_decision_is_resent_until_all_participants_acknowledge(commit: bool) -
         assert driver.coordinator.failed(action) == [again]
         action = again
     assert driver.acknowledge(PAYMENT, decision_message, "OK-9") == []
-    assert driver.acknowledge(PAYMENT, decision_message, "OK-9") == []  # A repeat does not count for the database.
+    assert driver.acknowledge(PAYMENT, decision_message, "OK-9") == []  # The database has still not acknowledged.
     assert driver.coordinator.failed(action) == []  # A failed send is ignored once a retry was acknowledged.
     (end,) = driver.acknowledge(DB, decision_message)
     assert end == (Complete(ORDER, True, "OK-9", ()) if commit else Complete(ORDER, False, "", (NO_STOCK,)))
@@ -169,7 +170,7 @@ def test_a_commit_that_the_log_does_not_know_is_an_alarm_unless_a_later_leader_m
 
 
 def test_a_claim_that_an_order_is_fully_acknowledged_is_checked_with_the_log(driver: Driver) -> None:
-    """A deposed leader never gets a response from the log, so it cannot raise a false alarm."""
+    """A deposed leader never gets a response from the decision log, so that leader cannot raise a false alarm."""
     asks = ConfirmFinished(attempt().order_id)
     assert driver.refuse(DB, None) == [asks]
     assert driver.coordinator.failed(asks) == [ConfirmFinished(attempt().order_id, 1)]

@@ -72,7 +72,7 @@ def test_decisions_below_the_watermark_are_evicted_and_cannot_be_recorded_again(
     apply(log, RecordFinished(order_id(1)), RecordFinished(order_id(3)))
     assert log.all_finished_below(9) == 2
     assert apply(log, PublishFinished(9)) == [None]
-    # Order 2 is not fully acknowledged, so the watermark cannot pass it.
+    # Not every participant has acknowledged order 2, so the watermark cannot advance past that order.
     assert log.finished_below == 2
     assert [log.decision(order_id(number)) for number in (1, 2, 3)] == [None, commit(2), commit(3)]
     assert apply(log, RecordDecision(reject(1)), RecordFinished(order_id(1))) == [None, None]

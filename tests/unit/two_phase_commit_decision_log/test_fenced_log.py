@@ -13,10 +13,13 @@ def log() -> FencedLog:
 
 
 def test_a_repeated_raise_changes_nothing(log: FencedLog) -> None:
-    """After a lost response or a late request, the incarnation shows which node holds the epoch."""
+    """The log stores which incarnation of a node raised the epoch.
+
+    This identifies the epoch's holder even after a lost response or a late request.
+    """
     first = log.raise_epoch(0, "a", "a1", above=0)
     assert log.raise_epoch(0, "a", "a1", above=0) == first
-    # The same node after a restart must not mistake the old epoch for its own.
+    # A restarted node must not assume that it still holds the epoch that it raised before the restart.
     assert log.raise_epoch(0, "a", "a2", above=0).incarnation == "a1"
     second = log.raise_epoch(1, "a", "a2", above=0)
     assert second == Epoch(2, "a", "a2")

@@ -22,7 +22,7 @@ from utils.two_phase_commit.participant import Phase, Record
 
 
 class HeldJournal(Journal):
-    """Commits only while its gate is open. `error` is raised instead of the next commit."""
+    """A commit proceeds only while the gate is open. If `error` is set, the next commit raises that error instead."""
 
     def __init__(self, path: Path) -> None:
         super().__init__(path, SCHEMA)

@@ -114,7 +114,7 @@ def changed(configuration: Configuration, change: Change) -> Configuration:
 
 
 class Configurations:
-    """The configurations in a log. The latest takes effect when appended, not when committed (dissertation, 4.1)."""
+    """Tracks a log's configurations. Each takes effect when appended, even if uncommitted (dissertation, 4.1)."""
 
     def __init__(self, index: int, configuration: Configuration) -> None:
         """`configuration` is in effect at `index`, which must be committed."""

@@ -137,7 +137,7 @@ class RaftCore:
 
     @property
     def quiet_ticks(self) -> int:
-        """The number of ticks until the next heartbeat or election timeout. Earlier ticks cause no work."""
+        """The number of ticks until the next heartbeat or election timeout. Until then, a tick causes no work."""
         leader_state = self._state.leader_state
         return self._state.timer.ticks_left if leader_state is None else leader_state.ticks_to_heartbeat
 
@@ -293,7 +293,7 @@ class RaftCore:
         return self._state.leader_state
 
     def _accepts_responses_from(self, sender: str) -> bool:
-        """Returns True if responses from `sender` count: it is a member, or a removed node still being notified."""
+        """Returns True if `sender` is a member, or a removed node that is still being told of its removal."""
         is_sent_to = self.replication is not None and self.replication.sends_to(sender)
         return is_sent_to or sender in self.configuration.members
 

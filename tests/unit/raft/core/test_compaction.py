@@ -42,7 +42,7 @@ def test_compacting_again_changes_nothing() -> None:
 
 
 def test_a_compaction_holds_only_entries_that_were_already_written_7() -> None:
-    """A Ready lists unwritten entries separately from its compaction, so they are written after it."""
+    """A Ready lists unwritten entries separately, so that they are written after the Ready's compaction."""
     bench = leader()
     bench.commit_commands(3)
     bench.core.propose([b"new"])
@@ -67,7 +67,10 @@ def test_a_fully_compacted_log_keeps_its_last_index_and_term_5_4_1() -> None:
 
 
 def test_the_base_is_where_a_conflicting_term_may_end_5_3() -> None:
-    """The leader knows the term of its base, so a follower whose log matches there needs no snapshot."""
+    """The leader still knows the term of the last compacted entry (the base).
+
+    A follower that has this entry therefore needs no snapshot.
+    """
     bench = Bench(term=3, snapshot=RaftSnapshot(5, 2), log=entries_of(3, 3, first_index=6))
     bench.campaign_and_win()
     bench.reject("c", rejected_index=7, conflict_index=4, conflict_term=2)

@@ -19,7 +19,7 @@ def test_a_pre_candidate_changes_neither_term_nor_vote_d_9_6() -> None:
     bench = Bench(term=3, voted_for="b", log=entries_of(1, 3))
     assert bench.tick(ELECTION_TICKS - 1) == []
     assert bench.tick() == [RaftMessage("a", voter, PreVoteRequest(4, 2, 3)) for voter in ("b", "c")]
-    bench.receive("b", PreVoteResponse(3, granted=True))  # a stale grant from an earlier pre-vote
+    bench.receive("b", PreVoteResponse(3, granted=True))  # This grant is stale: it answers an earlier pre-vote.
     bench.tick(4 * ELECTION_TICKS)
     assert bench.role() is RaftRole.PRE_CANDIDATE
     assert bench.hard_state == HardState(3, "b")
@@ -140,7 +140,10 @@ def test_a_node_that_sees_a_higher_term_adopts_it_and_follows_5_1() -> None:
     [(1, 3, True), (2, 2, True), (3, 2, True), (1, 2, False), (9, 1, False), (0, 0, False)],
 )
 def test_a_vote_goes_only_to_a_log_at_least_as_up_to_date_5_4_1(last_index: int, last_term: int, granted: bool) -> None:
-    """The log with the later last term is more up to date. If the terms are equal, the longer log is."""
+    """Of two logs, the one whose last entry has the higher term is more up to date.
+
+    If those terms are equal, the longer log is more up to date.
+    """
     bench = Bench(term=3, log=entries_of(1, 2))
     request = RequestVoteRequest(4, last_index, last_term)
     assert bench.response_to("b", request, RequestVoteResponse).granted is granted

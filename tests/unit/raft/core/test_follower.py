@@ -38,7 +38,7 @@ def test_a_follower_refuses_a_leader_of_an_older_term_and_tells_it_the_current_o
 @pytest.mark.parametrize(
     ("log_terms", "prev", "conflict"),
     [
-        # The log is too short: the hint is the index after its last entry.
+        # The follower's log is too short, so the rejection's hint is the index after the follower's last entry.
         ((1, 1), (5, 4), (3, 0)),
         ((), (5, 4), (1, 0)),
         # The terms conflict: the hint is the first index of the conflicting term.
@@ -66,7 +66,10 @@ def test_a_conflicting_entry_and_all_after_it_are_truncated_5_3() -> None:
 
 
 def test_only_what_the_request_verified_is_acknowledged_figure_2() -> None:
-    """The follower must not acknowledge entries beyond the request, because they may come from another leader."""
+    """The follower must acknowledge only the entries that the request covers.
+
+    Later entries in its log may have come from another leader.
+    """
     bench = Bench(term=2, log=entries_of(1, 1, 1))
     assert bench.append("b", term=3, prev=(1, 1)).match_index == 1
 

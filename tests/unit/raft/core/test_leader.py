@@ -154,11 +154,11 @@ def test_the_leader_probes_for_the_match_index_with_one_empty_request_at_a_time(
 @pytest.mark.parametrize(
     ("log_terms", "conflict", "next_prev"),
     [
-        # The leader has entries of the conflicting term, so it probes at the last of them.
+        # The leader also has entries of the follower's conflicting term, so it next probes at the last such entry.
         ((1, 2, 2, 4, 4), (1, 2), 3),
         # The leader has no entry of the conflicting term, so it skips that whole term.
         ((1, 1, 2, 4, 4), (3, 3), 2),
-        # A hint never moves the next index forward.
+        # The hint in a follower's rejection never increases the leader's next index for that follower.
         ((1, 2, 2, 4, 4), (9, 0), 4),
     ],
 )
@@ -183,7 +183,10 @@ def test_a_late_rejection_changes_nothing() -> None:
 
 
 def test_writes_of_an_earlier_term_do_not_count_for_this_one() -> None:
-    """The leader ignores a stale disk write, because the entry may have been replaced during the write."""
+    """The leader ignores an outdated report of a finished disk write.
+
+    The written entry may have been replaced while the write was in progress.
+    """
     bench = Bench(term=1, log=entries_of(1))
     bench.lead()
     bench.is_disk_slow = True

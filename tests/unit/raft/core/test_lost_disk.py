@@ -76,7 +76,10 @@ def test_a_node_that_joins_with_an_empty_disk_gives_no_vote_before_it_has_a_conf
 
 
 def test_a_rejoined_node_votes_for_no_other_candidate_in_its_leaders_term() -> None:
-    """A rival's RequestVote from the election before the node rejoined may still arrive, and must be refused."""
+    """A rival candidate may have sent a RequestVote before the node rejoined.
+
+    If that request arrives late, the node must refuse it.
+    """
     bench = Bench(voters=())
     assert bench.tick(10 * ELECTION_TICKS) == []
     bench.append(term=7, entries=(configuration_entry(1, 7, "bcd", "a"),))

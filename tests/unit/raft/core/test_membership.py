@@ -75,7 +75,7 @@ def leader_with_an_entry_in_flight(bench: Bench, removed: str = "") -> Bench:
     return bench
 
 
-# Each case names a node whose response does not complete a majority, and then one whose response does.
+# Each case names two nodes. The first node's response does not complete a majority, but the second node's does.
 majorities = pytest.mark.parametrize(
     ("make", "too_few", "decisive"),
     [

@@ -56,7 +56,7 @@ def test_concurrent_reads_share_one_round() -> None:
     reads = [bench.core.request_read() for _ in range(3)]
     bench.drain()
     assert [request.read_id for request in bench.sent_to("b", AppendEntriesRequest)] == [reads[-1]]
-    # The read id is sent again only with the next heartbeat.
+    # The leader does not resend the read id until its next heartbeat.
     assert bench.drain() == []
     bench.tick(HEARTBEAT_TICKS)
     assert [request.read_id for request in bench.sent_to("b", AppendEntriesRequest)] == [reads[-1]]

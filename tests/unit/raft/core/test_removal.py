@@ -49,7 +49,10 @@ def test_a_server_starts_no_election_once_its_log_says_that_it_was_removed_4_2_2
 
 
 def test_an_unknown_candidate_gets_a_vote_4_2_2() -> None:
-    """A configuration that this node has not received may make the candidate a member that needs this vote."""
+    """The unknown candidate may have joined in a configuration that this node has not received yet.
+
+    The candidate may then need this node's vote.
+    """
     bench = Bench(term=1, log=(configuration_entry(1, 1, "bcd", "a"),))
     pre_vote = bench.response_to("z", PreVoteRequest(2, 5, 1), PreVoteResponse)
     vote = bench.response_to("z", RequestVoteRequest(2, 5, 1), RequestVoteResponse)
@@ -96,7 +99,7 @@ def test_the_progress_of_a_server_that_is_added_again_is_reset() -> None:
     change(bench, AddLearner("c", "host:3"))
     assert bench.core.replication is not None
     assert bench.core.replication.match_index("c") == 0
-    # A delayed acknowledgement from before the removal must not allow a promotion.
+    # An acknowledgement that the node sent before its removal arrives late. It must not get the node promoted.
     bench.accept("c", 2)
     with pytest.raises(MembershipRefusedError):
         bench.core.change_membership(Promote("c"))

@@ -116,7 +116,10 @@ def test_a_follower_that_has_caught_up_by_itself_needs_no_snapshot_any_more() ->
 
 
 def test_compaction_waits_for_a_follower_receiving_a_snapshot() -> None:
-    """If compaction did not wait, a slow follower would need one snapshot after another and never catch up."""
+    """Compaction waits for a follower that is receiving a snapshot.
+
+    Otherwise a slow follower would need one snapshot after another and never catch up.
+    """
     bench = leader_of_a_new_node()
     bench.accept("b", 9)
     bench.core.compact(8)
@@ -138,7 +141,7 @@ def test_compaction_does_not_wait_for_an_unavailable_follower() -> None:
     bench.core.compact(8)
     bench.drain()
     assert bench.base.index == 8
-    # Compaction has passed the snapshot that was being sent, so the follower needs a newer one.
+    # The leader has compacted its log beyond the snapshot that it was sending, so the follower needs a newer snapshot.
     assert bench.needs_snapshot
     newer = RaftSnapshot(8, 1, b"", b"abcdef")
     bench.core.provide_snapshot(newer)

@@ -57,7 +57,10 @@ def files_up_to(bytes_max: int) -> Iterator[None]:
 
 
 def break_call(monkeypatch: pytest.MonkeyPatch, call: str, number: int) -> None:
-    """Makes the function `call` of `os` fail with this errno. On macOS, every sync is a call of fcntl instead."""
+    """Makes the `os` function named `call` fail with the given errno.
+
+    On macOS, syncs go through fcntl instead of `os`.
+    """
     module, name = (fcntl, "fcntl") if call.endswith("sync") and not portability.is_linux() else (os, call)
     monkeypatch.setattr(module, name, mock.Mock(side_effect=OSError(number, "injected disk error")))
 

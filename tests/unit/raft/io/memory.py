@@ -71,7 +71,7 @@ class MemoryNetwork:
         return MemoryTransport(self, node_id)
 
     def connect(self, node_id: str, receive: Callable[[list[RaftMessage]], None]) -> None:
-        """From now on, `receive` gets the messages to `node_id`."""
+        """Registers `receive` as the callback for all later messages to `node_id`."""
         self._receivers[node_id] = receive
 
     def disconnect(self, node_id: str) -> None:

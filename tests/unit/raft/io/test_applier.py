@@ -54,7 +54,8 @@ async def test_one_snapshot_at_a_time_is_saved_and_then_the_log_may_be_compacted
     assert not harness.is_saving()
     harness.apply(1)
     assert harness.is_saving()
-    # A second snapshot becomes due during the save. The applier takes it at the first entry after the save ends.
+    # A second snapshot becomes due while the first is being saved. The applier takes the second snapshot when it
+    # applies the first entry after that save.
     harness.apply(30)
     held.let.release()
     assert await harness.core_calls.get() == 18

@@ -31,7 +31,7 @@ def test_a_last_frame_with_missing_sectors_is_dropped(payloads: list[bytes], dat
     missing = data.draw(st.sets(st.sampled_from(range(len(sectors))), min_size=1))
     torn = b"".join(bytes(len(sector)) if number in missing else sector for number, sector in enumerate(sectors))
     found = scan("log", kept + torn + bytes(1_000), 0, 1)
-    # The frame is intact if the zeroed sectors contained only zeros anyway.
+    # Zeroing sectors does not damage the frame if those sectors already contained only zeros.
     expected = payloads if torn == last else payloads[:-1]
     assert [frame.payload for frame in found.frames] == expected
     assert found.end == len(_file(expected))

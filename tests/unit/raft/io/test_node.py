@@ -35,7 +35,7 @@ async def _alone(disk: MemoryStorage) -> AsyncIterator[tuple[RaftNode, Journal]]
 
 async def test_a_long_log_is_compacted_and_a_restart_resumes_from_the_snapshot() -> None:
     disk = MemoryStorage()
-    # The commands trigger only one snapshot, because stopping the node could interrupt a second one.
+    # The test sends only enough commands for one snapshot, because stopping the node could interrupt a second snapshot.
     commands = [b"%d" % number for number in range(15)]
     async with asyncio.timeout(_WAIT_S), _alone(disk) as (node, machine):
         while not node.status.ready:

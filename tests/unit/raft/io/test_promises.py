@@ -33,7 +33,8 @@ async def test_a_vote_is_sent_only_when_it_is_durable(held: HeldStorage) -> None
     async with asyncio.timeout(_WAIT_S):
         await request_vote()
         await asyncio.to_thread(disk.begun.acquire)
-        # A repeated request needs no new write, but its response must also wait for the first write.
+        # A repeated vote request needs no new disk write. The response must still wait until the first request's write
+        # is durable.
         await request_vote()
         assert sent.empty()
         disk.let.release()

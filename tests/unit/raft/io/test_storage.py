@@ -35,7 +35,8 @@ def test_an_entry_replaces_those_from_its_index_on(storage: Storage) -> None:
     storage.open()
     storage.append(HardState(1), [entry(1), entry(2), entry(3)])
     storage.append(HardState(2), [entry(2, 2)])
-    # The last entry replaces earlier entries of the same write. This happens when two Readies are written together.
+    # Within one write, the last entry replaces entries that come before it. This happens when two Readies are written
+    # together.
     storage.append(None, [entry(3, 2), entry(4, 2), entry(3, 3)])
     storage.close()
     assert storage.open().entries == (entry(1), entry(2, 2), entry(3, 3))
@@ -98,7 +99,9 @@ def test_a_flipped_bit_keeps_the_node_from_starting(tmp_path: Path, where: str) 
     storage.close()
     path = only_file(tmp_path)
     flip_bit(path, 30 if where == "header" else path.read_bytes().index(b"data"))
-    for _ in range(2):  # The second open shows that the first one released the lock and did not repair the file.
+    for _ in range(
+        2
+    ):  # Opening the storage again shows that the first attempt released the lock and did not repair the file.
         with pytest.raises(LogDamagedError, match=where) as caught:
             reopened(tmp_path)
         assert caught.value.path == str(path)

@@ -1,4 +1,4 @@
-"""A peer whose stream has closed is suspected only if no server is running at its port."""
+"""When a peer's stream closes, the peer is suspected to be down only if no server is running at the peer's port."""
 
 import asyncio
 

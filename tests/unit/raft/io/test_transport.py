@@ -131,7 +131,10 @@ class Counted(RaftServicer):
 
 @pytest.mark.parametrize("responds", [True, False])
 async def test_only_an_unresponsive_peer_gets_a_new_connection(monkeypatch: pytest.MonkeyPatch, responds: bool) -> None:
-    """Advances the clock in steps that are each shorter than the silence timeout, with one long idle period."""
+    """The test advances the clock in steps that are each shorter than the silence timeout.
+
+    It also includes one long idle period.
+    """
     monkeypatch.setattr(module, "_SILENCE_S_MAX", 60.0)
     loop = asyncio.get_running_loop()
     now, passed_s = loop.time, 0.0
@@ -234,7 +237,7 @@ async def test_the_first_message_to_a_restarted_peer_is_not_lost(monkeypatch: py
         ("c", _message(1, sender="node_2"), "'node_2' is not a peer"),
         ("c", _message(1, recipient="node_3"), "for 'node_3'"),
         ("c", RaftMessage("node_1", "node_2", PreVoteResponse(1, granted=True)), ""),
-        # The sender may be a candidate from a newer configuration than this node has.
+        # The sender may be a candidate that was added in a configuration that this node has not received yet.
         ("c", _message(1, sender="node_9"), ""),
     ],
 )

@@ -1,4 +1,4 @@
-"""Messages are sent only after their Ready is durable. Readies that arrive during one fsync share the next."""
+"""Messages are sent only after their Ready is durable. Readies that arrive during an fsync share the next fsync."""
 
 import asyncio
 import errno
@@ -32,7 +32,7 @@ async def test_readies_that_arrive_during_a_write_share_the_next_one(held: HeldS
     writer = LogWriter(held, written.put_all, lambda _: None)
     writer.start()
     readies = [_ready(1, HardState(1)), _ready(2), _ready(3, HardState(2)), _ready(4, HardState(3)), _ready(5)]
-    # A Ready with only messages must still wait for the writes before it.
+    # A Ready that has messages but nothing to write must still wait until earlier writes are durable.
     readies.append(Ready(messages=(_MESSAGE,)))
     writer.put(readies[0])
     await asyncio.to_thread(held.begun.acquire)
