@@ -19,7 +19,7 @@ _PROMISES: Final = ("lost", "stock", "charges")
 
 
 class ExperimentProgress(msgspec.Struct, frozen=True):
-    """`state` is running, done or failed. `order_id` is the order whose event history the page links to, if any."""
+    """`state` is running, done or failed. If `order_id` is set, the page links to that order's event history."""
 
     name: str
     state: str

@@ -22,7 +22,7 @@ from utils.observe.logging import get_logger
 log = get_logger()
 
 CLUSTERS: Final = ("order_queue", "order_executor", "db_node")
-# The grace period for a page reload. If no page is open for this long, faults and order streams end.
+# Faults and order streams end when no page has been open for this long. The delay allows for a page reload.
 RELOAD_GRACE_S: Final = 3.0
 
 Watch = Callable[[], Coroutine[Any, Any, None]]

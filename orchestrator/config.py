@@ -2,7 +2,7 @@ from dataclasses import dataclass
 
 from utils.config import ConfigError, variable
 
-# Anyone who guesses ORDER_ID_KEY can compute order ids and fingerprints.
+# ORDER_ID_KEY must be hard to guess, because anyone who knows it can compute order ids and fingerprints.
 ORDER_ID_KEY_LENGTH_MIN = 16
 
 

@@ -118,7 +118,7 @@ class Edge:
             return await self._refusal(scope, problem)
 
     async def _refusal(self, scope: dict[str, Any], problem: Problem) -> WsgiResponse:
-        """Lets the application format the refusal like any other error. This does not block the event loop."""
+        """Has the application format the refusal like any other error. Doing so does not block the event loop."""
         if not self._refused:
             asyncio.get_running_loop().call_later(_LOG_INTERVAL_S, self._log_refused)
         self._refused[problem.code] += 1

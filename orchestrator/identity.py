@@ -22,7 +22,7 @@ class Identities:
         self._secret = secret.encode()
 
     def order_id(self, idempotency_key: str | None) -> str:
-        """Returns 32 hex digits: derived from the idempotency key, or random without one. Raises KeyInvalid."""
+        """Derives a 32-hex-digit order id from the idempotency key. Without a key it is random. Raises KeyInvalid."""
         if idempotency_key is None:
             return secrets.token_hex(16)
         if len(idempotency_key) > KEY_LENGTH_MAX or not _IDEMPOTENCY_KEY.fullmatch(idempotency_key):

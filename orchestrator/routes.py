@@ -110,7 +110,7 @@ class Routes:
         if "respond-async" in _preferences():
             status = 202
             headers["Preference-Applied"] = "respond-async"
-        # A retry gets the same response, even if the order has completed since.
+        # A retry gets the same response as the first request, even if the order has completed since then.
         body = {"orderId": record.order_id, "status": STATUSES[OrderState.PENDING]}
         return json_response(body, status=status, headers=headers)
 

@@ -163,7 +163,7 @@ class LeaderEpoch:
         publishable = self._decisions.all_finished_below(ended_below) - self._decisions.finished_below
         if publishable >= PUBLISH_POSITIONS:
             with contextlib.suppress(ServiceError):
-                # If the proposal fails, it is retried after the next poll.
+                # If this proposal fails, the leader proposes it again after its next poll of the queue.
                 await self._records.submit(PublishFinished(ended_below))
 
     async def _rotate(self) -> None:

@@ -28,7 +28,7 @@ RESULT_EVENTS_MAX = 64
 
 class OrderClock:
     def __init__(self, epoch: int, received: PackedClock) -> None:
-        """`received` is the clock that was dequeued with the order."""
+        """`received` is the vector clock that the queue returned together with the order."""
         self._clock = unpack_clock(received).merge(VectorClock({ORDER_EXECUTOR: epoch * COUNTS_PER_EPOCH}))
         self._preparing: Attempt | None = None
         self._decision: OrderDecision | None = None

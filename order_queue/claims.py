@@ -57,7 +57,7 @@ class Claims:
         return poll == self._poll
 
     def hand_out(self, poll: int, order_ids: Iterable[str]) -> None:
-        """Claims the orders that this poll's response will contain."""
+        """Marks orders as claimed by the executor that will receive them in the current poll's response."""
         assert self.is_latest(poll), "only the latest poll hands out"
         self._held.update(order_ids)
 

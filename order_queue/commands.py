@@ -12,7 +12,7 @@ from utils.formats import Format
 
 
 class Bounds(msgspec.Struct, frozen=True):
-    """The queue's capacity limits. Commands carry them, so that nodes with different settings get the same result."""
+    """The queue's capacity limits. Commands include the limits, so nodes with different settings still agree."""
 
     pending_max: int
     unrecorded_max: int
@@ -156,7 +156,7 @@ class Evicted(msgspec.Struct, frozen=True):
 
 
 class RefundCompleted(msgspec.Struct, frozen=True):
-    """`is_alarm` is True if nobody requested the refund, or if it was already completed with another code."""
+    """`is_alarm` is True if nobody requested the refund, or if the refund already has a different refund code."""
 
     order_id: str
     is_new: bool

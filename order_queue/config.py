@@ -15,7 +15,7 @@ class QueueConfig(EtcdConfig):
     database_url: str = variable("DATABASE_URL", default="", secret=True)
     # The limit on pending orders. Each takes about 3 KB, so the default is 30 MB.
     pending_max: int = variable("QUEUE_WAITING_MAX", default=10_000, minimum=1)
-    # The limit on completed orders that are not yet in PostgreSQL. The default lasts half an hour at 60 orders/s.
+    # The limit on completed orders not yet in PostgreSQL. At 60 orders/s, the default covers a half-hour outage.
     unrecorded_max: int = variable("QUEUE_UNRECORDED_MAX", default=100_000, minimum=1)
     # How long the recorder collects completed orders before it writes them as one batch.
     record_interval_ms: int = variable("QUEUE_RECORD_INTERVAL_MS", default=500, minimum=1, maximum=60_000)

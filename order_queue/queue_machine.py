@@ -48,7 +48,7 @@ class QueueMachine:
     def __init__(self, *, ageing: int = 0) -> None:
         self._heap = OrderHeap(ageing=ageing)
         self._pending: dict[str, OrderRecord] = {}
-        # Completed orders are kept encoded: they take a third of the memory, and the garbage collector skips them.
+        # Completed orders are stored encoded, which takes a third of the memory and spares the garbage collector.
         self._completed: dict[str, bytes] = {}
         # The log index and order id of each order's latest change, until PostgreSQL is known to have that change.
         self._unrecorded: deque[tuple[int, str]] = deque()
@@ -93,7 +93,7 @@ class QueueMachine:
         state.ended.reverse()
         while state.ended:
             record = self._decoder.decode(state.ended.pop())
-            # Re-encode: an earlier version may have used another encoding, and equal states must give equal bytes.
+            # Re-encode the record: an older version may have encoded it differently, and snapshots must be identical.
             self._completed[record.order_id] = self._encoder.encode(record)
             if record.refund is not None and not record.refund.done_index:
                 requested.append((record.refund.requested_index, record.order_id))

@@ -100,7 +100,7 @@ WHERE EXCLUDED.changed_index > EXCLUDED.ended_index AND order_records.changed_in
     SQL(", ").join(SQL("{0} = EXCLUDED.{0}").format(Identifier(name)) for name in _CHANGING),
 )
 
-# WITH TIES, because positions can repeat: a queue that lost its data starts counting from 1 again.
+# The query uses WITH TIES because orders can share a position: a queue that lost its data counts from 1 again.
 _LIST: Final = SQL("""
 SELECT * FROM order_records
 WHERE position > %(after)s

@@ -173,9 +173,9 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         raise queue_full(full)
 
     def _poll_response(self, records: Sequence[OrderRecord]) -> pb.DequeueResponse:
-        """Builds the response to a poll.
+        """Builds the response to a poll, in which `ended_below` is the position below which all orders are completed.
 
-        Even a deposed leader's `ended_below` is safe: completion is final, and new orders get higher positions.
+        That value is correct even on a deposed leader: completion is final, and new orders get higher positions.
         """
         first_pending = self._machine.first_pending_position()
         ended_below = first_pending if first_pending is not None else self._node.status.last_applied + 1

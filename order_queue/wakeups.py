@@ -34,7 +34,7 @@ class Wakeups:
         try:
             await asyncio.wait((woken,), timeout=timeout_s)
         finally:
-            # Look the set up again: `wake` removes it, and another task may have created a new one since.
+            # Look up the topic's set of waiters again: `wake` removes it, and another task may have made a new one.
             waiting = self._waiting.get(topic, set())
             waiting.discard(woken)
             if not waiting:

@@ -34,7 +34,7 @@ SCHEMA = (
     """,
     # This version adds the REFUNDED state. The empty migration stops older programs from opening the file.
     "",
-    # This migration splits the `orders` table, whose entries held both a record and a payment, into two tables.
+    # This migration splits the `orders` table in two. Each of its rows held both a journal record and a payment.
     f"""
     ALTER TABLE finished RENAME TO finished_before;
     {RECORDS}

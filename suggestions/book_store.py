@@ -39,7 +39,7 @@ _SETTINGS: Final[dict[str, Any]] = {
 _CLOSE_TIMEOUT_S: Final = 1.0
 # The number of books written per transaction, which limits how long locks are held.
 BOOKS_PER_BATCH: Final = 1_000
-# Recommendations use only this many of a customer's latest orders. Older ones add little.
+# Recommendations use only this many of a customer's latest orders, because older orders barely improve them.
 _ORDERS_MAX: Final = 50
 # Spelling correction looks up names by this many first letters, because those letters are rarely misspelt.
 _PREFIX_LENGTH: Final = 3
@@ -47,7 +47,7 @@ _PREFIX_LENGTH: Final = 3
 _T = TypeVar("_T")
 _Connection = psycopg.AsyncConnection[TupleRow]
 
-# Silence the pool, which would log every connection attempt. The indexer logs an outage once.
+# Silence the connection pool, which would log every connection attempt. The indexer already logs each outage once.
 logging.getLogger("psycopg.pool").setLevel(logging.CRITICAL)
 
 

@@ -62,7 +62,7 @@ class ReadThroughCache(Generic[_K, _V]):
         self._loads: dict[_K, asyncio.Task[_V]] = {}
 
     async def _reload(self, key: _K, entries: LruCache[_K, _V], loads: dict[_K, asyncio.Task[_V]]) -> _V:
-        """Takes `entries` and `loads` as arguments, because `clear` may replace the attributes during the load."""
+        """`entries` and `loads` are passed in because `clear` may replace those attributes during the load."""
         started_at = asyncio.get_running_loop().time()
         try:
             value = await self._load(key)

@@ -27,7 +27,7 @@ _ALL: Final = 0xFFFFFFFF
 
 
 class PacketLoss:
-    """Drops the fraction `share` of the packets that process `pid` receives, and of those that it sends to `others`."""
+    """Drops the fraction `share` of the packets sent to process `pid`, and of the packets from `pid` to `others`."""
 
     def __init__(self, pid: int, others: Iterable[int], *, share: float) -> None:
         self._pid = pid

@@ -11,7 +11,7 @@ from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.convert import book_from_proto
 
-# Longer than the suggestions service's own timeouts for its text encoder and PostgreSQL.
+# This timeout is longer than the suggestions service's own timeouts for its text encoder and PostgreSQL.
 TIMEOUT_S: Final = 2.0
 
 

@@ -13,7 +13,7 @@ from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.errors import NotFound
 
 TIMEOUT_S: Final = 3.0
-# A snapshot of ten thousand books takes twenty pages. It is read in the background, so no request waits for it.
+# Reading ten thousand books takes twenty pages. The read runs in the background, so no request waits for it.
 SNAPSHOT_TIMEOUT_S: Final = 15.0
 
 

@@ -38,7 +38,7 @@ class BlockingOrderQueue:
         wait_s: float,
         timeout_s: float,
     ) -> OrderRecord:
-        """Returns the record of this order, or of an earlier request with the same id.
+        """Enqueues the order and returns its record. If the order id already has a record, returns that record.
 
         Waits up to `wait_s` for the order to complete. `delivery` must already be encrypted.
         """

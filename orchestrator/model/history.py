@@ -13,7 +13,7 @@ VOTES: Final = {"prepared": "commit", "declined": "abort", "busy": "busy"}
 # For each decision event of the coordinator, the event that a participant records on applying that decision.
 DECISIONS: Final = {"commit decided": "committed", "reject decided": "aborted"}
 
-# The epoch and the number of an attempt.
+# Identifies a two-phase commit attempt by its epoch and its number.
 AttemptKey = tuple[int, int]
 
 
