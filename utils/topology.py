@@ -9,7 +9,7 @@ HOST: Final = "127.0.0.1"
 ORCHESTRATOR: Final = "orchestrator"
 VERIFICATION_SERVICES: Final = ("transaction_verification", "fraud_detection", "suggestions")
 PAYMENT: Final = "payment-service"
-# The two-phase commit participants that are single processes: each one's Python module, by process name.
+# Maps the process name of each unreplicated two-phase commit participant to its Python module.
 PARTICIPANTS: Final = {
     PAYMENT if module == permissions.PAYMENT else module: module for module in permissions.PARTICIPANTS
 }

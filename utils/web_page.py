@@ -11,7 +11,7 @@ mimetypes.add_type("text/javascript", ".js")
 
 
 class PageHeaders:
-    """ASGI middleware for the headers. `connect_to` maps the request's Host to the origins that the page may call."""
+    """ASGI middleware that adds the headers. `connect_to` maps a request's Host to the origins the page may call."""
 
     def __init__(self, app: ASGIApp, connect_to: Callable[[str], str]) -> None:
         self._app = app

@@ -31,7 +31,7 @@ class MembershipRefusedError(RaftError):
 
 
 class MembershipBusyError(RaftError):
-    """Another change is in flight, or the leader has not yet committed an entry of its term. Nothing was changed."""
+    """The membership change was refused: another is in flight, or no entry of the leader's term is committed yet."""
 
 
 class TransferFailedError(RaftError):

@@ -76,7 +76,7 @@ class Batcher(Generic[_Item, _Result]):
         await asyncio.gather(*self._calls, return_exceptions=True)
 
     def _schedule(self) -> None:
-        """Schedules the next call, for a later iteration of the event loop so that more items can join the batch."""
+        """Schedules the next call for a later event loop iteration, so that more items can join its batch."""
         if not self._waiting or len(self._calls) >= self._calls_max:
             return
         at = self._called_at + self._hold_s if self._calls else 0.0

@@ -130,7 +130,7 @@ class _Stream:
         call_id = next(self._ids)
         future = asyncio.get_running_loop().create_future()
         if not self._pending:
-            # The stream was idle and therefore not pinged, so measure the peer's silence from now.
+            # An idle stream is not pinged, so the peer's silence counts only from the start of this call.
             self._last_response_at = asyncio.get_running_loop().time()
         self._pending[call_id] = future
         call = multiplex_pb2.Call(
@@ -191,7 +191,7 @@ class _Stream:
             try:
                 await self._exchange.write(batch)
             except asyncio.InvalidStateError:
-                # gRPC raises this once the stream has closed. `_read` reports the cause.
+                # gRPC raises this error once the stream has closed. `_read` reports why the stream closed.
                 await asyncio.Event().wait()
 
     async def _read(self) -> None:
@@ -218,7 +218,7 @@ class _Stream:
             await asyncio.sleep(PING_INTERVAL_S)
             if not self._pending:
                 continue
-            # A late wake-up means that this process was stalled, so the silence is not the peer's fault.
+            # If this check runs late, this process was stalled, so the peer is not to blame for the silence.
             if loop.time() - woken_at > 2 * PING_INTERVAL_S:
                 self._last_response_at = loop.time()
             if loop.time() - self._last_response_at > SILENCE_S_MAX:

@@ -39,7 +39,7 @@ class ClusterChannel(StubChannel):
                 self._switch_target(target)
                 if not attempt:
                     raise
-                # The last node may have had almost no time to respond, so report the previous attempt's error.
+                # Report the previous attempt's error, because the final attempt may have had almost no time left.
                 break
             except NotLeader as failure:
                 error, leader = failure, failure.leader_address

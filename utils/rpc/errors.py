@@ -14,7 +14,7 @@ _MESSAGE_LENGTH_MAX = 1_000
 
 
 class ServiceError(Exception):
-    """Base class of RPC failures. `metadata` is for programs, the message for people. Neither may hold card data."""
+    """Base class of RPC failures. Programs read `metadata` and people read the message. Neither may hold card data."""
 
     grpc_code: ClassVar[int] = code_pb2.INTERNAL
 

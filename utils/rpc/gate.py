@@ -29,7 +29,7 @@ def certificate_of(context: Any) -> Certificate | None:
 
 
 def check_sender(caller: Identity | None, node_id: str) -> None:
-    """Raises PermissionDenied if the authenticated caller is not the node that its message names as the sender."""
+    """Raises PermissionDenied if a message names a sender other than the authenticated caller."""
     if caller is not None and caller.node_id != node_id:
         raise PermissionDenied(f"{caller.uri} cannot speak for {node_id!r}")
 

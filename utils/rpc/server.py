@@ -86,7 +86,7 @@ class RpcServer:
         log.info("serving", address=self._bind_address, port=self.port)
 
     async def set_serving(self, serving: bool, part: str = "") -> None:
-        """Sets what grpc.health.v1 reports for `part`, or for the process and all its gRPC services."""
+        """Sets the grpc.health.v1 status of `part`. Without `part`, sets it for the process and all its services."""
         status = health_pb2.HealthCheckResponse.SERVING if serving else health_pb2.HealthCheckResponse.NOT_SERVING
         for name in [part] if part else ["", *self._services]:
             await self._health.set(name, status)
@@ -194,14 +194,14 @@ class _Multiplex(multiplex_pb2_grpc.MultiplexServiceServicer):
 
 
 class _StreamCalls:
-    """The calls running on one stream. They are cancelled when it closes, since no response could be delivered."""
+    """The calls running on one stream. Closing the stream cancels them, because their responses cannot be sent."""
 
     def __init__(self, respond: _Respond, stopping: asyncio.Event, caller: Certificate | None) -> None:
         self._respond = respond
         self._stopping = stopping
         self._caller = caller
         self._running: dict[int, asyncio.Task[None]] = {}
-        # Holds call outcomes, and ping numbers (int) to echo as pongs.
+        # The outbox holds the outcomes of calls, and the numbers of the pings that still need a pong.
         self.outbox: Outbox[multiplex_pb2.Outcome | int] = Outbox()
 
     async def read(self, batches: AsyncIterator[multiplex_pb2.CallBatch]) -> None:

@@ -35,7 +35,7 @@ def run_service(main: Callable[[asyncio.Event], Coroutine[Any, Any, None]]) -> N
         use_credentials(credentials_from(from_environment(TlsConfig)))
         await main(stopping)
 
-    # A core file would contain card numbers and keys.
+    # Disable core dumps, because they would contain card numbers and keys.
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     portability.allow_open_files()
     try:

@@ -66,7 +66,7 @@ class MutualTls(Credentials):
     """Client and server both present a certificate. gRPC supports TLS 1.2 and 1.3."""
 
     def __init__(self, files: TlsFiles, *, host: str = "") -> None:
-        """`host` is the name to expect in the server's certificate, if it differs from the address called."""
+        """`host` is the name expected in the server's certificate. Pass it if the address has a different name."""
         self._files = files
         if host:
             self.options = [("grpc.ssl_target_name_override", host)]

@@ -81,7 +81,7 @@ class RecordAsFinished:
 
 @dataclass(frozen=True)
 class ConfirmFinished:
-    """Check with the decision log a participant's claim that the order is fully acknowledged."""
+    """Ask the decision log whether the order is fully acknowledged, as a participant has claimed."""
 
     order_id: str
     tries: int = 0
@@ -89,7 +89,7 @@ class ConfirmFinished:
 
 @dataclass(frozen=True)
 class Alarm:
-    """Report a state that no expected fault explains, so that an operator investigates. It affects no decision."""
+    """Alert an operator to a state that no expected fault explains. The alarm does not affect any decision."""
 
     order_id: str
     what: str

@@ -67,10 +67,10 @@ class Coordinator:
         participants: tuple[str, ...],
         recorded_decision: Callable[[str], OrderDecision | None],
     ) -> None:
-        """`recorded_decision` looks up an order in the part of the decision log that this leader has applied."""
+        """`recorded_decision` looks up an order's decision among the log entries that this leader has applied."""
         self.attempt = Attempt(order_id, epoch, 1)
         self.state = AttemptState.STARTED
-        # The proposed decision, later replaced by the recorded one. None while the attempt can still be abandoned.
+        # Holds the proposed decision, then the recorded one. It is None while the attempt can still be abandoned.
         self.decision: OrderDecision | None = None
         self.is_recorded = False
         self.is_finished = False
@@ -145,7 +145,7 @@ class Coordinator:
         return self.start()
 
     def recorded(self, decision: OrderDecision) -> list[Action]:
-        """Handles the log's response to a proposal. `decision` is the recorded one, which may differ from ours."""
+        """Handles the log's response to a proposal. The recorded `decision` may differ from the proposal."""
         return [] if self.is_recorded else self._adopt(decision)
 
     def acknowledged(self, action: SendDecision, acknowledgement: Acknowledgement) -> list[Action]:
@@ -184,12 +184,12 @@ class Coordinator:
         return [self._alarm("a participant reports the order as fully acknowledged, but the decision log does not")]
 
     def finished(self) -> list[Action]:
-        """Handles the log's confirmation that the order is recorded as fully acknowledged."""
+        """Called once the decision log has recorded that the order is fully acknowledged."""
         self.is_finished = True
         return []
 
     def has_abandoned(self, attempt: Attempt) -> bool:
-        """Returns whether `attempt`, which must be of this epoch, was abandoned before a decision was proposed."""
+        """Returns whether `attempt` was abandoned before a decision was proposed. `attempt` must be from this epoch."""
         if attempt.number == self.attempt.number:
             return self.state is AttemptState.ABORTING and self.decision is None
         return attempt.number < self.attempt.number
@@ -244,7 +244,7 @@ class Coordinator:
         assert self.decision is not None
         if self.decision.commit:
             return Decision(self.decision.attempt, commit=True)
-        # A rejection from an earlier attempt must also abort whatever this leader has prepared since.
+        # The rejection may belong to an earlier attempt. Abort up to the current attempt, which may be prepared.
         return Decision(max(self.decision.attempt, self.attempt), commit=False)
 
     def _send_decisions(self, tries: int) -> list[Action]:

@@ -21,7 +21,7 @@ def epoch_to_proto(epoch: Epoch) -> pb.Epoch:
 
 
 def epoch_from_proto(message: pb.Epoch) -> Epoch:
-    """Does not validate the names, because they are empty in NO_EPOCH."""
+    """Converts an epoch without validating its node id and incarnation, because both are empty in NO_EPOCH."""
     return Epoch(message.number, message.node_id, message.incarnation)
 
 

@@ -83,7 +83,7 @@ class DecisionLog:
         return [self.record(part) for part in COMMANDS.decode(command)]
 
     def record(self, command: Command) -> OrderDecision | None:
-        """Applies a command and returns the order's decision, or None for PublishFinished or an evicted order."""
+        """Applies a command and returns the order's decision. Returns None for PublishFinished or an evicted order."""
         match command:
             case RecordDecision(decision):
                 if decision.order_id not in self._decisions and decision.position >= self.finished_below:

@@ -111,7 +111,7 @@ class Compensation(msgspec.Struct, frozen=True):
 class Compensated(msgspec.Struct, frozen=True):
     """A participant's response to a compensation. A retried compensation gets the same response."""
 
-    # Set only by the payment service.
+    # Only the payment service returns a refund code.
     refund_code: str = ""
     story: EventHistory = ()
 

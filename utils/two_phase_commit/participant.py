@@ -49,19 +49,19 @@ class HoldResult(msgspec.Struct, frozen=True):
 
 
 class ResourceManager(Protocol[Work_contra]):
-    """The application logic behind a participant. Duplicate messages are filtered out before they reach it."""
+    """The application logic behind a participant. The participant never passes it a duplicate message."""
 
     def hold(self, attempt: Attempt, work: Work_contra) -> HoldResult:
         """Atomically reserves everything that the order needs, or nothing."""
 
     def commit(self, attempt: Attempt, work: Work_contra) -> str:
-        """Makes the hold final. Returns a confirmation code, or an empty string."""
+        """Commits the order's reserved resources. Returns a confirmation code, or an empty string."""
 
     def release(self, attempt: Attempt, work: Work_contra) -> None:
         """Releases the resources that `hold` reserved."""
 
 
-# ResourceManager was released under this name, which is kept for compatibility.
+# This alias is the released name of ResourceManager. It is kept for compatibility.
 Business = ResourceManager
 
 
@@ -84,11 +84,11 @@ class Record(msgspec.Struct, Generic[Work], frozen=True):
     phase: Phase
     # The order's index in the queue's log, or 0 if no message has supplied it.
     position: int
-    # Set only in the PREPARED phase.
+    # `work` is set only in the PREPARED phase.
     work: Work | None = None
-    # Set only in the DECLINED phase.
+    # `reasons` is set only in the DECLINED phase.
     reasons: tuple[Reason, ...] = ()
-    # Set only in the COMMITTED phase.
+    # `confirmation_code` is set only in the COMMITTED phase.
     confirmation_code: str = ""
     # The event history. It is empty if no message about the order carried a vector clock.
     story: EventHistory = ()
@@ -165,7 +165,7 @@ class ParticipantCore(Generic[Work]):
         if record is None:
             return done, Record(attempt, Phase.ABORTED, decision.position)
         if record.phase is Phase.COMMITTED:
-            # A late abort of another attempt is harmless. Only an abort of the committed attempt is a contradiction.
+            # An abort contradicts the commit only if it names the committed attempt. Other late aborts are harmless.
             return Acknowledgement(attempt, done=attempt != record.attempt), record
         if attempt < record.attempt:
             return done, record
@@ -178,7 +178,7 @@ class ParticipantCore(Generic[Work]):
             self._resource_manager.release(record.attempt, record.work)
 
     def _store(self, before: Record[Work] | None, record: Record[Work] | None, received: PackedClock) -> EventHistory:
-        """Stores the record and appends an event if the message changed it. Returns the order's event history."""
+        """If the message changed the record, stores the record with a new event. Returns the order's event history."""
         if record is None:
             return ()
         history = before.story if before is not None else ()

@@ -34,7 +34,7 @@ _WAITING = {prerequisite: OWNER[event] for event, prerequisite in PREREQUISITE.i
 
 
 class Notifier:
-    """Keeps one sender for each peer address that a run has named."""
+    """Sends notifications to peers. It keeps one sender for each peer address that a verification run has used."""
 
     def __init__(self) -> None:
         self._senders: OrderedDict[str, _Sender] = OrderedDict()
@@ -87,7 +87,7 @@ class _Sender:
         return self._batcher.idle
 
     def submit(self, run: LocalRun) -> None:
-        # Notifications are left out of the trace: they would be a third of its spans and only repeat the events.
+        # Notifications are not traced. They would add no information, yet make up a third of an order's spans.
         with tracing.apart():
             self._batcher.submit(run)
 
@@ -122,7 +122,7 @@ class _Sender:
 
 
 def _needs_notification(run: LocalRun) -> bool:
-    """Returns False if the run was evicted, timed out, or was stopped by a peer (that peer notifies the others)."""
+    """Returns False if the run was evicted or timed out, or if a peer stopped it and so notifies the others."""
     assert run.deadline is not None
     is_stopped_elsewhere = run.stopped.is_set() and not run.has_failed
     return not run.evicted and not is_stopped_elsewhere and asyncio.get_running_loop().time() < run.deadline

@@ -167,7 +167,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
 
 
 async def _unless_stopped(run: LocalRun, work: Awaitable[object]) -> None:
-    """Awaits `work` and propagates its errors. Cancels it if the run is stopped first."""
+    """Awaits `work` and propagates its errors. If the run is stopped first, cancels `work`."""
     working = asyncio.ensure_future(work)
     stopped = asyncio.create_task(run.stopped.wait())
     try:

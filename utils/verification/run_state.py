@@ -28,7 +28,7 @@ class RunOutcome:
     clock: VectorClock
     # The events that happened, in order, each with its vector clock.
     events: dict[Event, VectorClock]
-    # All reasons to reject the order that this service found, including those of events that were never reached.
+    # Every reason that this service found to reject the order, even from checks whose event never happened.
     reasons: tuple[Reason, ...]
     stopped: bool
 
@@ -51,7 +51,7 @@ class RunState:
         self.clock = self.clock.merge(clock)
 
     def merge_notification(self, sender: str, events: Sequence[Event], clock: VectorClock) -> None:
-        """Merges a peer's events and clock. Raises ImpossibleNotificationError and leaves the state unchanged."""
+        """Merges a peer's events and clock. If they are impossible, only raises ImpossibleNotificationError."""
         if sender not in SERVICES or sender == self.service:
             raise ImpossibleNotificationError(f"{sender} is not a peer of {self.service}")
         if tuple(events) != events_of(sender)[: len(events)]:
@@ -70,7 +70,7 @@ class RunState:
         self.clock = self.own_events[event] = self.clock.tick(self.service)
 
     def stop(self, cause: str) -> bool:
-        """Records the first cause only. Returns False if the run was already stopped."""
+        """Stops the run and records the cause. If the run was already stopped, returns False and changes nothing."""
         if self.stop_cause is not None:
             return False
         self.stop_cause = cause

@@ -47,13 +47,13 @@ class LocalRun(RunState):
         super().__init__(service)
         self.run_id = run_id
         self.expires_at = expires_at
-        # None until the order arrives.
+        # The deadline is None until the order arrives.
         self.deadline: float | None = None
         # The addresses of the other two services by name, from the order's RunStart.
         self.peers: Mapping[str, str] = {}
         self.active = False
         self.stopped = asyncio.Event()
-        # True if this service stopped the run, rather than a peer or the orchestrator.
+        # True if this service stopped the run itself. False if a peer or the orchestrator stopped it.
         self.has_failed = False
         self.evicted = False
         self._changed = asyncio.Event()
@@ -115,7 +115,7 @@ class RunTable:
             run.active = False
 
     def get_or_create(self, run_id: RunId) -> LocalRun | None:
-        """Returns the run, created as pending if it is unknown, or None if it was evicted. Raises ResourceExhausted."""
+        """Returns the run, or None if it was evicted. An unknown run is added as pending. Raises ResourceExhausted."""
         if run_id in self._tombstones:
             return None
         if run := self._started.get(run_id) or self._pending.get(run_id):
@@ -128,7 +128,7 @@ class RunTable:
         return run
 
     def evict(self, run_id: RunId) -> VectorClock:
-        """Replaces the run with a tombstone and returns its last clock, empty for an unknown run. Idempotent."""
+        """Replaces the run with a tombstone, idempotently. Returns the run's last clock, or an empty one if unknown."""
         if run_id in self._tombstones:
             return self._tombstones[run_id][1]
         run = self._started.pop(run_id, None) or self._pending.pop(run_id, None)
@@ -152,7 +152,7 @@ class RunTable:
     def _make_room(self) -> None:
         if len(self._started) < self._limits.started_max:
             return
-        # Evict an inactive run. These accumulate only if their orchestrator crashed before it sent Forget.
+        # Evict an inactive run. Inactive runs accumulate only if their orchestrator crashed before it sent Forget.
         inactive = next((run_id for run_id, run in self._started.items() if not run.active), None)
         if inactive is None:
             raise ResourceExhausted(f"{len(self._started)} runs are active")

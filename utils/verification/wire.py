@@ -59,7 +59,7 @@ def events(numbers: Iterable[verification_pb2.Event.ValueType]) -> tuple[Event, 
 
 
 def cause(text: str) -> str:
-    """Raises InvalidArgument unless `text` has the form of a reason code. Causes are logged, so free text is unsafe."""
+    """Raises InvalidArgument unless `text` looks like a reason code. Free text is unsafe because `text` is logged."""
     if not _CAUSE.fullmatch(text):
         raise InvalidArgument("cause must be a reason code")
     return text

@@ -16,7 +16,7 @@ from utils.raft.core.state import NodeState
 
 
 def grants_vote(hard_state: HardState, candidate: str, request: RequestVoteRequest, log: RaftLog) -> bool:
-    """The caller must already have advanced `hard_state` to the request's term, if that is higher."""
+    """If the request has a higher term than `hard_state`, the caller must advance `hard_state` first."""
     return (
         request.term == hard_state.current_term
         and hard_state.voted_for in (None, candidate)
@@ -49,14 +49,14 @@ class VoteTally:
 
 
 class Campaign:
-    """Runs this node's elections and casts its votes. Methods that return a bool return True if the node has won."""
+    """Runs this node's elections and casts its votes. A method that returns True reports that this node has won."""
 
     def __init__(self, state: NodeState) -> None:
         self._state = state
         self._tally = VoteTally(state.voters)
 
     def start(self) -> bool:
-        """Starts a pre-vote if this node is a voter. Losing it leaves the term unchanged (dissertation, 9.6)."""
+        """Starts a pre-vote if this node is a voter. A lost pre-vote does not change the term (dissertation, 9.6)."""
         state = self._state
         if not state.is_voter:
             return False

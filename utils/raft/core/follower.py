@@ -13,7 +13,7 @@ from utils.raft.core.state import NodeState
 
 
 class SnapshotAssembly:
-    """Reassembles a snapshot from chunks. It never mixes chunks of different leaders, whose bytes may differ."""
+    """Reassembles a snapshot from one leader's chunks. Another leader's snapshot may have different bytes."""
 
     def __init__(self) -> None:
         self._identity = (0, 0, 0)
@@ -28,7 +28,7 @@ class SnapshotAssembly:
         self._data.clear()
 
     def take(self, chunk: InstallSnapshotRequest) -> RaftSnapshot | None:
-        """Returns the snapshot once it is complete. Ignores chunks out of order and chunks of an older snapshot."""
+        """Returns the snapshot once it is complete. Ignores a chunk that is out of order or from an older snapshot."""
         identity = (chunk.term, chunk.last_included_index, chunk.last_included_term)
         if identity > self._identity:
             self._identity = identity
@@ -105,7 +105,7 @@ class Follower:
                 probe_id=request.probe_id,
             )
         self._merge(entries)
-        # Commit only up to `last_index`: later entries here may come from another leader (paper, figure 2, rule 5).
+        # Commit only up to `last_index`: this node's later entries may be another leader's (paper, figure 2, rule 5).
         log.commit_to(min(request.leader_commit, last_index))
         return AppendEntriesResponse(
             term=request.term,

@@ -41,7 +41,7 @@ class LeaderState:
     def __init__(
         self, node_id: str, *, term: int, log: RaftLog, heartbeat_ticks: int, election_ticks: int, limits: CoreLimits
     ) -> None:
-        """Must be created before the leader appends the first entry of its term."""
+        """This state must be created before the leader appends the first entry of its term."""
         self.term = term
         self._node_id = node_id
         self._log = log
@@ -86,7 +86,7 @@ class LeaderState:
 
     @property
     def is_removing_itself(self) -> bool:
-        """True if the leader's own removal is in its log. It then counts in no majority (dissertation, 4.2.2)."""
+        """True if the log removes this leader, which then does not count towards majorities (dissertation, 4.2.2)."""
         return self._node_id not in self._log.configuration.voters
 
     def append(self, kind: EntryKind, data: Sequence[bytes]) -> range:
@@ -115,12 +115,12 @@ class LeaderState:
         return self._log.configuration_index
 
     def persisted(self, index: int) -> None:
-        """Records that the leader's own log is durable up to `index`, an entry of its term."""
+        """Records that the leader's log is durable up to `index`. That entry must be from the current term."""
         self.replication.persisted(index)
         self._log.commit_to(self.replication.committed_index())
 
     def handle_response(self, peer: str, response: AppendEntriesResponse | InstallSnapshotResponse) -> bool:
-        """Handles a response of this term. Returns False if the peer has lost entries that it had acknowledged."""
+        """Handles a response from the current term. Returns False if the peer has lost acknowledged entries."""
         if self._refers_to_unsent_request(response):
             return True
         is_intact = self.replication.handle_response(peer, response)

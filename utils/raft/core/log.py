@@ -1,4 +1,4 @@
-"""The in-memory log. It tracks which entries are committed, applied, and passed on to be written."""
+"""The in-memory Raft log. It tracks which entries are committed, applied, or handed to the disk writer."""
 
 import bisect
 from collections.abc import Iterable, Sequence
@@ -24,7 +24,7 @@ class RaftLog:
         self._check_consecutive(base.index, self._entries)
         assert self.term_at(self.commit_index) == snapshot.last_included_term, "the log does not match the snapshot"
         self._unwritten_index = self.last_index + 1
-        # The last index that a Ready has passed on to be applied.
+        # The index of the last entry that was handed out, in a Ready, for the state machine to apply.
         self.applied_index = self.commit_index
         self._is_base_new = False
         self._bootstrap = bootstrap
@@ -77,7 +77,7 @@ class RaftLog:
         self._configurations.appended(entries, self.commit_index)
 
     def first_conflict(self, entries: Sequence[LogEntry]) -> int | None:
-        """Returns the index of the first entry that the log lacks or holds with another term."""
+        """Returns the index of the first given entry that is missing from this log or has a different term here."""
         for entry in entries:
             if self.term_at(entry.index) != entry.term:
                 return entry.index
@@ -109,7 +109,7 @@ class RaftLog:
         return max(first_of_term, self.commit_index + 1), term
 
     def last_index_of_term(self, term: int) -> int | None:
-        """Returns None if neither the base nor any entry has this term."""
+        """Returns the last index with this term, counting the log's base, or None if there is no such index."""
         end = bisect.bisect_right(self._entries, term, key=_term)
         return self.base.index + end if self.term_at(self.base.index + end) == term else None
 

@@ -11,7 +11,7 @@ import msgspec
 
 class EntryKind(enum.IntEnum):
     COMMAND = 1
-    # The first entry of each leader (dissertation, section 6.4): committing it commits every entry before it.
+    # A new leader appends this entry first, to commit all earlier entries (dissertation, section 6.4).
     NO_OP = 2
     # A membership change: the entry holds the new configuration (dissertation, chapter 4).
     CONFIGURATION = 3
@@ -64,7 +64,7 @@ class RequestVoteRequest(msgspec.Struct, frozen=True, tag=True):
     term: int
     last_log_index: int
     last_log_term: int
-    # Set during a leadership transfer, so that nodes vote although they have a leader (dissertation, section 3.10).
+    # Set during a leadership transfer. Nodes then vote even if they have a leader (dissertation, section 3.10).
     leadership_transfer: bool = False
 
 
@@ -79,7 +79,7 @@ class AppendEntriesRequest(msgspec.Struct, frozen=True, tag=True):
     prev_log_term: int
     entries: tuple[LogEntry, ...]
     leader_commit: int
-    # A response to this message confirms leadership for all reads up to this id (dissertation, section 6.4).
+    # By responding, a follower confirms the sender's leadership for reads up to this id (dissertation, 6.4).
     read_id: int = 0
     # A per-peer sequence number for requests without entries. The leader uses it to recognize stale responses.
     probe_id: int = 0
@@ -111,7 +111,6 @@ class InstallSnapshotRequest(msgspec.Struct, frozen=True, tag=True):
     # The position of `data` in the snapshot's data, in bytes.
     offset: int
     data: bytes
-    # True for the last chunk.
     done: bool
 
 

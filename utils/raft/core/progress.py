@@ -26,15 +26,15 @@ class Progress:
         self.match_index = 0
         self.next_index = next_index
         self.state = ProgressState.PROBE
-        # Whether the follower has responded in the current and in the previous `take_activity` interval.
+        # The two flags say whether the follower responded in the current and the previous `take_activity` interval.
         self.is_active = True
         self._was_active = True
         self.newest_read_sent = 0
         self._is_probe_sent = False
-        # The id of the latest probe, and the match index at the time it was sent.
+        # The id of the latest probe (an empty AppendEntries), and the match index when that probe was sent.
         self._probe_id = 0
         self._match_when_probed = 0
-        # The last index of each unacknowledged AppendEntries that has entries, oldest first.
+        # For each unacknowledged, non-empty AppendEntries, this holds the index of its last entry, oldest first.
         self._in_flight: deque[int] = deque()
         # The index of the snapshot being sent, and how many of its bytes the follower has acknowledged.
         self.snapshot_index = 0
@@ -63,7 +63,7 @@ class Progress:
         return self.state is ProgressState.SNAPSHOT and not self._is_chunk_sent
 
     def sent_entries(self, last_index: int) -> None:
-        """Optimistically advances `next_index` past the sent entries. A rejection moves it back."""
+        """Optimistically advances `next_index` past the sent entries. A rejection moves `next_index` back."""
         self._in_flight.append(last_index)
         self.next_index = last_index + 1
 
@@ -88,11 +88,11 @@ class Progress:
         self._is_chunk_sent = False
 
     def repeat_chunk(self) -> None:
-        """Schedules the current chunk to be resent, in case it or its response was lost."""
+        """Schedules the current snapshot chunk to be resent, in case the chunk or the response was lost."""
         self._is_chunk_sent = False
 
     def received_chunks(self, offset: int) -> None:
-        """Records that the follower has `offset` bytes of the snapshot. The offset decreases if it has restarted."""
+        """Records that the follower has `offset` bytes of the snapshot. A follower's restart can lower the offset."""
         if offset != self.snapshot_offset:
             self.snapshot_offset = offset
             self._is_chunk_sent = False
@@ -113,7 +113,7 @@ class Progress:
             self._in_flight.popleft()
 
     def has_lost_entries(self, response: AppendEntriesResponse) -> bool:
-        """Returns True if the follower rejects entries that it acknowledged before the latest probe (a lost disk)."""
+        """Detects a lost disk: returns True if the follower rejects entries it acknowledged before the last probe."""
         return response.probe_id == self._probe_id > 0 and response.rejected_index <= self._match_when_probed
 
     def reset(self, rejected_index: int) -> None:

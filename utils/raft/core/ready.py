@@ -33,7 +33,7 @@ class RaftRole(enum.StrEnum):
 
 
 class HardState(msgspec.Struct, frozen=True):
-    """The persistent state besides the log (paper, figure 2)."""
+    """The term and the vote, which a node must persist along with its log (paper, figure 2)."""
 
     current_term: int = 0
     voted_for: str | None = None
@@ -47,7 +47,7 @@ class Compaction(msgspec.Struct, frozen=True):
 
 
 class RoleChanged(msgspec.Struct, frozen=True, tag=True):
-    """The role, the term or the known leader changed. `why` is a fixed phrase for the log."""
+    """Reports a change of role, term or known leader. `why` is a fixed phrase for the log message."""
 
     role: RaftRole
     term: int
@@ -56,7 +56,7 @@ class RoleChanged(msgspec.Struct, frozen=True, tag=True):
 
 
 class LogTruncated(msgspec.Struct, frozen=True, tag=True):
-    """Entries `first_index` to `last_index`, appended by a deposed leader, conflicted with the current leader's log."""
+    """A deposed leader's entries, `first_index` to `last_index`, conflicted with the current leader's log."""
 
     first_index: int
     last_index: int
@@ -83,7 +83,7 @@ class PeerLostLog(msgspec.Struct, frozen=True, tag=True):
 
 
 class ConfigurationChanged(msgspec.Struct, frozen=True, tag=True):
-    """The configuration at `index` took effect, because it was appended or a later configuration was truncated."""
+    """The configuration at `index` took effect: either its entry was appended, or a newer one was truncated."""
 
     configuration: Configuration
     index: int
@@ -93,7 +93,7 @@ CoreEvent = ConfigurationChanged | RoleChanged | LogTruncated | SnapshotInstalle
 
 
 class Ready(msgspec.Struct, frozen=True):
-    # None if the term and vote are unchanged.
+    # The term and vote to persist, or None if both are unchanged.
     hard_state: HardState | None = None
     # A snapshot from the leader, to be restored into the state machine. `compaction` is then set too.
     snapshot: RaftSnapshot | None = None

@@ -78,11 +78,11 @@ class Replication:
         self._heartbeat_due = True
 
     def persisted(self, index: int) -> None:
-        """Records that the leader's own log is durable up to `index`, an entry of its term."""
+        """Records that the leader's log is durable up to `index`. That entry must be from the current term."""
         self._own_match_index = max(self._own_match_index, index)
 
     def handle_response(self, peer: str, response: AppendEntriesResponse | InstallSnapshotResponse) -> bool:
-        """Handles a response of this term. Returns False if the peer has lost entries that it had acknowledged."""
+        """Handles a response from the current term. Returns False if the peer has lost acknowledged entries."""
         progress = self._peers.get(peer)
         if progress is None:
             return True
@@ -158,7 +158,7 @@ class Replication:
         return min(index, self._snapshot.last_included_index) if self._snapshot is not None and is_needed else index
 
     def needs_snapshot(self) -> bool:
-        """Returns True, once per request, when the owner must supply a snapshot with `provide_snapshot`."""
+        """Returns True if the owner must call `provide_snapshot`. Each need for a snapshot is reported only once."""
         has_one = self._snapshot is not None and self._snapshot.last_included_index >= self._log.base.index
         if has_one or self._is_snapshot_requested or not self._is_sending_snapshot():
             return False
@@ -235,7 +235,7 @@ class Replication:
         )
 
     def _append_entries(self, progress: Progress, entries: tuple[LogEntry, ...], read_id: int) -> AppendEntriesRequest:
-        # Heartbeats to a follower that is receiving a snapshot use index 0, where all logs match.
+        # While a follower receives a snapshot, its heartbeats refer to index 0, because all logs match there.
         prev_log_index = 0 if progress.state is ProgressState.SNAPSHOT else progress.next_index - 1
         prev_log_term = self._log.term_at(prev_log_index) if prev_log_index else 0
         assert prev_log_term is not None

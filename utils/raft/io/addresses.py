@@ -24,7 +24,7 @@ class Addresses:
         self._advertised[node_id] = address
 
     def of(self, node_id: str) -> str | None:
-        """Returns the most likely address, or None if there is none."""
+        """Returns the address at which the node is most likely reachable, or None if no address is known."""
         return self._advertised.get(node_id) or self.configured.get(node_id) or self._environment.get(node_id)
 
     def candidates(self, node_id: str) -> list[str]:

@@ -24,7 +24,7 @@ _T = TypeVar("_T")
 
 
 class Applier:
-    """Snapshots are written and read in a thread, so replication continues. Only one is saved at a time."""
+    """Reads and writes snapshots in a thread, so that replication continues. Saves one snapshot at a time."""
 
     def __init__(
         self,
@@ -41,7 +41,7 @@ class Applier:
         self._schedule = schedule
         self._tell = tell
         self.last_applied = LogBase()
-        # The encoded configuration as of `last_applied`. Empty if the log had no configuration entry up to there.
+        # The encoded configuration as of `last_applied`, or empty if no entry up to that index holds one.
         self._configuration = b""
         # The last index that the newest durable snapshot covers.
         self.snapshot_index = 0
@@ -90,7 +90,7 @@ class Applier:
         self._start(self._read())
 
     async def stop(self) -> None:
-        """Waits for snapshot I/O in progress, but does not report its result to the core."""
+        """Waits for any snapshot read or write in progress. The Raft core is not told the result."""
         for task in self._tasks:
             task.cancel()
         if self._tasks:

@@ -23,7 +23,7 @@ from utils.raft.core.messages import (
     RequestVoteRequest,
 )
 
-# The rest of the system stores terms, indexes and offsets as signed 64-bit integers.
+# Terms, indexes and offsets have this limit because other components store them as signed 64-bit integers.
 NUMBER_MAX = 2**63 - 1
 # The largest snapshot chunk accepted. Leaders send much smaller ones (core/replication.py).
 CHUNK_BYTES_MAX = 4 * 1024 * 1024

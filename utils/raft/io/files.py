@@ -1,4 +1,4 @@
-"""The storage's interface to the file system. The simulation's implementation loses data that was not synced."""
+"""The file system interface of Raft storage. Simulations use an implementation that loses unsynced data."""
 
 import fcntl
 import os
@@ -19,7 +19,7 @@ class File(Protocol):
         """Sets the file's size, without a sync."""
 
     def sync(self) -> None:
-        """Makes content and size durable. `Files.sync_directory` does the same for the name."""
+        """Makes the file's content and size durable. To make its name durable, call `Files.sync_directory`."""
 
     def sync_data(self) -> None:
         """Like `sync`, but skips metadata that reads do not need, such as timestamps (fdatasync)."""
@@ -31,7 +31,7 @@ class Files(Protocol):
     """Every call may raise OSError."""
 
     def make_directory(self, path: Path) -> None:
-        """Creates the directory and its parents where they are missing, durably."""
+        """Creates the directory and any missing parents, and makes them durable."""
 
     def lock(self, path: Path) -> File:
         """Locks the file until it is closed or the process exits. Raises BlockingIOError if it is already locked."""

@@ -38,7 +38,7 @@ class Frame:
 
 @dataclass(frozen=True)
 class Scan:
-    """The intact frames of a file, the position after them, and how many bytes of a torn frame follow."""
+    """Holds a file's intact frames, the offset where they end, and the size of any torn frame after them."""
 
     frames: tuple[Frame, ...]
     end: int
@@ -90,10 +90,7 @@ def read_frame(data: bytes, position: int) -> Frame | None:
 
 
 def read_header(path: Path, data: bytes, kind: type[_Header], *, what: str, known: int) -> tuple[_Header, int]:
-    """Returns the first frame of a file, decoded, and the position after it.
-
-    Raises LogDamagedError, FormatTooNewError.
-    """
+    """Returns a file's decoded first frame and its end offset. Raises LogDamagedError or FormatTooNewError."""
     frame = read_frame(data, 0)
     if frame is None:
         raise LogDamagedError(str(path), 0, "its header is broken")

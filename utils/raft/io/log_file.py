@@ -34,7 +34,7 @@ class FileHeader(msgspec.Struct, frozen=True):
     cluster_id: str
     node_id: str
     first_sequence: int
-    # If set, this file starts a new log after this entry. If None, it continues the previous file.
+    # If set, this file starts a new log that follows the entry `base`. If None, the file continues the previous one.
     base: LogBase | None = None
 
 
@@ -63,12 +63,12 @@ class LogFile:
         *,
         space_bytes: int = SPACE_BYTES,
     ) -> "LogFile":
-        """Atomically creates a file with these records, by renaming a temporary one. Raises StorageFullError."""
+        """Creates a log file with these records atomically, by renaming a temporary file. Raises StorageFullError."""
         temporary = path.with_suffix(".new")
         opened = files.create(temporary)
         try:
             file = cls(opened, path, end=0, size=0, sequence=header.first_sequence, space_bytes=space_bytes)
-            # Only records are numbered. The frame of a header always has number 0.
+            # A header's frame always has sequence number 0, because only records are numbered.
             frames = [encode_frame(0, msgspec.msgpack.encode(header))]
             frames += [encode_frame(file.sequence + offset, payload) for offset, payload in enumerate(payloads)]
             file._write(b"".join(frames))

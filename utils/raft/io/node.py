@@ -36,7 +36,7 @@ LIMITS = CoreLimits(committed_per_ready=256)
 
 
 class RaftNode:
-    """Use a node from one event loop only. Stop it before the server that it was added to."""
+    """Use a node from one event loop only. Stop the node before stopping its RPC server."""
 
     def __init__(
         self,
@@ -91,7 +91,7 @@ class RaftNode:
         self._owner.start(stored)
 
     async def stop(self) -> None:
-        """Transfers leadership if this node has it, and stops. Proposals in flight raise OutcomeUnknownError."""
+        """Stops the node. A leader first transfers its leadership. Proposals in flight raise OutcomeUnknownError."""
         await self._hand_over()
         self._servicer.stop()
         if self._joining is not None:
@@ -215,7 +215,7 @@ class RaftNode:
         return core is not None and core.is_known_non_member(sender)
 
     def stream_ended(self, peer: str) -> None:
-        """Called when an incoming stream from `peer` closes. If `peer` is the leader, checks whether it has crashed."""
+        """Handles the closing of a stream from `peer`. If `peer` is the leader, checks whether the leader crashed."""
         address = self._addresses.of(peer)
         if peer == self.status.leader_id and address is not None:
             self._suspicion.stream_ended(peer, address)

@@ -44,14 +44,14 @@ from utils.raft.state_machine import StateMachine
 
 log = get_logger()
 
-# Election timeouts are whole ticks. With shorter ticks, two nodes become candidates simultaneously less often.
+# Election timeouts are whole numbers of ticks, so short ticks make simultaneous candidacies less likely.
 _TICKS_PER_HEARTBEAT = 3
 # Incoming messages beyond this limit are dropped. Flow control keeps healthy peers far below it.
 _INBOX_MAX = 4_096
 
 
 class Owner:
-    """Use it from one event loop only. `core` is None until `start`."""
+    """Drives the Raft core, and must be used from one event loop only. `core` is None until `start` is called."""
 
     def __init__(
         self,
@@ -84,7 +84,7 @@ class Owner:
         self._calls: list[Callable[[RaftCore], None]] = []
         self._ticks = 0
         self._next_round: asyncio.Handle | None = None
-        # None unless the node is running.
+        # This callback schedules a round. It is None while the node is not running.
         self._begin_round: Callable[[], asyncio.Handle] | None = None
         self._is_full = self._is_stopped = False
 
@@ -184,7 +184,7 @@ class Owner:
             if (ready := core.ready()) is not None:
                 self._handle(ready)
             self._publish()
-            # The ticker counts a planned sleep even if the process was paused, so sleep less than an election timeout.
+            # Sleep less than an election timeout: the ticker counts the whole sleep, even if the process was paused.
             self._ticker.wait(min(core.quiet_ticks, self._election_ticks // 2))
             if core.has_more_committed:
                 self.wake()
@@ -212,7 +212,7 @@ class Owner:
             self.proposals.propose(core, self._address_of(core.leader_id))
 
     def _update_membership(self, core: RaftCore) -> None:
-        """On a leader, promotes a learner that has caught up or records a member's new address. One change per call."""
+        """On a leader, makes at most one change: promotes a caught-up learner or records a member's new address."""
         if core.replication is None or not core.is_ready:
             return
         changes: list[Change] = [
@@ -220,7 +220,7 @@ class Owner:
         ]
         changes += [Move(node_id, address) for node_id, address in self._addresses.moved().items()]
         if changes:
-            # If another change is in flight, a later call retries this one.
+            # If another membership change is in flight, skip this change. A later call retries it.
             with contextlib.suppress(MembershipBusyError):
                 core.change_membership(changes[0])
 
@@ -242,7 +242,7 @@ class Owner:
         match event:
             case RoleChanged(role, term, leader_id, why):
                 log.info("the role of this node changed", role=role.value, term=term, leader_id=leader_id, why=why)
-                # A leader that steps down always becomes a follower first, so no other role needs this check.
+                # Checking for the follower role is enough, because a leader always steps down to that role.
                 if role is RaftRole.FOLLOWER:
                     self._stop_leading(term)
             case ConfigurationChanged(configuration, index):
@@ -260,7 +260,7 @@ class Owner:
                 log.error("a follower has lost entries that it had acknowledged, so the leader resends them", peer=peer)
 
     def _stop_leading(self, term: int) -> None:
-        """Fails pending reads. Proposals fail after an election timeout, unless the next leader resolves them."""
+        """Fails pending reads now. Proposals that the next leader does not resolve fail after an election timeout."""
         self._fail_reads()
         if self.proposals.is_any_in_log:
             longest_election_s = 2 * self._config.election_timeout_ms / 1_000

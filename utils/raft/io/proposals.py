@@ -61,7 +61,7 @@ class Proposals:
         return proposal
 
     def take(self, bytes_max: int = PROPOSALS_BYTES_MAX) -> list[Proposal]:
-        """Dequeues proposals up to `bytes_max`, but at least one. Skips those whose callers have stopped waiting."""
+        """Dequeues up to `bytes_max` bytes of proposals, but at least one. Skips proposals that no caller awaits."""
         taken: list[Proposal] = []
         size = 0
         while self.waiting and (not taken or size + len(self.waiting[0].command) <= bytes_max):
@@ -104,7 +104,7 @@ class Proposals:
         self._by_index[index] = proposal
 
     def committed(self, index: int, term: int, result: Any) -> None:
-        """Resolves the proposal at `index`: with `result` if its term matches, otherwise with ProposalDroppedError."""
+        """Gives `result` to the proposal at `index`, or fails it with ProposalDroppedError if the terms differ."""
         proposal = self._by_index.pop(index, None)
         if proposal is None:
             return
@@ -128,7 +128,7 @@ class Proposals:
                 self._end(proposal, error=OutcomeUnknownError(_LOST))
 
     def close(self, error_of_waiting: Exception) -> None:
-        """Fails all proposals: those not yet in the log with `error_of_waiting`, the rest with OutcomeUnknownError."""
+        """Fails queued proposals with `error_of_waiting`, and proposals already in the log with OutcomeUnknownError."""
         for proposal in self.waiting:
             self._end(proposal, error=error_of_waiting)
         self.waiting.clear()

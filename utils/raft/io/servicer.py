@@ -37,7 +37,7 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
         self._cluster_id = cluster_id
         self._node_id = node_id
         self._stopped = asyncio.Event()
-        # A rejected peer retries several times a second, so a repeated error is logged only once.
+        # A repeated error is logged only once, because a rejected peer retries several times a second.
         self._last_refusal = ""
 
     def stop(self) -> None:

@@ -2,7 +2,7 @@
 
 from collections import deque
 
-# Compaction keeps a tenth of the snapshot threshold in the log, so a follower that lags slightly needs no snapshot.
+# A tenth of the snapshot threshold stays in the log after compaction, so slightly lagging followers need no snapshot.
 _KEPT_DIVISOR = 10
 
 

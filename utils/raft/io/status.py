@@ -71,7 +71,7 @@ class StatusWatch:
         return _wait(self._change)
 
     def changes_after(self, number: int) -> list[StatusChange]:
-        """Returns the kept changes after `number`, or all of them if `number` is too high, as after a restart."""
+        """Returns the stored changes after `number`. If `number` is too high, as after a restart, returns them all."""
         newest = self._changes[-1].number if self._changes else 0
         return [change for change in self._changes if change.number > number or number > newest]
 

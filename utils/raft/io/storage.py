@@ -63,7 +63,7 @@ class Storage(Protocol):
         """Appends one record, which is durable when this returns."""
 
     def begin_log(self, base: LogBase, hard_state: HardState | None, entries: Sequence[LogEntry]) -> None:
-        """Replaces the log by `entries` after `base`, which a durable snapshot must cover. Durable when it returns."""
+        """Durably replaces the log with `entries`, which follow `base`. A durable snapshot must cover `base`."""
 
     def save_snapshot(self, snapshot: RaftSnapshot) -> None:
         """Saves the snapshot durably, unless a newer one exists."""
@@ -258,7 +258,7 @@ class FileStorage:
         return self._files.glob(self._directory, "snapshot-*.raft")
 
     def _unlink(self, paths: Iterable[Path]) -> None:
-        """Removes the files without a sync. If a power cut undoes that, the next start removes them again."""
+        """Removes the files without a sync. If they reappear after a power cut, the next start removes them again."""
         for path in paths:
             self._files.remove(path)
 

@@ -9,7 +9,7 @@ nodes in contact with the leader reject pre-votes (dissertation, section 9.6).
 import asyncio
 from collections.abc import Callable
 
-# A live server sends data immediately or, with TLS, waits for the client. On a busy machine a refusal may be slow.
+# A probe that times out counts the peer as alive. The timeout is long because a busy machine may refuse slowly.
 _PROBE_TIMEOUT_S = 5.0
 
 

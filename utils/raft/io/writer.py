@@ -108,7 +108,7 @@ class LogWriter:
 
 
 def _groups(readies: Sequence[Ready]) -> Iterator[list[Ready]]:
-    """Begins a new group at each compaction."""
+    """Splits the Readies into groups for writing. A Ready with a compaction always starts a new group."""
     group: list[Ready] = []
     for ready in readies:
         if ready.compaction is not None and group:

@@ -19,13 +19,13 @@ ATTEMPTS_MAX = 256
 
 
 class InDoubtInquiry:
-    """Asks about each attempt in doubt every `in_doubt_s` seconds. The timer never decides a transaction itself."""
+    """Asks the coordinator about each in-doubt attempt every `in_doubt_s` seconds. A timeout never decides one."""
 
     def __init__(self, executors: ClusterChannel, participant: LocalParticipant, *, in_doubt_s: float) -> None:
         self._stub = two_phase_commit_pb2_grpc.CoordinatorServiceStub(executors)  # type: ignore[arg-type]
         self._participant = participant
         self._in_doubt_s = in_doubt_s
-        # When this process first saw each attempt, or last asked about it.
+        # For each in-doubt attempt, the time when this process last asked about it, or else first saw it.
         self._since: dict[Attempt, float] = {}
         metrics.watch("bookstore.orders.held", lambda: len(self._since))
 

@@ -32,7 +32,7 @@ _T = TypeVar("_T")
 # An SQL function that a schema migration can call.
 Function = Callable[[bytes], bytes | int | None]
 
-# The first migration of a journal, which creates the participant's tables. It is released and must not change.
+# This first migration creates the participant's tables. Do not edit it, because released versions have run it.
 RECORDS = """
 CREATE TABLE records (order_id TEXT PRIMARY KEY, record BLOB NOT NULL, prepared INTEGER NOT NULL) WITHOUT ROWID;
 CREATE INDEX prepared_records ON records (order_id) WHERE prepared;
@@ -146,7 +146,7 @@ class StoredResourceManager(ResourceManager[Work], Protocol[Work]):
         """Undoes the order's commit, idempotently. Raises FailedPrecondition, and writes nothing, if it cannot."""
 
 
-# StoredResourceManager was released under this name, which is kept for compatibility.
+# This alias is the released name of StoredResourceManager. It is kept for compatibility.
 StoredBusiness = StoredResourceManager
 
 

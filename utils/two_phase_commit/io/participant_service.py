@@ -50,7 +50,7 @@ class LocalParticipant(Participant, Protocol):
     """A participant in this process."""
 
     async def in_doubt(self) -> Sequence[Attempt]:
-        """Returns the prepared attempts that lack a decision, or nothing if this process cannot apply decisions now."""
+        """Returns the prepared attempts that await a decision, but only if this process can apply decisions now."""
 
     async def story(self, order_id: str) -> EventHistory:
         """Returns the part of the order's event history that this participant still stores."""
@@ -117,7 +117,7 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
 
 
 async def carry_out(participant: Participant, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:
-    """Applies the decisions and logs the results. A decision that contradicts the participant raises an alarm."""
+    """Applies the decisions and logs the results. Raises an alarm if one contradicts the participant's record."""
     acknowledgements = await participant.decide(decisions)
     for decision, acknowledgement in zip(decisions, acknowledgements, strict=True):
         fields = decision.attempt.log_fields | {"commit": decision.commit}
