@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final, Protocol
 
-# Part of every stored vector's key, because vectors of different models cannot be compared.
+# The model's name is part of every stored vector's key, because vectors of different models cannot be compared.
 MODEL: Final = "all-MiniLM-L6-v2"
 DIMENSIONS: Final = 384
 

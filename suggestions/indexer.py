@@ -64,7 +64,7 @@ class Indexer:
                 await self._index_and_watch()
             except _CatalogueChanged:
                 log.info("the catalogue has changed", books=len(self._catalogue.books))
-                # Count all changed books as lacking a vector until their digests have been compared.
+                # Assume that each changed book lacks a vector until its digest is compared with the stored one.
                 self._report_backlog(len(set(self._catalogue.books) - self._written))
                 self._on_changes()
             except StoreUnavailableError as error:
@@ -125,7 +125,7 @@ class Indexer:
             except EncoderError as error:
                 log.warning("vectors cannot be computed: using full-text search", cause=str(error))
                 return
-        # Invalidate caches only if vectors were missing, not when PostgreSQL recovers with the same vectors.
+        # Invalidate the caches only if vectors were missing. A PostgreSQL outage alone changes no vector.
         if self._lacked_vectors:
             self._lacked_vectors = False
             self._on_changes()

@@ -45,7 +45,7 @@ class MiniLmEncoder:
         self._layers: int = config["num_hidden_layers"]
         self._epsilon: float = config["layer_norm_eps"]
         self._tokenizer: Any = Tokenizer.from_file(str(directory / "tokenizer.json"))
-        # Override tokenizer.json, which pads and truncates at 128 tokens, with the limit of sentence-transformers.
+        # Use the token limit of sentence-transformers. tokenizer.json would pad and truncate every text to 128 tokens.
         limit = json.loads((directory / "sentence_bert_config.json").read_bytes())["max_seq_length"]
         self._tokenizer.enable_truncation(limit)
         self._tokenizer.no_padding()

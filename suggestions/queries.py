@@ -2,7 +2,7 @@
 
 from typing import Final
 
-# WHERE clauses filter the HNSW results afterwards. iterative_scan keeps scanning until LIMIT rows have passed.
+# WHERE filters rows after the HNSW index scan. iterative_scan continues that scan until LIMIT rows match.
 SESSION: Final = "-c hnsw.iterative_scan=strict_order -c statement_timeout=5s"
 
 # MATERIALIZED computes the centre once, so that PostgreSQL can use the index. The basket has twice the weight of past
@@ -53,7 +53,7 @@ BY_NAME: Final = """
     LIMIT %(limit)s
 """
 
-# Finds books whose title or author has a word with the given prefix. Finds none if any book contains the whole word.
+# Finds books by a prefix of a word in the title or author, unless some book contains the prefix as a whole word.
 NAMES_NEAR: Final = """
     SELECT title, author
     FROM books

@@ -13,7 +13,7 @@ from utils.observe.logging import get_logger
 
 log = get_logger()
 
-# Texts are encoded one at a time, in 45 to 70 ms each, so with a longer queue a search would wait too long.
+# The queue is short so that no search waits long: texts are encoded one at a time, in 45 to 70 ms each.
 IN_FLIGHT_MAX: Final = 4
 # How long a search waits for its vector. After a timeout, the vector is still computed and cached.
 WAIT_S_MAX: Final = 0.5

@@ -9,9 +9,9 @@ from typing import Final
 from utils.catalogue import CatalogueBook
 from utils.domain.order import Book
 
-# There are more candidates than suggestions shown, because sold-out books and repeated authors are moved to the end.
+# Spare candidates are needed to replace sold-out books and repeated authors, which are moved to the end.
 NEAR_MAX: Final = 40
-# An author's books beyond this number are ranked after those of other authors.
+# Only this many books per author keep their rank. The author's other books move behind those of other authors.
 BOOKS_BY_AUTHOR_MAX: Final = 2
 
 _BETWEEN_AUTHORS: Final = re.compile(r", | and ")
@@ -28,7 +28,7 @@ def on_same_subjects(catalogue: Sequence[CatalogueBook], titles: Iterable[str]) 
 
 
 def arranged(books: Sequence[Book], sold_out: Collection[str]) -> tuple[Book, ...]:
-    """Reorders books: those in stock first, then an author's books beyond BOOKS_BY_AUTHOR_MAX, then sold-out ones."""
+    """Moves sold-out books to the end. Just before them go books whose author exceeds BOOKS_BY_AUTHOR_MAX."""
     seen: Counter[str] = Counter()
     places: dict[Book, tuple[bool, bool]] = {}
     for book in in_stock_first(books, sold_out):

@@ -80,7 +80,7 @@ class Recommender:
     def invalidate_caches(self) -> None:
         """Call this when there are new vectors."""
         self._near.clear()
-        # Replace the cache instead of clearing it, so that in-flight model calls write outdated choices to the old one.
+        # Use a new cache, so that model calls still in flight store their outdated choices in the discarded cache.
         self._choices: LruCache[tuple[Taste, int], tuple[Book, ...]] = LruCache(ENTRIES_CACHED_MAX)
 
     async def suggest(
@@ -101,7 +101,7 @@ class Recommender:
             near = await self._suggest_near(taste, max(limit, CANDIDATES))
             if not near.books:
                 return near
-            # Model calls are not coalesced across orders, so that stopping an order cancels only its own call.
+            # Orders do not share model calls, so that stopping one order cannot cancel another order's call.
             loop = asyncio.get_running_loop()
             sold_out = self._sold_out()
             in_stock = [book for book in near.books if book.title not in sold_out]
@@ -114,7 +114,7 @@ class Recommender:
                 )
             except GenerativeAiError:
                 return Suggestions(near.books[:limit], near.source)
-            # A choice among fallback candidates expires sooner, so that the model chooses again once PostgreSQL is up.
+            # Cache the model's choice only briefly if PostgreSQL was down, because better candidates will follow.
             age_s_max = CHOICE_AGE_S_MAX if near.source == "vectors" else NEAR_AGE_S_MAX
             choices.put(key, chosen, loop.time() + age_s_max)
         return Suggestions(in_stock_first(chosen, self._sold_out()), "ai")

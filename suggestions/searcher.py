@@ -83,7 +83,7 @@ class Searcher:
         return text.replace(word, like[0]) if like else text
 
     async def _by_meaning(self, text: str, limit: int) -> Found | None:
-        """Returns None if the encoder is busy, or if no vector matches while indexing is incomplete."""
+        """Searches by vector. Returns None if the encoder is busy, or if indexing is unfinished and nothing matches."""
         try:
             vector = await self._encoder.vector_of(text)
         except EncoderBusyError:

@@ -12,7 +12,7 @@ log = get_logger()
 
 REFRESH_INTERVAL_S: Final = 2.0
 READ_TIMEOUT_S: Final = 3.0
-# Older inventory data is ignored, because sold-out books may have been restocked.
+# Inventory data older than this limit is ignored, because sold-out books may have been restocked since.
 AGE_S_MAX: Final = 30.0
 
 

@@ -56,7 +56,7 @@ def _group(item: pytest.Item) -> str:
 
 
 def _shares_the_bookstore(item: pytest.Item | None) -> bool:
-    """Returns False for a test whose file overrides the `system` fixture."""
+    """Returns whether the test uses the shared bookstore. It does not if its file overrides the `system` fixture."""
     if not isinstance(item, pytest.Function) or "system" not in item.fixturenames:
         return False
     return item._fixtureinfo.name2fixturedefs["system"][-1].baseid == "tests"

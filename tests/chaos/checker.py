@@ -56,7 +56,7 @@ DOUBLE_CHARGES = (Rule.CHARGED_TWICE,)
 
 class Violation(msgspec.Struct, frozen=True):
     rule: Rule
-    # An order id, an idempotency key or a title.
+    # What the violation concerns: an order id, an idempotency key or a title.
     subject: str
     detail: str = ""
 
@@ -144,7 +144,7 @@ def _is_valid(exchange: Exchange, means: PaymentMethod) -> bool:
         case 504:
             return exchange.route is Route.CHECKOUT and exchange.error_code == "order_pending"
         case 404:
-            # Whether a 404 is legal depends on earlier responses, and is checked separately.
+            # A 404 response is checked separately, because it is legal only after certain earlier responses.
             return exchange.route is Route.ORDER
         case _:
             return False
@@ -312,7 +312,8 @@ def _records_agree(case: _Case) -> Iterator[Violation]:
         if found != expected:
             yield Violation(Rule.RECORDED_WRONGLY, order_id, f"{found} instead of {expected}")
     unknown = [record for order_id, record in records.items() if order_id not in case.keys]
-    # A client that gives up after "unavailable" never learns the order's id, but the rejection may still be recorded.
+    # An order record may have an id that no client knows. A client that gives up after an "unavailable" response never
+    # learns the id, but the shop may still record the order as rejected.
     without_id = sum(
         purchase.means is PaymentMethod.EXPIRED_CARD and key not in case.order_ids
         for key, purchase in case.history.purchases.items()

@@ -34,7 +34,7 @@ class HandOut(msgspec.Struct, frozen=True):
     """A batch of orders that the queue handed to an executor, highest priority first."""
 
     order_ids: tuple[str, ...]
-    # The queue's last applied log index when it chose the batch.
+    # The index of the last log entry that the queue had applied when it chose this batch.
     applied: int
 
 
@@ -53,7 +53,7 @@ class Evidence(msgspec.Struct):
     alarms: list[str] = []
 
     def since(self, before: "Evidence") -> "Evidence":
-        """Returns this evidence without the captures, records, hand-outs and alarms that `before` already had."""
+        """Returns only new evidence: drops the captures, records, hand-outs and alarms that are also in `before`."""
         captured = {capture.order_id for capture in before.captures}
         recorded = {record.order_id for record in before.records}
         handed_out, raised = set(before.hand_outs), set(before.alarms)

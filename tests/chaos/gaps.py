@@ -14,7 +14,7 @@ class Gap(msgspec.Struct, frozen=True):
 
     from_s: float
     until_s: float
-    # The fault phase that covers most of the gap.
+    # The phase that overlaps this gap the most. A phase lasts from the start of one fault to the start of the next.
     phase: str
     one_node: bool
 
@@ -24,7 +24,10 @@ class Gap(msgspec.Struct, frozen=True):
 
 
 def gaps(history: History) -> list[Gap]:
-    """Returns all gaps. An order is pending from the first response that accepts it to the first with its outcome."""
+    """Returns every period in which orders were pending and none completed.
+
+    An order is pending from the first response that accepts it until the first response that reports its outcome.
+    """
     accepted_at_s: dict[str, float] = {}
     completed_at_s: dict[str, float] = {}
     for exchange in history.exchanges:
@@ -37,7 +40,7 @@ def gaps(history: History) -> list[Gap]:
                 exchange.answered_at_s, completed_at_s.get(exchange.key, exchange.answered_at_s)
             )
     last_s = max((exchange.answered_at_s for exchange in history.exchanges), default=0.0)
-    # At equal times, acceptances sort before completions.
+    # If one order is accepted at the same instant as another completes, the acceptance sorts first.
     moments = sorted(
         [(at_s, 0, key) for key, at_s in accepted_at_s.items()]
         + [(at_s, 1, key) for key, at_s in completed_at_s.items()]
@@ -47,7 +50,8 @@ def gaps(history: History) -> list[Gap]:
     since_s = 0.0
     for at_s, is_end, key in moments:
         if is_end:
-            # If an order's first response is already its outcome, its pending time is unknown and opens no gap.
+            # Skip an order whose first response already reports the outcome, because the time it spent pending is
+            # unknown.
             if pending:
                 found.append(_gap(history, since_s, at_s))
             pending.discard(key)

@@ -16,7 +16,10 @@ REFUNDED = "Refunded"
 
 
 class PaymentMethod(enum.StrEnum):
-    """The payment method. Chaos runs turn off random declines, so the method decides the outcome while stock lasts."""
+    """The payment method.
+
+    Chaos runs turn off random declines, so the method alone decides whether an order for books in stock is approved.
+    """
 
     CARD = "card"
     # Every bank transfer is declined.
@@ -77,14 +80,14 @@ class Exchange(msgspec.Struct, frozen=True):
 
 
 class Refund(msgspec.Struct):
-    """A refund that the operator requested for an approved order, and the refund codes in the responses."""
+    """The operator's request to refund an approved order, with the refund codes that the shop returned."""
 
     restock: bool
     codes: list[str] = []
 
 
 class Disturbance(msgspec.Struct, frozen=True):
-    """A fault that was injected. Its phase lasts until the next fault starts."""
+    """An injected fault. The fault's phase is the time from its start until the next fault starts."""
 
     what: str
     # Whether the fault affects only a single node of one cluster.

@@ -12,7 +12,7 @@ PLENTIFUL_COPIES = 1_000_000
 PLENTIFUL = ("Book A", "Harry Potter", "The Great Gatsby", "1984", "Pride and Prejudice")
 EDITION_CENTS = 2500
 EDITION_COPIES_MAX = 30
-# Buyers move on to the next edition after this many out-of-stock rejections.
+# Buyers switch to the next limited edition once this many orders have been rejected as out of stock.
 REJECTIONS_MAX = 12
 
 
@@ -71,7 +71,10 @@ class Inventory:
                 self._current = min(self._current + 1, self.editions - 1)
 
     def _limited(self, random_source: random.Random) -> str:
-        """Returns the current edition, or sometimes the next one, so that some baskets contain both."""
+        """Returns the limited edition now on sale.
+
+        Sometimes returns the next edition, so that some baskets have both.
+        """
         return _edition(min(self._current + (random_source.random() < 0.25), self.editions - 1))
 
 

@@ -170,7 +170,8 @@ async def _read_database(channel: Any) -> tuple[dict[str, StockLevel], list[str]
             stock[entry.key.removeprefix("stock:")] = StockLevel(entry.value.integer, entry.reserved)
         more = page.more
         after = page.entries[-1].key if page.entries else ""
-    # Any node could serve this request, but it goes to the primary, which the linearizable read above has located.
+    # Send this request to the primary, although any node could serve it. The linearizable read above has already
+    # located the primary.
     status = await stub.GetDatabaseStatus(database_pb2.GetDatabaseStatusRequest(), timeout=RPC_TIMEOUT_S)
     return stock, [reservation.order_id for reservation in status.reservations]
 
@@ -226,7 +227,8 @@ def _quantities(items: list[dict[str, Any]] | None) -> dict[str, int] | None:
 
 def _hand_outs(lines: Iterable[str]) -> Iterator[HandOut]:
     for line in lines:
-        # Skip a truncated line: the process was killed while writing it, before it sent those orders to an executor.
+        # Skip a truncated log line. The queue was killed while writing the line, so the orders in it never reached an
+        # executor.
         if _HANDED_OUT in line:
             with suppress(msgspec.DecodeError):
                 yield msgspec.json.decode(line, type=HandOut)

@@ -22,7 +22,7 @@ from tests.support.network import NetworkThread
 from tests.support.waiting import eventually
 
 _END_TIMEOUT_S = 60.0
-# The wait for a crash point is long, because a cluster may have to elect a leader before any order gets there.
+# Reaching a crash point can take long, because a cluster may have to elect a leader before any order proceeds.
 _CRASH_TIMEOUT_S = 120.0
 _POLL_S = 0.05
 
@@ -146,7 +146,7 @@ def _tree(pid: int) -> list[psutil.Process]:
 
 
 def _signal(members: list[psutil.Process], number: signal.Signals) -> None:
-    """Signals the processes almost simultaneously, since the slow lookup was done beforehand."""
+    """Signals all the processes at almost the same time. The caller has already done the slow process lookup."""
     for member in members:
         with suppress(psutil.NoSuchProcess):
             member.send_signal(number)

@@ -27,10 +27,10 @@ from tests.chaos.shopper import Shopper
 from tests.chaos.verdict import Verdict
 
 SHOPPERS = 16
-# A run with fewer than one fault in this many seconds is inconclusive.
+# A run must inject a fault at least once per this many seconds, on average. Otherwise the run is inconclusive.
 SECONDS_PER_CYCLE_MAX = 30.0
 WARM_UP_S = 3.0
-# How long clients may take to finish: the deadline for completing orders, plus time for a last response.
+# How long clients may take to finish. This is the deadline for completing orders, plus time for one last response.
 FINISH_S = END_S_MAX + 60.0
 # How long to wait for new orders to complete after a fault. This exceeds the deadline of any order.
 CALM_TIMEOUT_S = END_S_MAX + 10.0

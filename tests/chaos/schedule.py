@@ -13,7 +13,7 @@ from lab.faults.in_process import points_of
 PAUSE_S = (1.0, 8.0)
 CUT_S = (1.0, 8.0)
 WHOLE_CLUSTER_S_MAX = 4.0
-# The minimum and maximum number of new orders that must complete after a fault before the next fault starts.
+# Between two faults, a number of new orders must complete. These are the minimum and maximum of that number.
 CALM_ORDERS = (10, 100)
 # The fraction of faults that start without waiting for recovery from the previous one.
 INTO_RECOVERY_SHARE = 0.25
@@ -57,7 +57,7 @@ class Kind(enum.StrEnum):
     FULL_DISK = "full disk"
 
 
-# For each fault that targets specific nodes: its weight, and the range of its duration in seconds.
+# Maps each fault that targets specific nodes to its weight in the random draw and its range of durations in seconds.
 _TARGETED = {
     Kind.KILL: (3, (0.0, 0.0)),
     Kind.CRASH: (2, (0.0, 0.0)),
@@ -75,7 +75,7 @@ _TARGETED = {
     Kind.MOVE: (1, (0.0, 0.0)),
     Kind.FULL_DISK: (1, (3.0, 8.0)),
 }
-# The services whose disk writes an order depends on.
+# An order can complete only if these services can write to their disks.
 _WITH_DISKS = {*CLUSTERS, PAYMENT}
 
 
@@ -126,7 +126,7 @@ def schedule(seed: int, possible: Collection[Kind]) -> Iterator[Fault]:
 
 
 def _one_node(random_source: random.Random, possible: Collection[Kind]) -> Iterator[Fault]:
-    """Draws without replacement, so that every cluster soon gets every kind of fault."""
+    """Kinds of fault are drawn without replacement, so that every cluster soon suffers every kind."""
     while True:
         pack = [
             (kind, cluster)
@@ -183,7 +183,7 @@ def _crash(random_source: random.Random, cluster: str) -> Target:
 
 
 def _suitable(possible: Collection[Kind], clusters: list[str]) -> dict[Kind, int]:
-    """Returns the kinds of fault that apply to all of `clusters` together, with their weights."""
+    """Returns the kinds of fault that can hit all of `clusters` at once, with their weights in the random draw."""
     suits = {
         Kind.CRASH: len(clusters) == 1 and bool(points_of(clusters[0])),
         Kind.FULL_DISK: _WITH_DISKS.issuperset(clusters),

@@ -120,13 +120,15 @@ def log() -> Log:
             Record("order-expired", "rejected", None, "", None),
             Record("order-returned", "approved", 4000, "PAY-returned", {"plenty": 4}, "REF-1", position=15),
         ],
-        # The current leader's hand-outs come first, then those of the previous leader.
+        # The list is not chronological: the batches that the queue's current leader handed out precede those of the
+        # previous leader.
         hand_outs=[
             HandOut(("order-returned", "order-second"), 16),
-            # The previous response was lost, so the orders are handed out again.
+            # The executor never received the previous batch, so the queue hands out its orders again.
             HandOut(("order-second", "order-transfer"), 17),
             HandOut(("order-late",), 20),
-            # This hand-out is legal, because the node had not yet applied the log entry of the four-book order.
+            # The queue may skip the larger, four-book order here, because this node had not yet applied the log entry
+            # that enqueued that order.
             HandOut(("order-first",), 11),
         ],
     )
@@ -374,11 +376,11 @@ def test_injected_violation_is_found(log: Log, mutate: Callable[[Log], None], fo
     mutate(log)
     rules = {violation.rule for violation in check(log.history, log.evidence)}
     assert found <= rules
-    # A mutation may violate several related rules, but no unrelated one.
+    # Each corruption of the recorded log may violate several related rules, but must not violate an unrelated rule.
     assert not rules & (set(Rule) - found - _CONSEQUENCES.get(mutate, set()))
 
 
-# The additional rules that each mutation violates as a side effect.
+# For each corruption of the recorded log, the rules that it violates in addition to the intended rule.
 _CONSEQUENCES: dict[Callable[[Log], None], set[Rule]] = {
     retry_gets_another_outcome: {Rule.STOCK, Rule.CHARGED_FOR_NOTHING, Rule.RECORDED_WRONGLY, Rule.WRONGLY_REJECTED},
     retry_gets_another_confirmation_code: {Rule.CHARGED_WRONGLY, Rule.RECORDED_WRONGLY},

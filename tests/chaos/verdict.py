@@ -12,7 +12,8 @@ from tests.chaos.gaps import Gap
 from tests.chaos.history import APPROVED, PENDING, REFUNDED, REJECTED
 
 ORDERS_MIN = 200
-# A run must see each of these responses. Otherwise it had no contention for stock, or did not cover every path.
+# A run must see each of these responses. If one is missing, buyers never competed for stock or some code path went
+# untested.
 REQUIRED_RESPONSES = (
     APPROVED,
     f"{REJECTED} out_of_stock",
@@ -21,7 +22,7 @@ REQUIRED_RESPONSES = (
     REFUNDED,
     "no response",
 )
-# The priority check must have covered at least this many orders.
+# For a run to be conclusive, the check of the queue's priority order must have covered at least this many orders.
 HANDED_OUT_MIN = 100
 VIOLATIONS_SHOWN_MAX = 50
 
@@ -41,14 +42,14 @@ class Verdict:
     responses: Counter[str]
     cycles_min: int
     handed_out: int
-    # A longer gap during a single-node fault fails the run.
+    # The run fails if no order completes for longer than this while only a single node is faulty.
     gap_s_max: float = math.inf
     # Describes a failed recovery that cut the run short. Empty if everything recovered.
     unrecovered: str = ""
 
     @property
     def longest_gap_s(self) -> float:
-        """The longest gap while a single cluster node was killed, paused or partitioned."""
+        """The longest time without a completed order while a single cluster node was killed, paused or partitioned."""
         return max((gap.length_s for gap in self.gaps.values() if gap.one_node), default=0.0)
 
     @property
@@ -69,7 +70,10 @@ class Verdict:
 
     @property
     def stalled(self) -> str:
-        """Describes a gap that exceeded the limit, or is "" if none did."""
+        """Describes a period without completed orders that exceeded the limit.
+
+        Returns "" if there was no such period.
+        """
         is_too_long = self.longest_gap_s > self.gap_s_max
         return (
             f"no order completed in {self.longest_gap_s:.2f} s, and {self.gap_s_max} are allowed" if is_too_long else ""

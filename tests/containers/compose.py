@@ -24,7 +24,8 @@ ORCHESTRATOR_URL = "http://127.0.0.1:8081"
 BUILD_TIMEOUT_S = 3_000
 READY_TIMEOUT_S = 240
 UPGRADE_TIMEOUT_S = 1_500
-# The second file limits the size of the volumes, so that a test can fill them without filling the host's disk.
+# The second Compose file limits the size of the volumes, so that a test can fill a volume without filling the host's
+# disk.
 FILES = ("docker-compose.yaml", "docker/small-volumes.yaml")
 # BuildKit is off because not every Docker engine has it. The default gRPC ports are in the ephemeral range, where any
 # connection may take them, so the tests use 160xx.
@@ -125,7 +126,9 @@ class Compose:
         subprocess.run(["docker", "network", "prune", "--force", *of_project], capture_output=True, check=False)
 
     def diagnostics(self) -> str:
-        """Returns host pressure, container states and recent logs, to tell an overloaded host from a bug."""
+        """Returns the host's load, the container states and recent logs, which show whether overload or a bug is at
+        fault.
+        """
         pressures = [f"{path.name}: {path.read_text()}" for path in sorted(Path("/proc/pressure").glob("*"))]
         return "\n".join([*pressures, self("ps", "--all"), self("logs", "--timestamps", "--tail", "30")])
 
@@ -139,7 +142,7 @@ class Compose:
         return {container["Config"]["Labels"]["com.docker.compose.service"]: container for container in described}
 
     def _become_operator(self) -> None:
-        """Makes this process and its children use the operator's certificate to call containers at any address."""
+        """Makes this process and its children present the operator's certificate when they call any container."""
         self.operator = Path(tempfile.mkdtemp(prefix="bookstore-operator-"))
         docker("cp", f"{self.container('authority')}:/granted/operator/.", str(self.operator))
         os.environ["TLS_DIR"] = str(self.operator)

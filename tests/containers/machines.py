@@ -28,7 +28,7 @@ _PORTS = {
     **dict.fromkeys(CLUSTERS["db_node"], 50052),
     PAYMENT: 50053,
 }
-# A closed port, used as the address of a container that currently has no IP address.
+# The address of a closed port. It stands in for the address of a container that currently has no IP address.
 _CLOSED_PORT = "127.0.0.1:9"
 _TOOLS = "bookstore-chaos"
 _MISSING_FOLLOWERS = re.compile(r"leads (\d+) of (?!\1)\d+ nodes")
@@ -141,7 +141,7 @@ class Containers:
         disks = [f"/full/{node}" for node in nodes]
         try:
             for disk in disks:
-                # Retry, because the node may free space by deleting a file.
+                # Keep filling the disk until it is full, because the node may free space by deleting a file.
                 eventually(partial(self._is_filled, disk), f"{disk} is full")
             time.sleep(duration_s)
         finally:
@@ -200,12 +200,13 @@ def _pause(container: str) -> bool:
 
 @contextmanager
 def _occupied_addresses(left: list[tuple[str, str]]) -> Iterator[None]:
-    """Starts containers that occupy the addresses in `left`, a list of (network, address) pairs just released."""
+    """Starts placeholder containers that take the just-released addresses in `left`, a list of (network, address)."""
     made: list[str] = []
     try:
         for network in {network for network, _ in left}:
             last = max(IPv4Address(address) for of_network, address in left if of_network == network)
-            # Docker assigns either the lowest free address or the next one in sequence.
+            # Docker assigns either the lowest free address or the next in sequence. Either way, keep starting
+            # containers until one gets an address at least as high as `last`.
             while not made or IPv4Address(_addresses(made[-1]).get(network, "0.0.0.0")) < last:
                 made += docker("run", "--detach", "--network", network, _TOOLS).split()
         yield

@@ -30,7 +30,7 @@ def _may_write(container: dict[str, Any], path: str) -> bool:
     return path == "/data" or (is_authority and path.startswith("/granted/"))
 
 
-# Each rule takes the `docker inspect` output of one container.
+# Each rule is a function that checks the `docker inspect` output of one container.
 RULES: dict[str, Callable[[dict[str, Any]], bool]] = {
     "the root file system is read-only": lambda it: it["HostConfig"]["ReadonlyRootfs"] is True,
     "temporary files are few and in memory": lambda it: it["HostConfig"]["Tmpfs"] == {"/tmp": "size=32m"},

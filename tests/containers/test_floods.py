@@ -32,7 +32,7 @@ async def slow_body() -> int:
 
 
 async def flood(page_url: str) -> tuple[Counter[int], list[httpx.Response], httpx.Response]:
-    """Returns the status counts of the slow requests, the responses to the orders, and the page's response."""
+    """Returns three results: the slow requests counted by status code, the order responses, and the page response."""
     unbounded = httpx.Limits(max_connections=None)
     async with httpx.AsyncClient(timeout=60, limits=unbounded, trust_env=False) as http:
         slow = [asyncio.create_task(slow_body()) for _ in range(SLOW)]
@@ -48,7 +48,8 @@ def test_the_shop_survives_a_flood_of_orders_and_slow_bodies(compose: Compose) -
     assert slow == {408: SLOW}
     statuses = Counter(response.status_code for response in orders)
     assert statuses.keys() <= {200, 429, 503}
-    # The flood exceeds the concurrency limit per client address, but the orders that get in must still be approved.
+    # The flood exceeds the limit on concurrent requests per client address. Every order that the server admits must
+    # still be approved.
     assert statuses[429] > 0
     assert {response.json()["status"] for response in orders if response.is_success} == {"Order Approved"}
     assert all("Retry-After" in response.headers for response in orders if not response.is_success)

@@ -80,7 +80,8 @@ def test_a_rolling_upgrade_fails_no_order(compose: Compose) -> None:
     assert before.keys() == after.keys()
     docker("exec", after["authority"], "python", "-m", "utils.identity", "show", "/granted/lab")
     assert compose.inspect()["authority"]["RestartCount"] == 0
-    # Only the chaos container is not recreated. It exists for tests and keeps the small volumes mounted.
+    # The upgrade recreates every container except the chaos container, a test helper that keeps the size-limited
+    # volumes mounted.
     assert {service for service in before if before[service] == after[service]} == {"chaos"}
 
 

@@ -108,7 +108,7 @@ def test_a_flood_is_rate_limited_and_the_page_recovers(compose: Compose) -> None
 def test_nginx_completes_requests_in_flight_when_it_stops(compose: Compose) -> None:
     container = compose.inspect()["frontend"]
     (network,) = container["NetworkSettings"]["Networks"].values()
-    # Bypass the published port, where Docker's proxy accepts connections instead of nginx.
+    # Connect to nginx directly. On the published port, Docker's proxy would accept the connection instead of nginx.
     address = (network["IPAddress"], 80)
 
     def refuses_connections() -> bool:
@@ -125,7 +125,7 @@ def test_nginx_completes_requests_in_flight_when_it_stops(compose: Compose) -> N
     ):
         for visitor in (late, silent):
             visitor.sendall(b"GET /style.css HTTP/1.1\r\nHost: shop\r\n")
-        # Once this request is served, nginx has also read the two partial requests.
+        # A response to this request proves that nginx has also read the two partial requests that were sent earlier.
         assert httpx.get(f"http://{address[0]}/healthz", timeout=10, trust_env=False).is_success
         stopping = threads.submit(compose, "stop", "frontend")
         try:

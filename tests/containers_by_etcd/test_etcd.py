@@ -1,4 +1,4 @@
-"""Containers that keep their replicated logs in etcd lose no order when leaders are killed or all restart."""
+"""With the replicated logs in etcd, no order is lost when leader containers are killed or all containers restart."""
 
 from collections.abc import Iterator
 
@@ -22,7 +22,7 @@ METRICS = r'exec 3<>/dev/tcp/127.0.0.1/2381; printf "GET /metrics HTTP/1.0\r\n\r
 def compose() -> Iterator[Compose]:
     if not docker_is_there():
         skip_without("docker", "no Docker engine is available")
-    # The chaos container keeps the small volumes mounted while the other containers restart.
+    # The chaos container, a test helper, keeps the size-limited volumes mounted while the other containers restart.
     with Compose("--file", "docker/etcd.yaml", "--profile", "chaos") as compose:
         yield compose
 

@@ -25,7 +25,7 @@ _START_TIMEOUT_S = 120.0
 
 
 class KubectlError(Exception):
-    """The message is what kubectl wrote to standard error."""
+    """A kubectl command failed or warned. The exception's message is what kubectl wrote to standard error."""
 
 
 class Kubectl:
@@ -70,7 +70,8 @@ def api_server(directory: Path) -> Iterator[Kubectl]:
         "--bind-address=127.0.0.1",
         f"--secure-port={port}",
         "--advertise-address=127.0.0.1",
-        # The reconciler publishes the advertised address as an endpoint, which must not be loopback.
+        # Turn off the endpoint reconciler. It would publish the server's loopback address as an endpoint, which
+        # Kubernetes forbids.
         "--endpoint-reconciler-type=none",
         "--cert-dir=.",
         "--token-auth-file=tokens.csv",
@@ -79,7 +80,8 @@ def api_server(directory: Path) -> Iterator[Kubectl]:
         "--service-account-key-file=accounts.key",
         "--service-account-signing-key-file=accounts.key",
         "--service-cluster-ip-range=10.96.0.0/24",
-        # Allow privileged pods, as most clusters do. Otherwise validation would refuse them before pod security runs.
+        # Allow privileged pods, as most clusters do. Otherwise the API server's validation would refuse such pods, and
+        # the pod security check would never see them.
         "--allow-privileged",
     )
     kubectl = Kubectl(directory)
@@ -127,5 +129,5 @@ def _running(command: tuple[str, ...], directory: Path) -> Iterator[subprocess.P
 
 
 def _environment(home: Path) -> dict[str, str]:
-    """Omits the user's proxies, clusters and etcd settings."""
+    """Returns a minimal environment, without the user's settings for proxies, clusters and etcd."""
     return {"PATH": os.environ["PATH"], "HOME": str(home)}

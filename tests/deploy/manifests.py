@@ -81,7 +81,7 @@ def _environment(directory: Path, container: Object, index: int) -> dict[str, st
         environment |= maps[source["configMapRef"]["name"]]["data"]
     for variable in container.get("env", ()):
         if "value" in variable:
-            # An unknown name is an error here. Kubernetes would keep the reference as it is.
+            # A reference to an undefined variable is an error here, although Kubernetes would just leave it unexpanded.
             value = _REFERENCE.sub(lambda found: environment[found[1]], variable["value"])
         else:
             assert variable["valueFrom"] == {"fieldRef": {"fieldPath": _POD_INDEX}}

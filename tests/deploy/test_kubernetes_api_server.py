@@ -20,7 +20,10 @@ pytestmark = [pytest.mark.slow, needs_kubernetes]
 
 @pytest.fixture
 def kubectl(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kubectl]:
-    """Each test has a server of its own, because only a controller can delete a namespace."""
+    """Each test gets its own API server.
+
+    A shared server could not be cleaned up, because deleting a namespace needs a controller.
+    """
     with api_server(tmp_path_factory.mktemp("kubernetes")) as kubectl:
         kubectl("apply", "--filename", BASE / "namespace.yaml")
         # Pods need the default service account, and this cluster has no controller to create it.
@@ -53,12 +56,12 @@ def replica_of(workload: Object) -> list[Object]:
 def test_the_manifests_apply_and_their_pods_are_admitted(kubectl: Kubectl, directory: Path, tmp_path: Path) -> None:
     command = [sys.executable, "-m", "deploy.kubernetes.secrets", tmp_path]
     secrets = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
-    # The second round is an update, which must not touch immutable fields.
+    # Applying the manifests a second time is an update, which must not change immutable fields.
     for _ in range(2):
         kubectl("apply", "--filename=-", stdin=secrets)
         kubectl("apply", "--kustomize", directory)
 
-    # Pod security is enforced on Pods only, not on their templates.
+    # Create actual Pods, because Kubernetes does not enforce pod security on the templates in workloads.
     workloads = stored(kubectl, "statefulsets,deployments")
     create(kubectl, [found for workload in workloads.values() for found in replica_of(workload)])
 

@@ -43,7 +43,7 @@ _GENERAL = {
 }
 # These callers have no pod. The lab's container exists only in compose.
 _ELSEWHERE = {permissions.OPERATOR, permissions.LAB}
-# Connections that do not use gRPC, and so are not in the table of callers.
+# These connections do not use gRPC, so the table of permitted gRPC callers does not list them.
 _TO_POSTGRES = {("order-queue", "postgres"), ("suggestions", "postgres")}
 
 

@@ -40,7 +40,7 @@ everywhere = pytest.mark.parametrize("directory", [BASE, *OVERLAYS], ids=lambda 
 
 
 def ours(directory: Path) -> Iterator[tuple[Pod, Process]]:
-    """Returns the pods that run modules of this project, with their process in docker-compose.yaml."""
+    """Returns each pod that runs a module of this project, paired with the matching process in docker-compose.yaml."""
     for pod in pods(directory):
         if "NODE_ID" in pod.environment:
             yield pod, PROCESSES[pod.environment["NODE_ID"]]
@@ -79,7 +79,7 @@ def compose_environment(process: Process, pod: Pod) -> dict[str, str]:
     }
     for other in PROCESSES.values():
         hosts = hosts_of(other)
-        # The first host is the name that all replicas share. The name of each replica follows.
+        # `hosts` starts with the name that all replicas share, followed by the name of each individual replica.
         host = (
             hosts[pod.index + 1]
             if other.module in VERIFICATION_SERVICES and process.module == "orchestrator"
@@ -107,7 +107,7 @@ def test_each_process_has_the_same_settings_as_in_compose(directory: Path) -> No
         there = configuration(process, pod.environment)
         here = configuration(process, compose_environment(process, pod))
         different = {name for name in here if there[name] != here[name]}
-        # An overlay sets the storefront's URL, so its CORS origins differ.
+        # The CORS origins may differ from docker-compose.yaml, because a kustomize overlay sets the storefront's URL.
         assert different - differences(process) <= ({"cors_origins"} if directory != BASE else set()), pod.host
 
 

@@ -12,7 +12,8 @@ import yaml
 from tests.deploy.kustomization import Object
 from tests.deploy.manifests import BASE, OVERLAYS, objects
 
-# The oldest version with every feature we use (StatefulSet start ordinals), and the newest with a schema.
+# Two Kubernetes versions are checked: the oldest that supports StatefulSet start ordinals, which the manifests need,
+# and the newest for which a schema is available.
 VERSIONS = ("1.31", kubernetes_validate.latest_version())
 _HASH = re.compile(r"-[bcdfghkmt2456789]{10}$")
 

@@ -45,7 +45,7 @@ def test_every_locked_package_has_a_hash() -> None:
     assert len(from_registry) > 100
     for package in from_registry:
         files = [*package.get("wheels", ()), *([package["sdist"]] if "sdist" in package else ())]
-        # We use Debian's torch, so the lock file has no files for it.
+        # The lock file lists no files for torch, because torch is installed from Debian's package.
         assert bool(files) == (package["name"] != "torch")
         assert all(file["hash"].startswith("sha256:") for file in files)
 
@@ -66,7 +66,7 @@ def test_the_list_of_packages_has_what_images_contain_with_hashes() -> None:
 
 
 def of_kind(listed: dict[str, Any], kind: str) -> dict[str, set[str]]:
-    """Maps each SBOM package of this kind to the images that contain it. The set is empty if the SBOM names none."""
+    """Maps each SBOM package of this kind to the set of images that contain it, which is empty if none is listed."""
     found: dict[str, set[str]] = {}
     for each in listed["components"]:
         if each["purl"].startswith(f"pkg:{kind}/"):

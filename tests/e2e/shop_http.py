@@ -59,7 +59,10 @@ def checked(response: httpx.Response) -> dict[str, Any] | None:
 
 
 def assert_every_event_is_counted(body: dict[str, Any]) -> None:
-    """The order's clock must count each event once. Event F may be missing if no books were suggested."""
+    """The order's vector clock must count each of the events A to F once.
+
+    Event F, which suggests books, may be missing if there are no suggestions.
+    """
     clock = body["clock"]
     counted = {service: clock.get(service, 0) for service in SERVICES}
     expected = {service: len(events_of(service)) for service in SERVICES}

@@ -44,11 +44,12 @@ def test_bully_the_highest_leads_is_killed_and_leads_again(tmp_path: Path) -> No
     with running(tmp_path, EXECUTOR_ELECTION="bully") as (system, http):
         log, (first, epoch) = CustomersLog(system), executor_leader(system)
         assert first == highest
-        # No order can complete while payment is paused, so all are in flight when the leader fails.
+        # No order can complete while the payment service is paused, so every order is in flight when the leader fails.
         os.kill(payment := system.pid(PAYMENT), signal.SIGSTOP)
         try:
             log.order(http, ORDERS)
-            # Pause the leader first: if it were killed, the supervisor would restart it before the others noticed.
+            # Start by pausing the leader. If it were killed at once, the supervisor would restart it before the other
+            # executors noticed.
             os.kill(pid := system.pid(highest), signal.SIGSTOP)
             eventually(lambda: executor_leader(system) > (next_highest, epoch), "the next highest leads")
         finally:

@@ -129,7 +129,7 @@ def test_the_history_shows_both_attempts_after_the_executor_leader_is_killed(
     system: RunningSystem, http: httpx.Client
 ) -> None:
     payment = system.pid(PAYMENT)
-    # While payment is paused, the attempt stays in flight with only the database's vote.
+    # While the payment service is paused, only the database votes, so the two-phase commit cannot finish.
     os.kill(payment, signal.SIGSTOP)
     try:
         order_id = http.post("/v2/checkout", json=order_body(("Clean Code", 1))).json()["orderId"]

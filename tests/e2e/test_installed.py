@@ -29,7 +29,7 @@ def uv(*arguments: str) -> None:
 
 
 class Shopkeeper:
-    """Runs the installed command in a directory whose own `utils` package must not shadow ours."""
+    """Runs the installed command from a directory with an unrelated `utils` package, which must not be imported."""
 
     def __init__(self, home: Path) -> None:
         self.folder = home / "papers"

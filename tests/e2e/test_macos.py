@@ -47,7 +47,7 @@ def an_order_is_approved(mac: RunningSystem) -> None:
 def every_sync_is_full_and_no_linux_feature_is_used(events: Path) -> None:
     writers = ["supervisor", *(node for nodes in CLUSTERS.values() for node in nodes)]
     expected = {f"{writer} F_FULLFSYNC {kind}" for writer in writers for kind in ("file", "directory")}
-    # SQLite fsyncs the journal file itself, so payment only syncs the directory.
+    # The payment service syncs only the directory, because SQLite already syncs the journal file.
     expected.add(f"{PAYMENT} F_FULLFSYNC directory")
     assert set(events.read_text().splitlines()) == expected
 

@@ -77,7 +77,8 @@ def test_a_refund_is_carried_out_once_though_the_executors_leader_dies_twice(
         eventually(
             lambda: refund_status(http, order_id).get("status") == "REQUESTED", "the queue has stored the request"
         )
-        # Kill one executor leader before the payment is refunded, and the next before the copies are restocked.
+        # Kill the executors' leader twice: once before the payment is refunded, and again before the copies are
+        # restocked.
         os.kill(system.pid(leader(system, "order_executor")), signal.SIGKILL)
         os.kill(paused[0], signal.SIGCONT)
         eventually(lambda: order_id in refunds(system), "payment refunds")

@@ -56,7 +56,8 @@ def test_every_kind_of_command_has_a_sample() -> None:
 
 _COMMANDS = golden("*_commands-*.json")
 _SNAPSHOTS = golden("*_snapshot-*.json")
-# This snapshot version predates event histories, so its orders have none, although today's commands add them.
+# Snapshots of this version were written before orders had event histories. Replaying the same commands today does add
+# histories.
 BEFORE_HISTORIES = "order_queue_snapshot-1"
 
 
@@ -83,7 +84,10 @@ def without_histories(snapshot: bytes) -> bytes:
 
 @pytest.mark.parametrize("path", _SNAPSHOTS, ids=names(_SNAPSHOTS))
 def test_snapshots_of_every_version_match_a_replay_of_their_commands(path: Path) -> None:
-    """If a replay differed from the snapshot, upgraded nodes and nodes on the old version would diverge."""
+    """Replaying the commands must give the state in the snapshot.
+
+    Otherwise upgraded nodes would diverge from nodes that run the old version.
+    """
     name = path.name.partition("_snapshot")[0]
     kept, commands = COMMANDS[name]
     for counted, state in read(path).items():

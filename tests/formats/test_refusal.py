@@ -1,4 +1,4 @@
-"""A process that finds data of a later version exits, names the file and the remedy, and changes nothing."""
+"""A process that finds data in a newer format exits without changing it. The error names the file and the remedy."""
 
 import asyncio
 import os

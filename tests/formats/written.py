@@ -46,7 +46,8 @@ class Machine(Protocol):
     def restore(self, snapshot: bytes) -> None: ...
 
 
-# Maps a log's golden file prefix to its command format and samples. MACHINES adds its snapshot format and machine.
+# For each replicated log, maps the prefix of its golden files to its command format and sample commands. MACHINES has
+# the snapshot format and the state machine of each log.
 COMMANDS: Final[dict[str, tuple[Format[Any], Mapping[str, Any]]]] = {
     "order_queue": (QUEUE_COMMAND, samples.QUEUE_COMMANDS),
     "database": (COMMAND, samples.DATABASE_COMMANDS),
@@ -98,7 +99,7 @@ def payment_journal(directory: Path) -> str:
 
 
 def etcd_layout() -> dict[str, bytes]:
-    """Returns the serialized requests with which a leader writes each kind of key to etcd."""
+    """Returns the serialized etcd requests that a leader sends to write each kind of key."""
     layout, term = Layout(CLUSTER_ID), samples.ETCD_TERM
     requests = {
         "campaign": layout.campaign(samples.ETCD_LEADER, lease_id=5),

@@ -73,7 +73,7 @@ def _replace_syncs() -> None:
 
 
 def _refuse_linux(event: str, arguments: tuple[object, ...]) -> None:
-    """Fails our own uses of /proc and Linux-only libc calls, and records them in case the error is suppressed."""
+    """Makes the project's uses of /proc and Linux-only libc calls fail. Records each, as callers may hide the error."""
     if event in {"open", "os.listdir", "os.scandir"} and str(arguments[0]).startswith("/proc") and _is_our_call():
         _record(f"{event} {arguments[0]}")
         raise FileNotFoundError(errno.ENOENT, "macOS has no /proc", arguments[0])
@@ -83,7 +83,7 @@ def _refuse_linux(event: str, arguments: tuple[object, ...]) -> None:
 
 
 def _is_our_call() -> bool:
-    """Returns False for a call by a library such as psutil, which has other code for macOS."""
+    """Returns whether the project's own code made the call. Libraries such as psutil have separate code for macOS."""
     frame = sys._getframe(2)
     while frame is not None:
         file = frame.f_code.co_filename

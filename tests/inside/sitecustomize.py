@@ -11,7 +11,8 @@ if "INNER_FAULTS" in os.environ:
 
     in_process.install()
 if "grpc_proxy" in os.environ:
-    # The product ignores proxy variables. Enable them, because tests partition the network through a proxy.
+    # The product normally ignores proxy environment variables. Make it obey them, because tests partition the network
+    # through a proxy.
     from utils.rpc import transport
 
     transport.PROXY_OPTIONS = []

@@ -62,7 +62,7 @@ def test_a_damaged_node_is_repaired_by_the_commands_that_it_shows(tmp_path: Path
 
 @contextlib.contextmanager
 def preparing(tmp_path: Path) -> Iterator[tuple[subprocess.Popen[str], list[str]]]:
-    """Starts a bookstore whose initdb hangs. Yields its process, and the prefix of commands that address it."""
+    """Starts a bookstore whose initdb hangs. Yields the process and the command-line prefix for controlling it."""
     programs = tmp_path / "programs"
     programs.mkdir()
     for name in ("postgres", "initdb"):
@@ -70,7 +70,8 @@ def preparing(tmp_path: Path) -> Iterator[tuple[subprocess.Popen[str], list[str]
         (programs / name).chmod(0o755)
     command = [sys.executable, "-m", "bookstore", "--data-dir", str(tmp_path / "data [old]")]
     environment = {**os.environ, "POSTGRES_BIN": str(programs)}
-    # Under `nohup`, the child would inherit an ignored SIGHUP. A handler is reset to the default on exec instead.
+    # Install a SIGHUP handler, which exec resets to the default action in the child. Otherwise, under `nohup`, the
+    # child would inherit an ignored SIGHUP.
     outside = signal.signal(signal.SIGHUP, lambda *_: None)
     with subprocess.Popen(
         [*command, "up", "--free-ports"], env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True

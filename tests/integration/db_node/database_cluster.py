@@ -69,7 +69,7 @@ class Coordinator:
 
 @contextlib.asynccontextmanager
 async def coordinator(*addresses: str) -> AsyncIterator[Coordinator]:
-    """With several addresses it follows the primary. With one address it talks only to that node."""
+    """Yields a client. Given several addresses, the client follows the primary. Given one, it uses only that node."""
     speaker = Coordinator(ClusterChannel(addresses) if len(addresses) > 1 else Channel(addresses[0]))
     try:
         yield speaker

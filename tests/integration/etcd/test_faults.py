@@ -215,7 +215,7 @@ async def test_a_watch_on_an_unresponsive_member_fails_and_can_restart_on_anothe
 async def test_a_restarted_leader_does_not_wait_for_its_old_lease_to_expire(
     nodes: EtcdCluster[Journal], direct_client: EtcdClient
 ) -> None:
-    """The leader key of the node's previous process still exists, with a lease that would last an hour."""
+    """etcd still holds the leader key that this node wrote before its restart. The key's lease would last an hour."""
     for member in list(nodes.members.values()):
         await nodes.stop(member)
     layout, node_id = layout_of(nodes), next(iter(nodes.configs))

@@ -69,7 +69,8 @@ async def test_a_primary_that_was_paused_past_its_lease_does_not_serve_queued_re
     assert await ask() == before
     database.send_signal(stopped, signal.SIGSTOP)
     try:
-        # These reads wait in the paused primary's socket, and are the first requests that it sees on resuming.
+        # These reads wait in the paused primary's socket, so they are the first requests that the node sees when it
+        # resumes.
         reads = [asyncio.create_task(ask()) for _ in range(5)]
         await database.until(lambda status: status.is_primary and status.node_id != stopped)
         others = DatabaseClient([address for node, address in database.peers.items() if node != stopped])

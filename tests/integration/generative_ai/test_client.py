@@ -180,7 +180,8 @@ async def test_repeated_failures_open_the_circuit_breaker(fake: FakeGenerativeAi
     fake.reply = refuses(503, "UNAVAILABLE")
     async with client(fake.url, failures_max=3) as ai:
         assert [await failure(ai) for _ in range(5)] == [Failure.HTTP] * 3 + [Failure.CIRCUIT_OPEN] * 2
-        # After the cooldown, a single failure reopens the circuit breaker, and a success closes it.
+        # After the cooldown, one failed call makes the circuit breaker block calls again. One successful call restores
+        # normal operation.
         ai._open_until = 0.0
         assert [await failure(ai) for _ in range(2)] == [Failure.HTTP, Failure.CIRCUIT_OPEN]
         ai._open_until = 0.0

@@ -110,7 +110,10 @@ def test_a_body_of_the_largest_size_is_read(orchestrator: Orchestrator) -> None:
 def test_a_client_that_writes_its_whole_body_before_it_reads_gets_the_413(
     orchestrator: Orchestrator, is_chunked: bool
 ) -> None:
-    """Python's http.client writes the whole body first. This body is larger than both sockets' buffers."""
+    """Python's http.client sends the whole body before it reads the response.
+
+    This body does not fit in the client's and the server's socket buffers together.
+    """
     parts = [b" " * 1_000_000] * 15
     with contextlib.closing(HTTPConnection(orchestrator.url.removeprefix("http://"), timeout=30)) as client:
         client.request("POST", "/checkout", iter(parts) if is_chunked else b"".join(parts))

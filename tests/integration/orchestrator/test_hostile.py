@@ -216,7 +216,8 @@ def test_a_request_of_two_lengths_is_one_request_at_most(server: Orchestrator, c
     responses = responses_to(server, f"POST /checkout HTTP/1.1\r\nHost: shop\r\n{lengths}\r\n\r\n".encode() + content)
     assert_harmless(responses)
     assert len(cluster.records) == before
-    # The server either refuses and closes the connection, or uses one length and then sees only the closing request.
+    # The server may refuse the ambiguous request and close the connection. Or it may pick one body length and then
+    # answer the test's final request. It must never answer the smuggled request.
     assert [status for status, _ in responses] in ([400], [400, 200], [413], [408])
 
 

@@ -83,7 +83,7 @@ def refusal(connection: socket.socket) -> tuple[int, str]:
 
 @needs_loopback_aliases
 def test_the_per_address_limit_gives_429_and_the_global_limit_503(cluster: Cluster, tmp_path: Path) -> None:
-    """The server has eight threads, at most four per address. Clients that stall in the body use none of them."""
+    """The server has eight threads, and one client address may use four. A client that stalls mid-body uses none."""
     usual = fraud.DetectFraudResponse(outcome=outcome(transaction_verification=3, fraud_detection=2))
     cluster.hooks["DetectFraud"] = held = Held(usual)
     limits = {"HTTP_THREADS": "8", "HTTP_THREADS_PER_ADDRESS": "4"}

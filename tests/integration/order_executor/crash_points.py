@@ -73,14 +73,14 @@ def _crashing_record(election: Election, trap: Trap) -> Callable[..., Awaitable[
 
 
 def _proposal_watch(election: Election) -> Callable[[], bool]:
-    """Returns a predicate that is true once the next proposal is in flight, whether or not it will be recorded."""
+    """Returns a predicate that becomes true once the next proposal has been sent. The proposal may still be lost."""
     if isinstance(election, ConsensusElection):
         raft = election._node
         last_log_index = raft.status.last_log_index
         # With Raft, the proposal is in flight once it is in this node's log.
         return lambda: raft.status.last_log_index > last_log_index
     turns = itertools.count()
-    # Without Raft, the proposal's request has been sent after a few turns of the event loop.
+    # Without Raft there is no local log to watch. A few turns of the event loop are enough to send the proposal.
     return lambda: next(turns) > 3
 
 
@@ -136,7 +136,7 @@ class _CrashingQueue:
 
 
 def install(node: ExecutorNode, trap: Trap) -> None:
-    """Puts the trap between the node's executor and its ports."""
+    """Wraps the executor's ports, so that the trap can crash the executor when a call reaches the crash point."""
     node.election.record = _crashing_record(node.election, trap)
     neighbours = cast("partial[LeaderEpoch]", node.executor._new_epoch).keywords
     neighbours["queue"] = _CrashingQueue(neighbours["queue"], trap)

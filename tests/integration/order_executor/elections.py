@@ -75,7 +75,7 @@ class FencedLogDouble(FencedLogClient):
 
 
 class Member(ABC):
-    """One run of a node. A restart creates a new Member."""
+    """One node, from its start until it stops. Restarting the node creates a new Member."""
 
     election: Election
 

@@ -167,7 +167,10 @@ def addresses(environments: dict[str, dict[str, str]]) -> list[str]:
 
 
 async def resolve_in_doubt(world: World, executor_addresses: list[str]) -> None:
-    """Asks the executors to resolve in-doubt attempts, as participants do after a crashed leader's late Prepare."""
+    """Asks the executors to resolve in-doubt attempts.
+
+    Real participants ask when a crashed leader's Prepare is late.
+    """
     channel = ClusterChannel(executor_addresses)
     stub = CoordinatorServiceStub(channel)
     for participant in (world.database, world.payment):

@@ -1,4 +1,7 @@
-"""Bully can elect two leaders in a partition. The epoch in the database fences one, despite lost or late messages."""
+"""In a partition, Bully can elect two leaders.
+
+The epoch stored in the database blocks the writes of one leader, even if messages are lost or late.
+"""
 
 import asyncio
 from collections import defaultdict
@@ -47,7 +50,8 @@ def member(cluster: ElectionCluster, node_id: str) -> BullyMember:
 
 
 async def test_the_highest_node_leads_and_takes_over_again_after_it_recovers(tmp_path: Path) -> None:
-    # The test counts epochs, so a long timeout keeps a pause on a busy machine from causing an election.
+    # The election timeout is long, so that a pause on a busy machine causes no extra election. The test counts epochs,
+    # and an extra election would change the count.
     async with elections("bully", tmp_path, timeout_ms=3_000) as cluster:
         first = await leader_of(cluster)
         assert first.node_id == THREE
@@ -101,13 +105,13 @@ async def test_an_epoch_raise_whose_response_was_lost_is_recognised(cluster: Ele
     epoch = cluster.log.epoch.number
     await cluster.crash(leader)
     following = await leader_of(cluster)
-    # The node raised the epoch only once, and learned of its success by reading the epoch.
+    # The node did not repeat its request to raise the epoch. It read the epoch and saw that the request had succeeded.
     assert (following.node_id, two.fenced_log.raises) == (TWO, 1)
     assert following.election.status.epoch == cluster.log.epoch.number == epoch + 1
 
 
 async def test_a_restarted_node_does_not_reuse_its_old_epoch(cluster: ElectionCluster) -> None:
-    """Only the incarnation distinguishes the old epoch, because the node id is the same."""
+    """A restarted node keeps its node id, so only the incarnation shows that the stored epoch is its old one."""
     old = await leader_of(cluster)
     held = cluster.log.epoch
     old.election._ticker.stop()
@@ -157,7 +161,10 @@ async def test_an_isolated_leader_learns_from_the_database_that_it_is_fenced(
 
 
 async def test_in_a_partition_the_two_leaders_alternate_and_never_overlap(cluster: ElectionCluster) -> None:
-    """The last node to raise the epoch leads. Its rival waits before raising it again, so that orders can complete."""
+    """Of two rival leaders, the last to raise the epoch wins.
+
+    The loser waits before it raises the epoch again, so that orders can complete.
+    """
     await leader_of(cluster)
     cluster.split([THREE], [ONE, TWO])
     recorded: dict[str, list[int]] = {THREE: [], TWO: []}
@@ -184,7 +191,8 @@ async def test_in_a_partition_the_two_leaders_alternate_and_never_overlap(cluste
         )
         for task in busy:
             task.cancel()
-    # The two leaders never share an epoch, and the log is sorted by epoch, so no older epoch wrote after a newer one.
+    # The two leaders never share an epoch, and the epochs in the log never decrease. So a replaced leader never wrote
+    # after its successor.
     assert not set(recorded[THREE]) & set(recorded[TWO])
     order = [decision.attempt.epoch for decision in cluster.log.decisions.page(0, 100_000)]
     assert order == sorted(order)
@@ -193,7 +201,10 @@ async def test_in_a_partition_the_two_leaders_alternate_and_never_overlap(cluste
 
 
 class RaisedBetweenPages(Primary):
-    """After the first page is read, a rival raises the epoch and garbage-collects decisions, shifting the next page."""
+    """After the node reads the first page of decisions, a rival leader raises the epoch and deletes old decisions.
+
+    This shifts the contents of the next page.
+    """
 
     rival: pb.Epoch | None = None
 

@@ -66,7 +66,10 @@ async def test_responses_in_the_wrong_order_are_refused(wrong: str, monkeypatch:
 
 
 async def test_a_call_to_a_frozen_payment_process_waits_for_the_full_timeout(tmp_path: Path) -> None:
-    """The call must wait for its timeout. If it failed early, each order would abandon several attempts per second."""
+    """The call must fail only at its timeout.
+
+    If it failed early, the executor would abandon several attempts per second for each order.
+    """
     address, config = payment_of_its_own(tmp_path)
     payment = await asyncio.create_subprocess_exec(sys.executable, "-m", "payment", env={**os.environ, **config})
     channel = ClusterChannel([address])
@@ -76,7 +79,8 @@ async def test_a_call_to_a_frozen_payment_process_waits_for_the_full_timeout(tmp
         # The first call also waits for the process to start.
         assert [vote.kind for vote in await patient.prepare([first], 0)] == [VoteKind.COMMIT]
         payment.send_signal(signal.SIGSTOP)
-        # The call must outlast both the detection of the frozen process and a failed reconnection.
+        # The call must keep waiting until its timeout, even after the client detects the frozen process and fails to
+        # reconnect.
         asked_at = asyncio.get_running_loop().time()
         with pytest.raises(ServiceError):
             await client.prepare([second], 0)

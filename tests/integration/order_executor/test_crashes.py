@@ -25,7 +25,7 @@ from utils.clocks.history import DATABASE, PAYMENT
 from utils.config import from_environment
 
 ORDERS = 8
-# A crash point between the calls to the two participants is tested twice, with each participant called first.
+# Some crash points lie between the calls to the two participants. Each such point is tested in both call orders.
 ROWS = [
     (point, first)
     for point, first in itertools.product(CrashPoint, (DATABASE, PAYMENT))

@@ -78,7 +78,8 @@ async def test_all_nodes_garbage_collect_decisions_below_the_watermark(cluster: 
     await leader.election.record([RecordDecision(commit(number, epoch)) for number in (1, 2, 3)], epoch=epoch)
     await leader.election.record([RecordFinished(commit(number).order_id) for number in (1, 3)], epoch=epoch)
     await leader.election.record([PublishFinished(4)], epoch=epoch)
-    # The second order is not fully acknowledged, so the `finished_below` watermark stops at that order.
+    # Not every participant has acknowledged the second order's decision, so `finished_below` cannot advance past that
+    # order.
     assert leader.election.decisions.finished_below == 2
     await cluster.crash(leader)
     following = await cluster.ready()
