@@ -1,4 +1,4 @@
-"""The lab on a running bookstore: its page injects faults into real processes, and the promises hold."""
+"""Tests the lab page against a running bookstore. The guarantees must hold while the page injects real faults."""
 
 from collections.abc import Iterator
 

@@ -60,7 +60,7 @@ class _Event:
         self.number = number
         self.operation = operation
         self.moment = moment
-        # For a call event, the matching return event, if any. None for a return event.
+        # A call event points to its return event here. The field is None for a return event or an unanswered call.
         self.response = response
         self.previous: _Event | None = None
         self.following: _Event | None = None
@@ -136,7 +136,7 @@ def check(model: Model, operations: Sequence[Operation], *, steps_max: int = STE
         if event is not None:
             following = model.step(state, event.operation.call, event.operation.result)
             place = (chosen | 1 << event.number, following)
-            # If an operation has no response and no effect, linearizing it is the same as omitting it.
+            # Skip an unanswered operation that leaves the state unchanged. Linearizing it is the same as omitting it.
             is_redundant = event.response is None and following == state
             if following is not None and place not in seen and not is_redundant:
                 seen.add(place)

@@ -8,7 +8,7 @@ from typing import Any
 from tests.linearizability.history import History
 from utils.rpc.errors import DeadlineExceeded, Unavailable
 
-# Shorter than a fault, so that some operations time out with an unknown outcome.
+# The call timeout is shorter than an injected fault, so some operations time out with an unknown outcome.
 CALL_TIMEOUT_S = 1.0
 _THINKING_S = (0.01, 0.04)
 

@@ -12,9 +12,9 @@ from tests.linearizability.history import History
 from tests.linearizability.processes import ReplicatedProcesses
 from tests.linearizability.report import Report
 
-# Longer than any election timeout, so that a connected majority elects a new leader.
+# A fault lasts longer than any election timeout, so a connected majority has time to elect a new leader.
 _FAULT_S = 1.2
-# Longer than the call timeout, so that blocked clients retry before the next fault.
+# The pause between faults is longer than the call timeout, so blocked clients retry before the next fault.
 _HEALTHY_S = 1.2 * CALL_TIMEOUT_S
 
 Fault = Callable[[ReplicatedProcesses, str], contextlib.AbstractAsyncContextManager[None]]
@@ -39,7 +39,10 @@ async def pause(processes: ReplicatedProcesses, victim: str) -> AsyncIterator[No
 async def _partition(
     processes: ReplicatedProcesses, victim: str, *, peers: int = 2, can_receive: bool = False, can_send: bool = False
 ) -> AsyncIterator[None]:
-    """Partitions the victim from `peers` of its peers, in one or both directions. Clients can still reach it."""
+    """Cuts the victim node off from some other nodes, in one or both directions.
+
+    `peers` is the number of nodes to cut off. Clients can still reach the victim.
+    """
     others = [node_id for node_id in processes.node_ids if node_id != victim][:peers]
     if not can_send:
         processes.network.cut([victim], others)

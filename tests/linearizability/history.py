@@ -44,7 +44,10 @@ class History:
         self.operations.append(Operation(client, call, called_at, next(self._moments), result))
 
     def unanswered(self, client: str, call: Any, called_at: int) -> None:
-        """Records a call without a response. It stays pending, so its client must continue under a new name."""
+        """Records a call that got no response.
+
+        The call stays pending forever, so the client that made it must continue under a new name.
+        """
         self.operations.append(Operation(client, call, called_at))
 
     @property

@@ -47,7 +47,10 @@ class RegisterModel:
 
 
 def without_unread_values(operations: Sequence[Operation]) -> list[Operation]:
-    """Gives one value to all timed-out writes that were never read, so that the search treats them as identical."""
+    """Replaces the value of each timed-out write with a shared placeholder, unless some read returned that value.
+
+    The search can then treat those writes as identical.
+    """
     read = {one.result[0] for one in operations if isinstance(one.call, Read) and one.returned_at is not None}
     return [
         dataclasses.replace(operation, call=dataclasses.replace(operation.call, value="not read"))
@@ -117,7 +120,10 @@ class QueueModel:
     initial = Queue()
 
     def __init__(self, positions: dict[int, int]) -> None:
-        """`positions` maps orders to the positions that responses reported. Any other order was never enqueued."""
+        """`positions` maps each order to the queue position that a response reported for it.
+
+        The model assumes that an order missing from `positions` was never enqueued.
+        """
         self._positions = positions
         in_order = [0, *sorted(positions.values())]
         self._position_before = dict(itertools.pairwise(in_order[::-1]))

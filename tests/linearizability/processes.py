@@ -61,7 +61,10 @@ class ReplicatedProcesses:
         return (self._directory / f"{node_id}.log").read_text()
 
     async def leader(self) -> str:
-        """Waits for a ready leader, and returns the id of the one with the highest term."""
+        """Waits until a leader is ready, and returns its node id.
+
+        If several nodes claim to lead, the highest term wins.
+        """
         return (await self.leader_status()).node_id
 
     async def leader_status(self) -> GetRaftStatusResponse:

@@ -24,7 +24,7 @@ SHOPPERS = 3
 _ORDERS_PER_DEQUEUE = 3
 _HELD_MAX = 6
 _QUANTITY_MAX = 5
-# The minimum numbers of responses and of dequeued orders per fault.
+# For each injected fault, clients must get at least this many responses and dequeue at least this many orders.
 _ANSWERED_MIN = 30
 _HANDED_OUT_MIN = 5
 

@@ -19,7 +19,7 @@ from utils.rpc.errors import FailedPrecondition, NotFound
 
 KEYS = ("note:1", "note:2", "note:3")
 CLIENTS_PER_KEY = 4
-# The minimum number of responses per key and fault.
+# For each injected fault, every key must get at least this many responses.
 _ANSWERED_MIN = 20
 
 

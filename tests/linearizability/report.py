@@ -11,7 +11,8 @@ class Report:
     """`terms` is the number of new Raft terms during the run."""
 
     histories: Sequence[History]
-    # One count per fault: the fewest responses that any history recorded between that fault and the next.
+    # Holds one response count for each fault, covering the time until the next fault. The count is taken from the
+    # history that got the fewest responses in that time.
     answered: Sequence[int]
     terms: int
 

@@ -121,7 +121,10 @@ def test_many_unanswered_writes_do_not_make_the_search_explode() -> None:
 
 
 def test_unanswered_writes_that_took_effect_unseen_do_not_make_the_search_explode() -> None:
-    """Every other version comes from a timed-out write that was never read. The last read returns a wrong version."""
+    """Every second version of the register comes from a timed-out write whose value nobody read.
+
+    The last read returns a wrong version.
+    """
     recorded = History()
     for number in range(40):
         recorded.unanswered(f"lost {number}", Write(f"lost {number}"), recorded.call())

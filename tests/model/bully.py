@@ -62,14 +62,17 @@ class BullyWorld(World):
             yield Step("read" if reads_first else "raise", -1), state._replace(leaders=leaders, log=raised), None
 
     def after_commit(self, state: State, log: int) -> tuple[int, ...]:
-        """Returns the leaders unchanged, because only the proposer learns of a commit, through the log's response."""
+        """Leaves the leaders unchanged when a decision is committed.
+
+        Under Bully, only the proposer learns of the commit, and it does so from the log's response.
+        """
         return state.leaders
 
     def catch_up(self, state: State) -> Iterator[tuple[Step, State, Fault | None]]:
         return iter(())
 
     def may_commit(self, state: State, message: int) -> bool:
-        """Always true, because the fenced log itself refuses proposals from other epochs."""
+        """Lets any leader propose, because the fenced log itself refuses proposals from other epochs."""
         return True
 
     def _raised(self, state: State, epoch: int) -> int:

@@ -47,7 +47,7 @@ class State(NamedTuple):
     attempt: Attempt
     position: int
     phase: Phase
-    # The votes, by participant. False means a timeout, and None means no response yet.
+    # Holds each participant's vote. False means that the Prepare timed out, and None means no response yet.
     answers: tuple[Vote | bool | None, ...] = (None,) * len(PARTICIPANTS)
     # The proposed or recorded decision.
     decision: OrderDecision | None = None
@@ -109,7 +109,11 @@ class ModelCoordinator:
         return asking, [SendPrepare(participant, state.attempt) for participant in PARTICIPANTS]
 
     def _voted(self, state: State, known: OrderDecision | None, participant: str, vote: Vote) -> Step:
-        """Accepts ALREADY_COMMITTED if the log confirms it, or if this leader's copy of the log may be stale."""
+        """Handles a participant's vote.
+
+        The leader believes an ALREADY_COMMITTED vote if the log confirms the commit, or if the leader's copy of the log
+        may be stale.
+        """
         if vote.kind is VoteKind.ALREADY_COMMITTED:
             assert vote.other_attempt is not None
             if known is not None and known.commit:
@@ -137,7 +141,11 @@ class ModelCoordinator:
         return state._replace(phase=Phase.ABANDONED), [*aborts, TryAgain(state.attempt, 0, "")]
 
     def _next(self, state: State) -> Attempt:
-        """Returns the next attempt, numbered above all of this epoch that the leader has used or seen in a vote."""
+        """Returns the next attempt.
+
+        Its number is higher than the current attempt's, and higher than that of any attempt of this epoch that a vote
+        mentioned.
+        """
         others = [vote.other_attempt for vote in state.answers if isinstance(vote, Vote) and vote.other_attempt]
         used = [state.attempt.number, *(other.number for other in others if other.epoch == state.attempt.epoch)]
         step = 0 if Rule.NUMBER_IS_USED_ONCE in self._without else 1

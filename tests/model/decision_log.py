@@ -28,7 +28,7 @@ class ModelLog:
         return order_id in state.finished
 
     def record(self, state: State, decision: OrderDecision) -> tuple[State, OrderDecision | None]:
-        """Returns the next state and the decision in the response, if there is one."""
+        """Returns the log's next state, and the decision (if any) that the log sends back to the proposer."""
         first = self.decision(state, decision.order_id)
         if first is None:
             return state._replace(decisions=state.decisions | {decision}), decision
@@ -40,7 +40,7 @@ class ModelLog:
         return state._replace(finished=state.finished | {order_id})
 
     def resolve(self, state: State, attempt: Attempt, epoch: int, *, was_abandoned: bool) -> ResolutionKind:
-        """Returns the response of the leader of `epoch` to a participant in doubt."""
+        """Returns the answer that the leader of `epoch` gives when a prepared participant asks for the decision."""
         if attempt.epoch > epoch and Rule.LATER_EPOCH_IS_NOT_ANSWERED not in self._without:
             return ResolutionKind.UNDECIDED
         decision = self.decision(state, attempt.order_id)

@@ -8,7 +8,7 @@ from tests.model.reduction import Reduction
 from tests.model.state import State, Step
 from tests.model.world import World
 
-# The maximum number of steps in which a healed world must complete every order.
+# Once all faults have healed, every order must complete within this many steps.
 HEALED_STEPS_MAX = 500
 
 
@@ -48,7 +48,7 @@ class Explorer:
         self._checks_liveness = checks_liveness
         self._progress = progress
         self._came_by: dict[State, tuple[State, Step] | None] = {}
-        # Caches the liveness check by the states of the log, the queue, the database and payment.
+        # Caches the results of the liveness check. The key is the combined state of log, queue, database and payment.
         self._liveness: dict[tuple[int, int, int, int], CounterExample | None] = {}
 
     def run(self) -> Explored:

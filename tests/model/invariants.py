@@ -61,7 +61,10 @@ def check_world(
     has_lost_disk: bool,
     only_guarantees: bool,
 ) -> Fault | None:
-    """Checks one state. After a lost disk, it checks only that no participant commits an undecided attempt."""
+    """Checks the invariants of one state.
+
+    If a disk has been lost, the only check is that no participant commits an undecided attempt.
+    """
     for order_id, decision in decisions.items():
         for name, of in standings.items():
             if of[order_id].phase == "committed" and decision is not None and of[order_id].attempt != decision.attempt:
@@ -95,7 +98,7 @@ def _check_atomic(there: Mapping[str, Standing]) -> Fault | None:
 
 
 def _check_decision(decision: OrderDecision | None, there: Mapping[str, Standing]) -> Fault | None:
-    """Checks auxiliary invariants. Violating one is not yet visible to users, but eventually breaks a guarantee."""
+    """Checks the auxiliary invariants. Users cannot see a violation yet, but it eventually breaks a guarantee."""
     for name, standing in there.items():
         if standing.done and (decision is None or not decision.commit):
             how = "rejected" if decision is not None else "not decided"

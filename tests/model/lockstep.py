@@ -8,7 +8,8 @@ from tests.model.participant import Resource
 from tests.model.parts import Parts, model_parts
 from tests.model.real import real_parts
 
-# The methods that change a node: _CHANGES return its next state, and _STEPS return that state and an output.
+# These methods change a node's state. A method in _CHANGES returns the next state. A method in _STEPS returns the next
+# state and an output.
 _CHANGES = frozenset({"initial", "finish", "raise_epoch", "learn"})
 _STEPS = frozenset({"start", "step", "record"})
 

@@ -23,7 +23,7 @@ from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, 
 
 DATABASE, PAYMENT = "database", "payment"
 PARTICIPANTS = (DATABASE, PAYMENT)
-# The leaders' epochs, chosen so that comparing them as strings gives the wrong order.
+# The leaders' epochs. The values sort differently as strings, which exposes code that compares them as text.
 EPOCHS = (9, 10, 11)
 # The epoch of the leader that is elected after all faults have healed.
 HEALED_EPOCH = 12
@@ -36,7 +36,7 @@ TROUBLE = Reason("trouble", "")
 
 @dataclass(frozen=True)
 class HandOut:
-    """A dequeue response that gives the order to any leader. It may be late or duplicated."""
+    """The queue hands out an order. Any leader may receive this message, late or more than once."""
 
     order_id: str
 
@@ -93,14 +93,14 @@ class Completed:
 
 @dataclass(frozen=True)
 class Finished:
-    """The log has recorded the order as fully acknowledged."""
+    """The log tells the coordinator that it has recorded that every participant acknowledged the decision."""
 
     order_id: str
 
 
 @dataclass(frozen=True)
 class Ask:
-    """An inquiry, to any leader, from a participant that is in doubt about a prepared attempt."""
+    """A prepared participant asks for the decision on its attempt. Any leader may receive the question."""
 
     participant: str
     attempt: Attempt
@@ -131,9 +131,9 @@ class Standing(NamedTuple):
     attempt: Attempt | None = None
     # One of busy, prepared, declined, aborted and committed, or empty without a record.
     phase: str = ""
-    # The number of copies that the database has reserved, or of authorisations that payment holds.
+    # Counts what the order holds: reserved copies at the database, or authorisations at payment.
     held: int = 0
-    # The number of copies that the database has sold, or of captures that payment has made.
+    # Counts what the order has consumed: sold copies at the database, or captures at payment.
     done: int = 0
 
 

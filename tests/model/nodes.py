@@ -35,7 +35,7 @@ from utils.two_phase_commit.actions import (
 )
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, ResolutionKind, Vote, VoteKind
 
-# The number of attempts that the leader of a healed world may use.
+# Once all faults have healed, the leader may use this many attempts.
 HEALED_ATTEMPTS = 5
 
 
@@ -48,12 +48,13 @@ class Leader(NamedTuple):
 
     epoch: int
     log: Any
-    # Per order: the coordinator's state and the response that it awaits, or None if the order is not in flight.
+    # Holds one item per order: the coordinator's state and the response that the coordinator awaits. The item is None
+    # if the order is not in flight.
     orders: tuple[Any, ...]
 
 
 class Dead(NamedTuple):
-    """A deposed leader that takes no more steps. No message is addressed to its epoch, 0."""
+    """The state of a deposed leader that has stopped. It has epoch 0, to which no message is ever addressed."""
 
     epoch: int = 0
 
@@ -65,7 +66,10 @@ class Abandoned(NamedTuple):
 
 
 class FullyAcknowledged(NamedTuple):
-    """A coordinator whose order is fully acknowledged. The queue does not hand that order to this leader again."""
+    """The state of a coordinator after every participant has acknowledged its decision.
+
+    The queue does not hand that order to the same leader again.
+    """
 
 
 # The next state, the messages sent, and the violation, if any.
@@ -80,7 +84,8 @@ class Nodes:
         self._scenario = scenario
         self._order_ids = scenario.order_ids
         self._without = without
-        # A lost disk can trigger any alarm, so scenarios with one check only that no node reports a false result.
+        # Losing a disk can trigger any alarm. Scenarios with a lost disk therefore check only that no node reports a
+        # false result.
         self._only_guarantees = only_guarantees or scenario.has_lost_disk
 
     def new_leader(self, epoch: int, log: Any) -> Leader:
@@ -204,7 +209,7 @@ class Nodes:
 
 
 def addressee(message: Message) -> str | int:
-    """Returns a participant's name, `log`, `queue`, the epoch of one leader, or `leaders` for all of them."""
+    """Returns the message's recipient: a participant's name, `log`, `queue`, a leader's epoch, or `leaders` (all)."""
     match message:
         case SendPrepare(participant) | SendDecision(participant) | PowerCut(participant) | LostDisk(participant):
             return participant

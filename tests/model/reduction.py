@@ -15,7 +15,8 @@ class Reduction:
 
     def __init__(self, world: World) -> None:
         self._world = world
-        # Each message is classified once: whether it is an acknowledgement, and which node can make it obsolete.
+        # These fields classify each message once. They record whether the message is an acknowledgement, and which
+        # node's state decides when the message is obsolete.
         self._sorted = 0
         self._acknowledgements = 0
         self._matter_to: dict[str | int, int] = {}
@@ -95,7 +96,9 @@ class Reduction:
         number, sent, fault = self._world.outcome(actor, node, message)
         if number != node or fault is not None:
             return True
-        # An inquiry follows from the participant's own state, and a leader sends messages only when its state changes.
+        # The step matters only if it sends a message that can still have an effect. Inquiries do not count, because
+        # they follow from the participant's own state. Leaders are skipped, because a leader sends messages only when
+        # its state changes.
         return actor != "leader" and any(
             not isinstance(self._world.message(answer), Ask) and self._is_live(state, answer)
             for answer in bits_of(sent)

@@ -15,9 +15,10 @@ class Scenario:
     has_power_cuts: bool = False
     has_lost_disk: bool = False
     copies: int = 1
-    # How many deposed leaders may keep running indefinitely. The others stop, but their messages stay in the network.
+    # At most this many deposed leaders keep running. Other deposed leaders stop, but the messages that they sent stay
+    # in the network.
     deposed_max: int = 2
-    # Whether leaders are elected by Bully, with an epoch that fences the log, instead of by Raft.
+    # If True, leaders are elected by the Bully algorithm and an epoch fences the log. If False, Raft elects them.
     by_bully: bool = False
     # The state limit for a scenario that is too large to explore completely.
     states_max: int | None = None

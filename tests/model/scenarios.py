@@ -38,15 +38,19 @@ SCENARIOS = {scenario.name: scenario for scenario in (*SHORT, *LONG, LOST_DISK_T
 
 @dataclass(frozen=True)
 class Violation:
-    """How the protocol fails without a rule. For a redundant rule, `also` lists the rules to disable with it."""
+    """Describes how the protocol fails when one rule is disabled.
+
+    If other rules make up for the disabled rule, `also` lists them, and they are disabled too.
+    """
 
     scenario: Scenario
     # The guarantee that is violated.
     guarantee: str
     also: frozenset[Rule] = frozenset()
-    # False if the violation is an auxiliary invariant, such as a hold that no decision will release.
+    # False if disabling the rule breaks only an auxiliary invariant, for example by leaving a hold that no decision
+    # will release.
     only_guarantees: bool = True
-    # Whether the violation is one of liveness: the order never completes.
+    # True if disabling the rule breaks liveness, which means that the order never completes.
     checks_liveness: bool = False
 
 
@@ -104,7 +108,8 @@ def world_of(
 
 def explore(scenario: Scenario, *, with_code: bool = True, progress: Progress | None = None) -> Explored:
     """Explores the scenario with all rules enabled."""
-    # After a lost disk, an obsolete message can have an effect again, so the reduction is unsound.
+    # Scenarios with a lost disk are explored without state-space reduction. The reduction drops obsolete messages, and
+    # those can have an effect again after a disk is lost.
     world = world_of(scenario, with_code=with_code)
     return Explorer(world, reduces=not scenario.has_lost_disk, progress=progress).run()
 

@@ -27,7 +27,7 @@ from utils.two_phase_commit.participant import ParticipantCore
 # The longest test takes half a minute on an idle core, and several minutes on a slow, busy one.
 pytestmark = pytest.mark.timeout(900)
 
-# With three leaders, this depth lets each one take the order, prepare, decide and send the decision.
+# This search depth is enough for each of three leaders to take the order, prepare, decide and send the decision.
 DEPTH_MIN = 15
 
 
@@ -118,5 +118,5 @@ def test_the_model_checker_kills_a_mutant_of_the_code(
     apply(monkeypatch)
     example = next(filter(None, (explore(scenario).counter_example for scenario in SHORT)), None)
     assert example is not None
-    # The fault must come from the mutation, not from a patch that no longer matches the original's signature.
+    # Check that the mutation itself caused the failure. A patch with an outdated signature would also fail.
     assert not example.fault.what.startswith(("TypeError", "AttributeError", "NameError")), f"\n{example}"

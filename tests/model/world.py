@@ -179,7 +179,10 @@ class World:
         )
 
     def after_commit(self, state: State, log: int) -> tuple[int, ...]:
-        """The current leader applies the committed entry, but its coordinator still waits for the log's response."""
+        """The current leader applies the committed entry now.
+
+        The leader's coordinator keeps waiting for the log's response, which is a separate message.
+        """
         return (*state.leaders[:-1], self._applied(state.leaders[-1], log))
 
     def election_steps(self, state: State) -> Iterator[tuple[Step, State, Fault | None]]:
@@ -190,7 +193,7 @@ class World:
                 yield Step("elect", -1), state._replace(leaders=(*deposed, leader)), None
 
     def _deposed(self, leaders: tuple[int, ...]) -> Iterator[tuple[int, ...]]:
-        """Yields every choice of deposed leaders that keep running, up to the scenario's limit."""
+        """Yields each possible set of deposed leaders that keep running. The scenario limits the size of the set."""
         dead = self._states["leader"].number(Dead())
         places = range(len(leaders))
         for living in itertools.combinations(places, min(len(leaders), self.scenario.deposed_max)):
@@ -211,7 +214,10 @@ class World:
                 yield Step(EPOCHS[at], -1), state._replace(leaders=leaders), None
 
     def _reads_the_log(self, leader: int) -> bool:
-        """Returns whether this leader lacks the decision of any order. If it lacks none, the log cannot affect it."""
+        """Returns whether the leader's copy of the log lacks a decision for at least one order.
+
+        A leader that already has every decision cannot be affected by applying more of the log.
+        """
         value: Leader = self._states["leader"].values[leader]
         return any(self._parts.log.decision(value.log, order_id) is None for order_id in self._order_ids)
 
@@ -264,7 +270,7 @@ class World:
         return self._standings(name, state)[self._order_ids.index(order_id)]
 
     def node_of(self, state: State, reader: str | int) -> int:
-        """Returns the interned state of the node `reader`, or -1 for leaders, of which there are several."""
+        """Returns the interned state of the node `reader`. Returns -1 if `reader` stands for the leaders."""
         match reader:
             case "database":
                 return state.database

@@ -73,7 +73,7 @@ def abandons_a_proposed_attempt(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_COORDINATOR}late_and_duplicate_votes_are_ignored")
 def counts_late_votes(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a vote for an abandoned attempt is counted for the current attempt, which holds no resources."""
+    """Mutant: a vote for an abandoned attempt counts for the current attempt, although nothing is reserved for it."""
     voted = Coordinator.voted
 
     def trusting(self: Coordinator, participant: str, vote: Vote) -> list[Action]:
@@ -146,7 +146,7 @@ def the_last_decision_wins(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_LOG}an_attempt_of_the_current_epoch_is_undecided_until_it_is_abandoned")
 def presumes_abort_of_its_own_epoch(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a participant that inquires between its vote and the COMMIT rolls back an attempt that commits."""
+    """Mutant: a participant that asks for the decision before the COMMIT is recorded wrongly rolls back."""
     resolution = decision_log._resolution
 
     def hasty(attempt: Any, epoch: int, decision: Any, was_abandoned: bool) -> ResolutionKind:
@@ -197,7 +197,7 @@ def a_hold_is_never_released(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PARTICIPANT}a_commit_of_an_unknown_order_above_the_watermark_raises_an_alarm")
 def a_commit_needs_no_prepare(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a Commit of an attempt that holds nothing is acknowledged."""
+    """Mutant: a participant acknowledges a Commit although it has reserved nothing for that attempt."""
     patch.setattr(
         ParticipantCore, "_commit", lambda self, record, told: (Acknowledgement(told.attempt, done=True), record)
     )
@@ -228,7 +228,7 @@ def votes_abort_instead_of_busy(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DATABASE}a_restored_database_behaves_like_the_original")
 def a_snapshot_without_remembered_requests(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a retried DecrementStock is applied twice on a node that was restored from a snapshot in between."""
+    """Mutant: a node that was restored from a snapshot forgets a DecrementStock, and applies its retry again."""
     patch.setattr(RememberedRequests, "__init__", lambda self, clients: setattr(self, "clients", {}))
 
 

@@ -61,7 +61,7 @@ def keeps_claims_when_deposed(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DEQUEUE}polls_that_confirm_leadership_at_the_same_time_hand_an_order_out_once")
 def treats_every_poll_as_the_latest(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: an older poll that is still waiting gets an order, but nobody reads its response."""
+    """Mutant: the queue hands an order to a superseded poll, whose response the executor will never read."""
     patch.setattr(Claims, "is_latest", lambda self, poll: True)
 
 
@@ -99,7 +99,7 @@ def accepts_any_second_result(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_MACHINE}an_evicted_order_does_not_run_again")
 def runs_an_evicted_order_again(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a retry whose order was evicted from the queue is executed a second time."""
+    """Mutant: an order is executed a second time if it is retried after the queue has evicted it."""
     known = QueueMachine._known
     patch.setattr(
         QueueMachine, "_known", lambda self, order_id: None if self.is_evicted(order_id) else known(self, order_id)

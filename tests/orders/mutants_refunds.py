@@ -127,7 +127,7 @@ def refunds_a_rejected_order(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_QUEUE}a_repeated_request_is_answered_with_the_first")
 def confirms_a_refund_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: the operator gets a confirmation, but the queue's leader crashes before the refund is in the log."""
+    """Mutant: the queue confirms a refund before the refund is in the log, so a leader crash loses it."""
     requested = RefundServicer._requested
 
     async def eager(self: RefundServicer, request: RequestRefundRequest, context: Any) -> OrderRecord:

@@ -88,7 +88,10 @@ class Service:
 
 
 class Queue(Service):
-    """An order_executor.ports.OrderQueue on the real state machine. The latest poll defines the claimed orders."""
+    """Implements order_executor.ports.OrderQueue with the queue's real state machine.
+
+    Each poll replaces the set of orders that count as claimed by the executor.
+    """
 
     name = "queue"
 

@@ -221,7 +221,7 @@ class Customer:
         os.kill(self._system.pid(ORCHESTRATOR), signal.SIGKILL)
 
     def _deliver_late(self) -> None:
-        """Delivers the delayed requests, whose senders have already given up."""
+        """Delivers the delayed requests to the orchestrator. The pages that sent them have already stopped waiting."""
         while self._late:
             self._late.pop()()
 
@@ -229,7 +229,8 @@ class Customer:
         """Simulates an unreliable network between the page and the orchestrator."""
         request = route.request
         headers = {name: request.headers[name] for name in ("content-type", "idempotency-key")}
-        # Prefer the total in the request, because the page may have refreshed its prices just before the click.
+        # Take the agreed total from the request if it has one. The page may have refreshed its prices just before the
+        # click, so the total read earlier may be stale.
         shown_cents = (request.post_data_json or {}).get("shownTotalCents", self._seen_cents)
 
         def deliver() -> httpx.Response | None:

@@ -106,7 +106,8 @@ def test_orchestrator_crash_is_reported_and_the_pending_order_completes(
         order(page)
         expect(success).to_contain_text("Order submitted!")
         expect(success).to_contain_text("Processing...")
-        # The orchestrator restarts quickly, so watch for the short-lived message from inside the page.
+        # The message is shown only briefly, because the orchestrator restarts quickly. A script inside the page watches
+        # for the message, so that the test cannot miss it.
         page.evaluate(
             """() => {
                 const progress = document.getElementById("progress");

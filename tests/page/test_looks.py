@@ -37,7 +37,8 @@ def empty_basket(page: Page) -> None:
 def search_without_match(page: Page) -> None:
     expect(page.locator("#recommended")).to_be_visible()
     page.get_by_role("searchbox").fill("football results")
-    # Semantic search always finds a closest book. Full-text search, used until the embeddings are ready, finds none.
+    # The result depends on the search mode. Semantic search always finds some book. Full-text search, which is used
+    # until the embeddings are ready, finds no book for this query.
     expect(page.locator("#catalogue-status")).to_have_text(
         re.compile("^No (results for|exact match for) “football results”")
     )

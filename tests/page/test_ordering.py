@@ -1,4 +1,4 @@
-"""Orders placed in a browser against the real system: approved ones, and ones rejected after they were accepted."""
+"""Places orders in a browser against the real system. Some are approved, and some are accepted but then rejected."""
 
 import re
 from collections.abc import Callable

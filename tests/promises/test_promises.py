@@ -164,7 +164,7 @@ def test_6_no_card_is_left_in_a_log_a_queue_or_on_a_disk(system: RunningSystem, 
     files = [path for path in system.data_directory.rglob("*") if path.is_file()]
     kept = [(str(path), path.read_bytes()) for path in files]
     kept += tables_of(database_url(system.data_directory, system.state.process(POSTGRES).port))
-    # Finding the order id proves that the search covers the places where a card could leak.
+    # As a control, the search must find the order id. That proves that it reads the places where card data could leak.
     assert sum(result["orderId"].encode() in data for _, data in kept) > 5
     marks = (card("the card's number", number), CVV)
     assert not (found := [one for place, data in kept for one in search(data, marks, place)]), report(found)

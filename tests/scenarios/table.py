@@ -123,7 +123,7 @@ class Table:
         self.time_out(node_id)
         self._let_it_win(node_id, without)
         if not self[node_id].leads():
-            # The first attempt failed because the node's term was stale.
+            # The node's term was stale, so its first election attempt failed. Try again.
             self.tick(node_id, ticks=2 * ELECTION_TICKS)
             self._let_it_win(node_id, without)
         assert self[node_id].leads(), f"{node_id} is not elected"

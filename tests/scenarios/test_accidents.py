@@ -14,7 +14,10 @@ from utils.raft.core.replication import CoreLimits
 
 
 def _c_needs_a_snapshot() -> Table:
-    """Returns a cluster in which node c needs a four-chunk snapshot: it has one of six entries, all compacted."""
+    """Returns a cluster in which node c needs a snapshot of four chunks.
+
+    Node c has only the first of six entries, and the leader has compacted all six.
+    """
     table = _three(limits=CoreLimits(bytes_per_chunk=4))
     table.isolate("c")
     for _ in range(5):
@@ -70,7 +73,7 @@ def test_a_stale_append_entries_truncates_nothing_figure_2() -> None:
 
 def test_a_follower_commits_no_further_than_the_leader_has_verified_figure_2_rule_5() -> None:
     table = _three()
-    # Only node c receives leader a's entry, which node a loses in a crash. Node c is down while node b is elected.
+    # Leader a sends an entry to node c only, then crashes and loses that entry. Node b is elected while node c is down.
     table.propose("a", b"of a deposed leader")
     table.deliver(lambda message: message.recipient == "c")
     table.crash("a", "c")
@@ -140,7 +143,8 @@ def test_a_delayed_snapshot_does_not_discard_acknowledged_entries_7() -> None:
     for number in range(7):
         table.propose("a", b"%d" % number)
     table.deliver(lambda message: message.recipient == "c")
-    # Node c has acknowledged all entries. It now receives a snapshot that ends beyond its commit index.
+    # Node c has acknowledged all entries, but does not know that all are committed. It now receives a snapshot that
+    # ends beyond its commit index.
     log, base = list(table["c"].log), table["c"].base
     assert (len(log), table["c"].core.commit_index) == (8, 1)
     table.step("a", "c", InstallSnapshotRequest(1, 6, 1, b"", 0, b"state after 6", done=True))
@@ -187,7 +191,8 @@ def test_a_lost_snapshot_chunk_is_resent_7() -> None:
 
 def test_a_follower_slower_than_compaction_eventually_catches_up_7() -> None:
     table = _c_needs_a_snapshot()
-    # For every three messages to or from node c, the leader commits another entry with node b and compacts its log.
+    # The leader keeps moving ahead of node c. After every three messages to or from node c, the leader commits another
+    # entry with node b and compacts its log.
     for _ in range(200):
         table.tick("a")
         to_c = [message for message in table.in_flight if "c" in (message.sender, message.recipient)]
@@ -221,7 +226,10 @@ def test_a_node_that_returns_from_a_partition_does_not_depose_the_leader_d_9_6()
 
 
 def test_a_node_that_returns_with_a_higher_term_and_a_stale_log_is_not_elected_5_4_1() -> None:
-    """A node that raised its term without pre-vote deposes the leader once, but its short log wins no votes."""
+    """A node that raised its term without a pre-vote deposes the leader once.
+
+    That node cannot win the election, because its log is too short.
+    """
     table = _three()
     table.isolate("c")
     table.propose("a", b"missed by c")

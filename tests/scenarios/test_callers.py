@@ -27,7 +27,7 @@ def test_a_caller_never_gets_the_result_of_another_command_at_the_same_index() -
     stage.run_while(lambda: not all(other.done() for other in others))
     stage.heal()
     stage.run_while(lambda: not doomed.done())
-    # The new leader's no-op took the index of the old leader's command.
+    # The old leader's command was overwritten: the new leader put its no-op entry at the same log index.
     assert isinstance(doomed.exception(), ProposalDroppedError)
     stage.all_agree()
 

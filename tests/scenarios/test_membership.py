@@ -25,7 +25,10 @@ def _led_by_a(*node_ids: str) -> Table:
 
 
 def test_two_leaders_with_uncommitted_changes_cannot_form_disjoint_majorities_4_1() -> None:
-    """Leader a removes node d, then new leader b removes node a. {a, c} and {b, d} must not both act as majorities."""
+    """Leader a removes node d, and then the new leader, node b, removes node a.
+
+    The disjoint groups {a, c} and {b, d} must not both be able to act as a majority.
+    """
     table = _led_by_a("a", "b", "c", "d")
     _change(table, "a", Remove("d"))
     table.crash("a")
@@ -39,7 +42,8 @@ def test_two_leaders_with_uncommitted_changes_cannot_form_disjoint_majorities_4_
     _change(table, "b", Remove("a"))
     table.deliver(lambda message: "c" not in {message.sender, message.recipient})
     assert table["b"].core.commit_index == table["b"].core.last_index
-    # In node a's configuration, node c's vote is enough to win. Node c refuses, because node a lacks node b's entry.
+    # Node a would win the election with node c's vote, which makes a majority in node a's configuration. Node c refuses
+    # to vote, because node a's log lacks node b's entry.
     table.restart("a")
     table.time_out("a")
     table.deliver(lambda message: {message.sender, message.recipient} == {"a", "c"})

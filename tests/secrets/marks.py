@@ -71,7 +71,7 @@ class ShortMark:
     value: str
 
     def __post_init__(self) -> None:
-        # Three characters encode to four in base64, which would match by chance.
+        # Do not search for the base64 form of a short secret. It has about four characters, and would match by chance.
         assert len(self.value) > 3, self.name
 
     @cached_property
@@ -93,7 +93,10 @@ class ShortMark:
 
 
 def card(name: str, number: str) -> Mark:
-    """Returns a mark for a card number without its last four digits, which may be stored."""
+    """Returns a mark (a value to search for) for a card number.
+
+    The last four digits are omitted: they may be stored.
+    """
     return Mark(name, number[:-4])
 
 
@@ -115,7 +118,10 @@ def _spaced(value: str) -> bytes:
 
 
 def _base64_within(plain: bytes, offset: int) -> bytes:
-    """Returns the base64 substring that appears whenever `plain` starts at a position equal to `offset` modulo 3."""
+    """Returns the part of the base64 encoding of `plain` that does not depend on the surrounding bytes.
+
+    `offset` is the position of `plain` in the encoded data, modulo 3.
+    """
     encoded = base64.b64encode(bytes(offset) + plain).rstrip(b"=")
     start = (0, 2, 3)[offset]
     # Drop the last character if it also encodes bits of the following byte.

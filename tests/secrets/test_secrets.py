@@ -32,7 +32,8 @@ from utils.rpc.blocking import BlockingRuntime
 pytestmark = pytest.mark.system
 
 API_KEY = Mark("Google's API key", "AIzaSyMARK-key_of_the_test-0123456789")
-# An approved order's id must be found in each of these places, which proves that the search covers them.
+# As a control, the leak search must find an approved order's id in each of these places. That proves that the search
+# reads them.
 PLACES_OF_AN_ORDER = (
     "logs/orchestrator", "logs/order_queue", "logs/payment", "order_queue_1/raft", "order_executor_1/raft",
     "db-node1/raft", "snapshot-", "payment.sqlite", "pg_wal", "table public.order_records", "the response to an order",
@@ -323,5 +324,5 @@ run_service(main)
         CVV,
         Mark("account", "DE893704004405320130"),
     ]
-    # The secrets in the source do not reach the traceback, because `python -c` has no source file to quote.
+    # The script's source contains secrets, but the traceback cannot quote them: `python -c` has no source file.
     assert not list(search(process.stdout + process.stderr, marks, "what a crash prints"))

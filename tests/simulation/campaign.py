@@ -18,7 +18,8 @@ _SEEDS_PER_TASK = 5
 # Workers run without garbage collection. Replacing a worker after a few tasks frees its memory more cheaply.
 _TASKS_PER_PROCESS = 8
 _PROGRESS_EVERY_S = 10.0
-# Seeds with too little activity do not count, so a run may try up to this many seeds for each one required.
+# A seed whose simulation has too little activity does not count towards the requested number of seeds. A campaign may
+# therefore try up to this many times the requested number.
 _SEEDS_RUN_PER_COUNTED_MAX = 2
 
 
@@ -49,7 +50,7 @@ class Findings:
 
 
 def run(first_seed: int, seeds: int) -> Findings:
-    """Runs consecutive seeds from `first_seed` until `seeds` of them have had enough activity to count."""
+    """Simulates consecutive seeds, starting at `first_seed`, until `seeds` simulations have had enough activity."""
     findings = Findings()
     began = shown = time.monotonic()
     cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()

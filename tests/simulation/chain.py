@@ -8,7 +8,10 @@ EMPTY = 0
 
 
 class HashChain:
-    """Two logs with the same hash at an index are the same up to that index. Hashes differ between processes."""
+    """If two logs have the same hash at an index, they are identical up to that index.
+
+    Hashes cannot be compared across Python processes.
+    """
 
     def __init__(self, base_index: int = 0, base_hash: int = EMPTY) -> None:
         self.begin_at(base_index, base_hash)
@@ -35,5 +38,8 @@ class HashChain:
         return self._hashes[index - self.base_index] if self.base_index <= index <= self.last_index else None
 
     def holds(self, index: int, prefix: int) -> bool:
-        """Returns True if the log has hash `prefix` at `index`, or a snapshot (checked on arrival) covers `index`."""
+        """Returns True if the log has the hash `prefix` at `index`.
+
+        Also returns True if a snapshot covers `index`, because snapshots are checked when they arrive.
+        """
         return index < self.base_index or self.at(index) == prefix

@@ -87,7 +87,7 @@ class Witness:
 
 
 class WitnessedStorage:
-    """Forwards each call to a real storage, and records it in the witness."""
+    """Forwards each call to a real storage, and records the call in the witness (the model of the disk's contents)."""
 
     def __init__(self, storage: Storage, witness: Witness) -> None:
         self._storage = storage

@@ -155,7 +155,10 @@ class Faults:
                 leader.change_membership(Remove(self._rng.choice(voters)), done=lambda: None)
 
     def _replace_a_node(self) -> None:
-        """Wipes one node's disk, at most once per run: losing several disks could lose a majority."""
+        """Wipes one node's disk.
+
+        This happens at most once per run, because losing several disks could lose committed data.
+        """
         if not self._is_any_replaced:
             self._is_any_replaced = True
             self._rng.choice([node for node in self._nodes if not node.is_spare]).lose_disk()

@@ -12,7 +12,7 @@ from utils.raft.core.core import RaftCore
 from utils.raft.core.messages import EntryKind, LogEntry, RaftMessage, RequestVoteRequest, RequestVoteResponse
 from utils.raft.core.ready import HardState, RaftRole
 
-# The full state is compared once per this many entries. The digest is compared after every entry.
+# State machines are compared in full once per this many entries. Their digests are compared after every entry.
 _STATE_EVERY = 64
 
 
@@ -32,11 +32,13 @@ class Invariants:
         """`durable_logs()` returns the durable logs of each node, by node id."""
         self._durable_logs = durable_logs
         self._leaders: dict[int, str] = {}
-        # `_votes` is keyed by (voter, term). Votes from before a disk loss are kept apart, as they may be in flight.
+        # `_votes` maps (voter, term) to the candidate. Votes that a node cast before losing its disk are kept in a
+        # separate set, because their messages may still be in flight.
         self._votes: dict[tuple[str, int], str] = {}
         self._votes_of_lost_disks: set[tuple[str, int, str]] = set()
         self._prefixes: dict[tuple[int, int], int] = {}
-        # Each item holds the log's hash up to that index, and the term in which the index was first seen committed.
+        # Holds one item per committed log index. An item is the hash of the log up to that index, and the term in which
+        # that index was first seen to be committed.
         self._committed: list[tuple[int, int]] = [(EMPTY, 0)]
         self._index_of_command: dict[int, int] = {}
         self._never: set[int] = set()
@@ -165,7 +167,10 @@ class Invariants:
     # The outcomes that callers get
 
     def check_result(self, number: int, result: Applied, committed_before: int) -> None:
-        """Checks that the command was committed at the reported index, after all commits that preceded its proposal."""
+        """Checks that the command was committed at the reported index.
+
+        That index must follow every entry that was already committed when the command was proposed.
+        """
         index = self._index_of_command.get(number)
         detail = f"command {number} is at {index}, its caller was told {result.index}"
         require(index == result.index, "correct result", detail)

@@ -58,7 +58,8 @@ async def test_a_leader_that_is_asked_to_stop_hands_over_without_a_timeout(tmp_p
         epoch = first.election.status.epoch
         nodes[first][1].set()
         await nodes[first][0]
-        # The leader kept sending heartbeats until it exited, so only its own transfer can have started the new epoch.
+        # The old leader sent heartbeats until it exited, so no follower timed out. The new epoch must therefore come
+        # from a leadership transfer.
         assert first.election.status.epoch > epoch
         world.queue.put(*(queued_order(number) for number in range(ORDERS, 2 * ORDERS)))
         await eventually_async(lambda: world.queue.is_done, "all orders complete")

@@ -42,7 +42,7 @@ async def test_a_leader_crash_loses_no_accepted_order(tmp_path: Path, postgres: 
         for node_id in queue.node_ids:
             await queue.start(node_id)
 
-        # All nodes have restarted, and the executor still holds half of the orders that it dequeued.
+        # All queue nodes have now restarted. The executor has not yet completed half of the orders that it dequeued.
         rest = await queue.client.poll(*first[25:])
         assert first + rest == sorted(quantities, key=lambda number: (-quantities[number], positions[number]))
         assert {(await queue.client.get(number)).state for number in first[:25]} == {pb.OrderRecord.STATE_APPROVED}

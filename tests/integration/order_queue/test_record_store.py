@@ -26,7 +26,7 @@ async def store(postgres: PostgresServer) -> AsyncIterator[RecordStore]:
 
 
 def completed(*numbers: int) -> list[OrderRecord]:
-    """Records of approved (odd numbers) and rejected (even numbers) orders."""
+    """Builds order records for tests. Odd-numbered orders are approved, and even-numbered orders are rejected."""
     machine = words.machine()
     for index, number in enumerate(numbers, 1):
         machine.apply(index, encode(words.enqueue(number)))

@@ -1,4 +1,4 @@
-"""One real node of a three-node cluster, with a real port and real files. The test sends its peers' messages."""
+"""Runs one real Raft node, with a real port and real files. The test plays the other two nodes of the cluster."""
 
 import asyncio
 import contextlib

@@ -37,7 +37,10 @@ async def target(tmp_path: Path) -> AsyncIterator[Target]:
 
 @pytest.fixture
 async def leader(target: Target) -> AsyncIterator[Target]:
-    """Makes the node the leader of term 4 with node_2's vote. node_2 has the first two entries, but not the no-op."""
+    """Makes the node under test the leader of term 4, using node_2's vote.
+
+    Afterwards node_2 has the first two log entries, but lacks the new leader's no-op entry.
+    """
     await target.deliver(batch(message(timeout_now_request={"term": _TERM})))
     await target.until(lambda status: status.role is RaftRole.CANDIDATE)
     await target.deliver(batch(message(request_vote_response={"term": _LEADS_IN, "granted": True})))
@@ -208,7 +211,8 @@ REFUSED_RESPONSES = {
 }
 
 
-# If the leader accepted these responses, it would commit the third entry, lower a match index, or step down.
+# The leader must reject these invalid responses. Accepting them would make it commit the third entry, lower a
+# follower's match index, or step down.
 IGNORED_RESPONSES = {
     "an ack of unsent entries": ack(4),
     "an ack of an unknown read": ack(3, read_id=99),

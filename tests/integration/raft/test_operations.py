@@ -28,7 +28,10 @@ _LAG_MAX = 8
 
 @pytest.fixture(autouse=True)
 def long_status_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Keeps a slow node from being reported as down. A stopped node still refuses connections immediately."""
+    """This long timeout keeps a slow node from being reported as down.
+
+    It does not delay the report of a stopped node, which refuses connections immediately.
+    """
     monkeypatch.setattr(command_line, "_STATUS_TIMEOUT_S", 60.0)
 
 
@@ -107,7 +110,7 @@ async def test_nodes_are_added_removed_and_replaced_and_a_restart_with_the_old_e
         async with traffic_on(cluster) as traffic:
             leader = await cluster.leader()
             assert addresses(leader).keys() == {second.config.node_id, third.config.node_id, "node_4"}
-            # With the second node down, a majority needs node_4.
+            # The second node is down, so the cluster can form a majority only if node_4 takes part.
             await cluster.stop(cluster.members[second.config.node_id])
             await traffic.progresses()
 

@@ -90,7 +90,9 @@ class MixedCluster:
             await asyncio.sleep(0.01)
 
     async def commit_with_leader(self, leader: str) -> None:
-        """Makes `leader` the leader, and waits until all nodes have applied writes that it committed in one term."""
+        """Makes the node `leader` lead, then waits until all nodes have applied writes committed within one of its
+        terms.
+        """
 
         async def attempt() -> bool:
             with contextlib.suppress(ServiceError):
@@ -109,7 +111,7 @@ class MixedCluster:
         await eventually_async(attempt, f"all nodes apply what {leader} commits", TIMEOUT_S)
 
     def direct_port_states(self, node_id: str) -> set[str]:
-        """Returns the TCP states of the node's sockets at ports on which it listens, apart from its gRPC port."""
+        """Returns the TCP state of each socket on the node's listening ports. The gRPC port is excluded."""
         sockets = psutil.Process(self._processes[node_id].pid).net_connections("tcp")
         ports = {one.laddr.port for one in sockets if one.status == psutil.CONN_LISTEN} - {self._ports[node_id]}
         return {one.status for one in sockets if one.laddr.port in ports}

@@ -49,7 +49,8 @@ async def traffic_on(cluster: RaftCluster[Journal]) -> AsyncIterator[Traffic]:
         flowing.cancel()
         await asyncio.gather(flowing, return_exceptions=True)
     leader = await cluster.leader()
-    # Append a command to wait for, because the log may end with an entry that state machines never see.
+    # Propose one last command and wait for it. Waiting for the current last entry could hang, because Raft's internal
+    # entries never reach the state machines.
     index, _ = await leader.node.propose(b"last of %d" % len(leader.machine.commands), timeout_s=TIMEOUT_S)
     await cluster.applied(index)
     assert set(traffic.acknowledged) <= set(leader.machine.commands)

@@ -194,7 +194,7 @@ async def test_slow_calls_do_not_hold_up_quick_ones(double: PaymentDouble, chann
 
 async def test_large_concurrent_calls_are_split_into_several_messages(channel: Channel) -> None:
     """An oversized message would make gRPC close the stream and fail all calls on it."""
-    # Send 128 calls, the most that one client may have in flight, each the size of the largest order.
+    # Send 128 calls at once, which is the limit for one client. Each call is as large as the largest order.
     order_id = "a" * 175_000
     calls = (stub_of(channel).GetPayment(Get(order_id=order_id), timeout=30) for _ in range(128))
     assert {response.order_id for response in await asyncio.gather(*calls)} == {order_id}

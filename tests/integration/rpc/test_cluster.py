@@ -58,7 +58,10 @@ async def test_leader_outside_the_known_addresses_is_reached_by_its_redirect(clu
 async def test_leader_with_an_unreachable_advertised_address_is_found_at_its_known_address(
     cluster: Cluster, channel: ClusterChannel
 ) -> None:
-    """Containers redirect to names that the host cannot resolve. The host must use their published ports."""
+    """Nodes in containers redirect clients to container names, which the host cannot resolve.
+
+    A client on the host must use the containers' published ports instead.
+    """
     cluster.elect(2)
     for follower in cluster.doubles[:2]:
         follower.error = errors.NotLeader("not me", leader_address="localhost:9")

@@ -188,7 +188,7 @@ def test_the_private_key_appears_in_no_repr(identities: Identities) -> None:
 
 
 class InAYear(datetime):
-    """A clock set one year ahead, when all current certificates have expired."""
+    """A clock that runs one year ahead. By then, all current certificates have expired."""
 
     @classmethod
     def now(cls, tz: tzinfo | None = None) -> "InAYear":

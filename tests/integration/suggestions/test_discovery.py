@@ -33,7 +33,10 @@ def vectors(*titles: str) -> dict[str, list[float]]:
 
 
 def a_line_of(*titles: str) -> dict[str, list[float]]:
-    """Returns vectors that place each of `titles` a step further from the first one, and all other books far away."""
+    """Returns vectors in which each book in `titles` is further from the first title than the book before it.
+
+    All other books are placed far away.
+    """
     stored = {book.title: [-1.0, *[0.0] * (DIMENSIONS - 1)] for book in CATALOGUE}
     stored |= {title: [1.0, 0.1 * place, *[0.0] * (DIMENSIONS - 2)] for place, title in enumerate(titles)}
     return stored

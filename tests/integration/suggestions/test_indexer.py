@@ -134,7 +134,7 @@ async def test_postgres_outage_and_recovery_are_reported(
         async with asyncio.timeout(20):
             await reports.indexed.wait()
         assert await store.count_books(timeout_s=5) == len(BOOKS)
-        # PostgreSQL recovered with the same vectors, so no further change is reported.
+        # The vectors are unchanged after PostgreSQL recovers, so the indexer reports no further change.
         assert reports.changes == 1
 
 

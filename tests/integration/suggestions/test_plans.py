@@ -68,7 +68,7 @@ def test_few_books_are_scanned_sequentially_and_the_index_agrees(
         connection.execute("SET LOCAL enable_sort = off")
         assert BY_NEARNESS in plan(connection, query, named)
         found = connection.execute(query, named).fetchall()
-    # The index is approximate, so a few books may differ.
+    # The vector index is approximate, so its results may differ from an exact search by a few books.
     assert len(found) == len(exact)
     assert len({*found} & {*exact}) >= 0.9 * len(exact)
 

@@ -1,4 +1,8 @@
-"""The real process suggests books after the other five events, survives PostgreSQL outages, and reports its health."""
+"""Tests the suggestions service as a real process.
+
+The service suggests books after the other five verification events, survives PostgreSQL outages, and reports its
+health.
+"""
 
 import asyncio
 import os

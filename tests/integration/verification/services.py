@@ -209,7 +209,7 @@ class VerificationServices(Caller):
         return f"127.0.0.1:{server.port}"
 
     async def begun(self, service: str, start: verification_pb2.RunStart) -> LocalRun:
-        """Waits until the order has reached `service`, and returns its run there."""
+        """Waits until the order has reached `service`, and returns that service's verification run for the order."""
         run_id = RunId(start.run_id.order_id, start.run_id.run)
 
         def begun_run() -> LocalRun | None:

@@ -85,7 +85,10 @@ class Shop:
         await self.ai_server.__aexit__()
 
     def wait_until_gone(self) -> None:
-        """Waits until no run, model call or order data is left, and fails long before a timeout could clear them."""
+        """Waits until the services hold no verification run, model call or order data.
+
+        The wait is much shorter than the services' own timeouts, so expiry cannot make the test pass.
+        """
         eventually(lambda: not self.runtime.run(self._works()), "no service is processing an order", TIMEOUT_S)
         others = {id(thing) for thing in self._others}
         eventually(lambda: all(id(thing) in others for thing in data_of_orders()), "no order's data is held", TIMEOUT_S)
@@ -174,7 +177,7 @@ def test_a_service_that_never_responded_also_evicts_the_run(opened: Callable[...
 
 
 def test_a_clock_beyond_the_final_one_is_an_error(opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch) -> None:
-    """The orchestrator's final clock lacks one event, as if it had missed a step of one service."""
+    """Remove one event from the orchestrator's final vector clock, as if the orchestrator had missed that event."""
     log = CapturingLogger()
     monkeypatch.setattr("utils.verification.peer.log", log)
     shop = opened()

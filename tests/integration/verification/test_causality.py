@@ -62,7 +62,7 @@ async def test_six_events_happen_in_causal_order(services: VerificationServices,
     assert final.entries == FINAL
     responses = await forget(services, start, final.entries)
     assert all(response.within_final for response in responses)
-    # Each service retains only the run's tombstone.
+    # Each service keeps only a tombstone, which marks the verification run as finished.
     assert all(len(services.verifications[service].runs) == 1 for service in SERVICES)
 
 
@@ -217,7 +217,7 @@ async def test_forget_with_an_incomplete_final_clock_is_an_error(
     monkeypatch.setattr("utils.verification.peer.log", log)
     start = services.start_message()
     assert_passed(await services.all_three(start))
-    # Transaction verification has received only one of fraud detection's two events.
+    # Fraud detection has two events, and transaction verification has been notified of only one of them.
     responses = await forget(services, start, {**FINAL, FD: 1})
     assert [(response.within_final, response.clock.entries[FD]) for response in responses] == [
         (True, 1),
@@ -226,7 +226,7 @@ async def test_forget_with_an_incomplete_final_clock_is_an_error(
     ]
     errors = [call.args for call in log.calls if call.method_name == "error"]
     assert errors == [("the clock exceeds the final clock",)] * 2
-    # Forget is idempotent. For an unknown run, it reports within_final for any clock.
+    # Forget is idempotent. If the service does not know the run, it reports `within_final` whatever clock is sent.
     assert not (await forget(services, start, {**FINAL, FD: 1}))[1].within_final
     unknown = (await forget(services, services.start_message(), {}))[0]
     assert unknown.within_final
@@ -285,7 +285,10 @@ async def test_too_many_notifications_in_one_request_are_refused(services: Verif
 
 
 async def test_a_flood_of_orphan_notifications_is_bounded_and_blocks_no_order() -> None:
-    """Excess notifications get `send_again`, real orders still pass, and the pending runs expire."""
+    """Notifications beyond the limit on pending runs are answered with `send_again`.
+
+    Real orders still pass verification, and the pending runs eventually expire.
+    """
     limits = RunLimits(pending_max=50, pending_age_s_max=0.3, tombstone_age_s_max=0.3, sweep_interval_s=0.02)
     async with running_services(limits) as services:
 

@@ -21,7 +21,7 @@ from utils.verification.events import FRAUD_DETECTION, SUGGESTIONS, TRANSACTION_
 
 REPOSITORY = Path(__file__).resolve().parents[3]
 SERVICES = (TRANSACTION_VERIFICATION, FRAUD_DETECTION)
-# Log fields with arbitrary digits, which could match part of a card number by chance.
+# These log fields contain arbitrary digits, so they could match part of a card number by chance.
 NUMBERS_OF_OTHERS = {"timestamp", "order_id", "run", "address", "port"}
 SECRET_CARD = order_pb2.PaymentCard(number="4012 8888 8888 1881", expiration_date="12/39", cvv="739")
 

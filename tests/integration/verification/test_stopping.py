@@ -1,4 +1,7 @@
-"""The first failure prevents all later events and releases waiting services. All known reasons are still reported."""
+"""The first failed verification event prevents all later events, and services stop waiting for them.
+
+Every rejection reason found so far is still reported.
+"""
 
 import asyncio
 
