@@ -205,7 +205,7 @@ class DatabaseMachine:
         return append_event((), DATABASE, "restocked", unpack_clock(command.clock))
 
     def _is_committed(self, order_id: str, position: int) -> bool:
-        """Returns whether the order committed. An order whose record was garbage-collected counts as committed."""
+        """Returns whether the order committed. Trusts the caller if the finished order was garbage-collected."""
         if (record := self.records.get(order_id)) is None:
             return 0 < position < self.records.finished_below
         return record.phase is Phase.COMMITTED

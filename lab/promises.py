@@ -68,7 +68,7 @@ class Promises:
         customers = self._customers
         if not customers.stocked:
             return Promise("nothing sold yet")
-        # The stock must include every order approved before this read. Other orders may or may not be included.
+        # The stock must reflect every order approved before this read. It may or may not reflect other orders.
         approved, stocked = customers.sold.copy(), customers.stocked.copy()
         try:
             entries = await self._database.read_all(STOCK_PREFIX + customers.edition, timeout_s=_TIMEOUT_S)

@@ -92,7 +92,7 @@ class Election(Protocol):
         """This node's read-only copy of the decision log, which is complete while the node is ready."""
 
     def changed(self) -> Coroutine[Any, Any, object]:
-        """Waits until the epoch, the leader or this node's readiness changes."""
+        """Waits until the epoch, the leader or this node's readiness differs from its value when this was called."""
 
     async def record(self, commands: Sequence[Command], *, epoch: int) -> Sequence[OrderDecision | None]:
         """Applies the commands, and returns for each one the first decision recorded for its order.

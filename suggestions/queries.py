@@ -53,7 +53,7 @@ BY_NAME: Final = """
     LIMIT %(limit)s
 """
 
-# Finds books by a prefix of a word in the title or author, unless some book contains the prefix as a whole word.
+# Finds books whose title or author has a word that starts with `beginning`. Finds none if any book contains `word`.
 NAMES_NEAR: Final = """
     SELECT title, author
     FROM books

@@ -28,7 +28,7 @@ def on_same_subjects(catalogue: Sequence[CatalogueBook], titles: Iterable[str]) 
 
 
 def arranged(books: Sequence[Book], sold_out: Collection[str]) -> tuple[Book, ...]:
-    """Moves sold-out books to the end. Just before them go books whose author exceeds BOOKS_BY_AUTHOR_MAX."""
+    """Moves sold-out books to the end. Just before them go each author's books beyond BOOKS_BY_AUTHOR_MAX."""
     seen: Counter[str] = Counter()
     places: dict[Book, tuple[bool, bool]] = {}
     for book in in_stock_first(books, sold_out):

@@ -114,7 +114,7 @@ class Recommender:
                 )
             except GenerativeAiError:
                 return Suggestions(near.books[:limit], near.source)
-            # Cache the model's choice only briefly if PostgreSQL was down, because better candidates will follow.
+            # Cache a choice among fallback candidates only briefly, so that it is replaced once PostgreSQL recovers.
             age_s_max = CHOICE_AGE_S_MAX if near.source == "vectors" else NEAR_AGE_S_MAX
             choices.put(key, chosen, loop.time() + age_s_max)
         return Suggestions(in_stock_first(chosen, self._sold_out()), "ai")

@@ -33,7 +33,7 @@ class BodyInvalid(Problem, status=400, code="body_invalid"):
 
 
 class RequestInvalid(Problem, status=400, code="request_invalid"):
-    """A field has the wrong type or exceeds a limit. `reasons` names the field."""
+    """A field has the wrong type or is outside its limits. `reasons` names the field."""
 
 
 class KeyInvalid(Problem, status=400, code="idempotency_key_invalid"):

@@ -42,7 +42,7 @@ class FencedLogClient:
         ]
 
     async def read_into(self, log: DecisionLog) -> None:
-        """Copies the database's decisions into `log`. The copy is complete if the caller keeps the epoch meanwhile."""
+        """Replaces `log`'s content with the database's. The copy is complete if the caller keeps the epoch."""
         decisions: list[OrderDecision] = []
         while True:
             request = pb.ReadDecisionsRequest(after=len(decisions))
