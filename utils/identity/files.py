@@ -67,7 +67,7 @@ class TlsFiles:
             log.info("the certificate was renewed", identity=certificate.identity.uri, until=until)
 
     def _stamp_now(self) -> tuple[tuple[int, int], ...]:
-        """Returns values that change when the files do. The key needs none, as its certificate is written later."""
+        """Detects changed files before every RPC. It skips the key, which is always written before its certificate."""
         return _stamp(self._trusted), _stamp(self._certificate)
 
     def _read(self) -> TlsMaterial:

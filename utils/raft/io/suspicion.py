@@ -9,7 +9,7 @@ nodes in contact with the leader reject pre-votes (dissertation, section 9.6).
 import asyncio
 from collections.abc import Callable
 
-# A probe that times out counts the peer as alive. The timeout is long because a busy machine may refuse slowly.
+# A timeout counts as alive, as a TLS server waits for the client. It is long because a busy machine may refuse slowly.
 _PROBE_TIMEOUT_S = 5.0
 
 

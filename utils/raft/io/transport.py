@@ -21,7 +21,7 @@ log = get_logger()
 
 # The queue limit for an unavailable peer. For a responsive peer, the core's flow control limits the queue.
 MESSAGES_WAITING_MAX = 128
-# Reconnect after this long without a response, because writes to a paused or partitioned peer keep succeeding.
+# Reconnect after this long without a response, because writes to a paused or partitioned peer succeed for a long time.
 _SILENCE_S_MAX = 1.5
 # The maximum number of outgoing streams. It leaves room for responses to nodes that are not members.
 LINKS_MAX = 64
