@@ -71,7 +71,7 @@ class ShortMark:
     value: str
 
     def __post_init__(self) -> None:
-        # Do not search for the base64 form of a short secret. It has about four characters, and would match by chance.
+        # The value needs more than three characters. Three encode to only four in base64, which would match by chance.
         assert len(self.value) > 3, self.name
 
     @cached_property

@@ -143,7 +143,7 @@ async def test_old_orders_are_evicted_on_every_node_and_served_from_postgresql(
         later = itertools.count(2)
 
         async def is_evicted() -> bool:
-            # Completing another order makes the leader check for old orders to evict.
+            # The leader checks for old orders to evict only after another order is completed.
             number = next(later)
             await queue.client.enqueue(number)
             await queue.client.complete(approved(number))

@@ -151,7 +151,7 @@ async def test_a_rolling_upgrade_commits_with_every_leader_and_loses_no_acknowle
             lambda: all(psutil.CONN_ESTABLISHED in cluster.direct_port_states(node_id) for node_id in NODE_IDS),
             "the old nodes use direct connections",
         )
-        # Stop the leader, kill the leader, then stop a follower. While versions are mixed, each node leads in turn.
+        # Stop the leader, kill the leader, then stop a follower. With each mix of versions, every node leads once.
         for node_id, how, leaders in (
             (first, signal.SIGTERM, (third, first, second)),
             (second, signal.SIGKILL, (first, third, second)),

@@ -31,7 +31,7 @@ class Orchestrator(BaseHTTPRequestHandler):
 
 @pytest.fixture(autouse=True)
 def shop(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Replaces the call to the queue with a stub, and runs a fake orchestrator on the default port."""
+    """Replaces the call to the queue with a stub, and makes a fake orchestrator's port the default port."""
     monkeypatch.setattr(orders, "_act", lambda *_: None)
     with HTTPServer((HOST, 0), Orchestrator) as server:
         monkeypatch.setitem(PORTS, ORCHESTRATOR, server.server_port)

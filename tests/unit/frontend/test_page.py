@@ -21,7 +21,7 @@ def test_terms_are_for_the_customer_to_accept(browser: Browser, url: str, shop: 
     press(page)
     expect(terms).to_have_accessible_description("Accept the terms and conditions to order.")
     expect(terms).to_be_focused()
-    # The page shows the error about the terms exactly once, and sends no request to the server.
+    # The page shows the error about the terms once, next to the checkbox, and sends no request to the server.
     expect(page.get_by_text("Accept the terms and conditions to order.")).to_have_count(1)
     assert shop.posted == []
     terms.check()

@@ -99,7 +99,7 @@ def test_a_change_of_hosts_renews_the_certificate(authorities: Authorities, gran
 
 
 def test_all_certificates_are_trusted_at_all_times_for_two_years(tmp_path: Path, granted: Path, clock: Clock) -> None:
-    """A process may not have reloaded its TLS files yet. It must still trust the newly distributed certificates."""
+    """Trust must also hold for a process that still uses the TLS files from the previous distribution."""
     lifetime = timedelta(days=30)
     authorities = Authorities(tmp_path / "authority", lifetime=lifetime, overlap=timedelta(days=12), now=clock)
     signers = set()

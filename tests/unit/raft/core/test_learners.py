@@ -56,7 +56,7 @@ def test_a_learner_is_promoted_after_a_round_that_was_shorter_than_an_election_t
     keep_leading(ELECTION_TICKS + 1)
     bench.core.propose([b"x"])
     bench.accept("d", 2)
-    # The learner's first catch-up round took too long. A second round therefore sends the entry that was appended
+    # The learner's first catch-up round took too long. The second round ends at the entry that was appended
     # during the first round.
     with pytest.raises(MembershipRefusedError):
         bench.core.change_membership(Promote("d"))

@@ -76,7 +76,7 @@ def test_a_node_that_joins_with_an_empty_disk_gives_no_vote_before_it_has_a_conf
 
 
 def test_a_rejoined_node_votes_for_no_other_candidate_in_its_leaders_term() -> None:
-    """A rival candidate may have sent a RequestVote before the node rejoined.
+    """The leader was elected before the node rejoined, and a rival candidate's RequestVote may still be in flight.
 
     If that request arrives late, the node must refuse it.
     """

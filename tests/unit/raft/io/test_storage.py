@@ -99,9 +99,8 @@ def test_a_flipped_bit_keeps_the_node_from_starting(tmp_path: Path, where: str) 
     storage.close()
     path = only_file(tmp_path)
     flip_bit(path, 30 if where == "header" else path.read_bytes().index(b"data"))
-    for _ in range(
-        2
-    ):  # Opening the storage again shows that the first attempt released the lock and did not repair the file.
+    # Opening the storage again shows that the first attempt released the lock and did not repair the file.
+    for _ in range(2):
         with pytest.raises(LogDamagedError, match=where) as caught:
             reopened(tmp_path)
         assert caught.value.path == str(path)
