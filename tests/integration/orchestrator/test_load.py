@@ -148,3 +148,5 @@ def test_every_request_in_flight_gets_a_response_after_sigterm(cluster: Cluster,
         assert (response.status_code, response.json()["error"]["code"]) == (504, "order_pending")
         assert cluster.records.keys() == {response.json()["orderId"], verified.result().json()["orderId"]}
         assert refusal(stalled) == (408, "body_too_slow")
+        # The fixture's own SIGTERM would kill a process that is exiting and has already removed its signal handlers.
+        assert server.process.wait(30) == 0
