@@ -1,11 +1,14 @@
 """The database's replicated state machine, and the commands in its log."""
 
-from collections.abc import Iterable
+import zlib
+from collections.abc import Callable, Iterable
+from itertools import islice
 from typing import assert_never
 
 import msgspec
 
-from db_node.keyspace import Keyspace, Quantities, Refusal, RefusalReason, Stored, Value, WriteResult
+from db_node.change_history import ChangeHistory
+from db_node.keyspace import Keyspace, Operation, Quantities, Refusal, RefusalReason, Stored, Value, WriteResult
 from db_node.remembered_requests import LastRequest, RememberedRequests, RequestId
 from utils.clocks.history import DATABASE, EventHistory, PackedClock, append_event, unpack_clock
 from utils.domain.order_ids import OrderIds
@@ -29,6 +32,13 @@ class WriteAll(msgspec.Struct, frozen=True, tag=True):
     """Writes all values atomically, without checking their versions."""
 
     values: dict[str, Value]
+    request_id: RequestId
+
+
+class Transact(msgspec.Struct, frozen=True, tag=True):
+    """Applies all operations or none."""
+
+    operations: tuple[Operation, ...]
     request_id: RequestId
 
 
@@ -86,13 +96,18 @@ class RecordDecisions(msgspec.Struct, frozen=True, tag=True):
     commands: tuple[DecisionCommand, ...]
 
 
-Command = Write | WriteAll | DecrementStock | Seed | Prepare | Decide | Restock | RaiseEpoch | RecordDecisions
+ClientWrite = Write | WriteAll | Transact | DecrementStock
+Command = ClientWrite | Seed | Prepare | Decide | Restock | RaiseEpoch | RecordDecisions
 # RecordDecisions returns one result per command, or the current Epoch instead if the request's epoch is stale.
 Recorded = tuple[OrderDecision | None, ...]
 Result = WriteResult | None | tuple[Vote, ...] | tuple[Acknowledgement, ...] | EventHistory | Epoch | Recorded
 
-COMMAND: Format[Command] = Format("a command of the database", Command, version=4)
-encode = COMMAND.encode
+COMMAND: Format[Command] = Format("a command of the database", Command, version=5)
+
+
+def encode(command: Command) -> bytes:
+    """Only Transact needs version 5, so nodes of the previous release can follow an upgraded primary until then."""
+    return COMMAND.encode(command, version=5 if isinstance(command, Transact) else 4)
 
 
 class _State(msgspec.Struct):
@@ -109,9 +124,14 @@ class _State(msgspec.Struct):
     highest_epoch: int = 0
     # The ids of the orders that were restocked, from OrderIds.dump.
     restocked: bytes = b""
+    # Since version 5, `stored` is empty, and these compressed parts hold its keys.
+    parts: tuple[bytes, ...] = ()
 
 
-SNAPSHOT: Format[_State] = Format("a snapshot of the database", _State, version=4)
+SNAPSHOT: Format[_State] = Format("a snapshot of the database", _State, version=5)
+# Encoding one part holds the GIL for about a millisecond.
+_PART_KEYS = 2_000
+_PART = msgspec.msgpack.Decoder(dict[str, Stored])
 
 
 class DatabaseMachine:
@@ -119,6 +139,7 @@ class DatabaseMachine:
 
     def __init__(self) -> None:
         self._load(_State({}, {}, {}, 0))
+        self.changes = ChangeHistory(is_complete=True)
 
     def _load(self, state: _State) -> None:
         held = [record.work for record in state.records.values() if record.work is not None]
@@ -134,28 +155,45 @@ class DatabaseMachine:
         self._restocked = OrderIds(state.restocked)
 
     def snapshot(self) -> bytes:
-        return SNAPSHOT.encode(
-            _State(
-                self.keyspace.stored,
-                self._requests.clients,
-                self.records.by_order_id,
-                self.records.finished_below,
-                self.executors.epoch,
-                self.executors.decisions.snapshot(),
-                self._highest_epoch,
-                self._restocked.dump(),
-            )
+        return self.capture()()
+
+    def capture(self) -> Callable[[], bytes]:
+        """Implements utils.raft.state_machine.Capturing. A shallow copy suffices, because the values are immutable."""
+        stored = self.keyspace.stored.copy()
+        state = _State(
+            {},
+            self._requests.clients.copy(),
+            self.records.by_order_id.copy(),
+            self.records.finished_below,
+            self.executors.epoch,
+            self.executors.decisions.snapshot(),
+            self._highest_epoch,
+            self._restocked.dump(),
         )
 
+        def encode_state() -> bytes:
+            items, parts = iter(stored.items()), []
+            while part := dict(islice(items, _PART_KEYS)):
+                parts.append(zlib.compress(msgspec.msgpack.encode(part), level=1))
+            return SNAPSHOT.encode(msgspec.structs.replace(state, parts=tuple(parts)))
+
+        return encode_state
+
     def restore(self, snapshot: bytes) -> None:
-        self._load(SNAPSHOT.decode(snapshot))
+        state = SNAPSHOT.decode(snapshot)
+        for part in state.parts:
+            state.stored.update(_PART.decode(zlib.decompress(part)))
+        self._load(state)
+        self.changes = ChangeHistory(is_complete=False)
 
     def apply(self, index: int, command: bytes) -> Result:
-        return self._apply(COMMAND.decode(command))
+        result = self._apply(COMMAND.decode(command))
+        self.changes.record(index, self.keyspace.take_changed())
+        return result
 
     def _apply(self, command: Command) -> Result:
         match command:
-            case Write() | WriteAll() | DecrementStock():
+            case Write() | WriteAll() | Transact() | DecrementStock():
                 return self._write_once(command)
             case Seed(integers):
                 self.keyspace.seed(integers)
@@ -179,7 +217,7 @@ class DatabaseMachine:
                 return self.executors.record(epoch, commands)
         assert_never(command)
 
-    def _write_once(self, command: Write | WriteAll | DecrementStock) -> WriteResult:
+    def _write_once(self, command: ClientWrite) -> WriteResult:
         if (stored := self._requests.recall(command.request_id)) is not None:
             return stored
         result: WriteResult
@@ -188,6 +226,8 @@ class DatabaseMachine:
                 result = self.keyspace.write(command.key, command.value, command.expected_version)
             case WriteAll():
                 result = self.keyspace.write_all(command.values)
+            case Transact():
+                result = self.keyspace.transact(command.operations)
             case DecrementStock():
                 result = self.keyspace.decrement(command.title, command.quantity)
         self._requests.remember(command.request_id, result)

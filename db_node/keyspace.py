@@ -1,23 +1,27 @@
 """The key-value store: typed, versioned values, and the copies of each book that undecided orders have reserved."""
 
 import enum
-from bisect import bisect_left, bisect_right, insort
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import islice, takewhile
 
 import msgspec
+from sortedcontainers import SortedList
 
-from utils.db_client.keys import PRICE_PREFIX, STOCK_PREFIX, stock_key
-from utils.domain.order import REASONS_MAX, Reason
+from utils.db_client.keys import PRICE_PREFIX, STOCK_PREFIX, details_key, stock_key
+from utils.domain.order import REASONS_MAX, TITLE_LENGTH_MAX, Reason
 from utils.two_phase_commit.messages import Attempt, VoteKind
 from utils.two_phase_commit.participant import HoldResult
 
-KEYS_MAX = 100_000
+# 200,000 books need 600,000 keys.
+KEYS_MAX = 1_000_000
+# Commands that were released with a lower limit keep it, because a replayed command must give the same result.
+RELEASED_KEYS_MAX = 100_000
 # The largest stock that fits into the int64 of a read response.
 COPIES_MAX = 2**63 - 1
 
 Value = int | str
-# The number of copies, by title.
+# The number of copies, by book key.
 Quantities = dict[str, int]
 
 
@@ -30,10 +34,20 @@ class Entry(msgspec.Struct, frozen=True):
     reserved: int = 0
 
 
-class Stored(msgspec.Struct, frozen=True):
+class Stored(msgspec.Struct, frozen=True, gc=False):
     value: Value
     # The version is 1 after the key's first write, and grows by one with each further write.
     version: int
+
+
+class Operation(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """One step of a transaction. It writes `put`, or adds `add` to an integer, or only checks the key's version."""
+
+    key: str
+    put: Value | None = None
+    add: int | None = None
+    # 0 requires that the key is new.
+    expected_version: int | None = None
 
 
 class Written(msgspec.Struct, frozen=True, tag=True):
@@ -56,11 +70,19 @@ class RefusalReason(enum.StrEnum):
     NOT_COMMITTED = "not_committed"
 
 
-class Refusal(msgspec.Struct, frozen=True, tag=True):
+class Refusal(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
     """The result of a write that was refused and changed nothing."""
 
     reason: RefusalReason
     message: str
+    # The key that made a transaction fail.
+    key: str = ""
+
+
+class _Titled(msgspec.Struct):
+    """The only field of a book's details that the database reads."""
+
+    title: str = ""
 
 
 WriteResult = Written | StockLeft | Refusal
@@ -73,10 +95,20 @@ class Keyspace:
         """`held` has the reservations of each undecided order."""
         # Callers must not modify this dictionary.
         self.stored = stored
-        self._keys = sorted(stored)
+        self._keys = SortedList(stored)
+        # The keys whose value or reservations have changed since the last call of `take_changed`.
+        self._changed: dict[str, None] = {}
         self._reserved: Counter[str] = Counter()
         for quantities in held:
             self._reserved.update(_by_key(quantities))
+
+    @property
+    def reserved_copies(self) -> int:
+        return self._reserved.total()
+
+    def take_changed(self) -> list[str]:
+        changed, self._changed = self._changed, {}
+        return list(changed)
 
     def get(self, key: str) -> Entry | None:
         """Returns None for a key that was never written."""
@@ -87,25 +119,54 @@ class Keyspace:
 
     def scan(self, prefix: str, after_key: str, entries_max: int) -> tuple[list[Entry], bool]:
         """Returns a page of the keys after `after_key` that begin with `prefix`, and whether there are more."""
-        start = bisect_left(self._keys, prefix) if after_key < prefix else bisect_right(self._keys, after_key)
-        keys = [key for key in self._keys[start : start + entries_max + 1] if key.startswith(prefix)]
+        later = self._keys.irange(max(prefix, after_key), inclusive=(after_key < prefix, True))
+        keys = list(islice(takewhile(lambda key: key.startswith(prefix), later), entries_max + 1))
         page = [entry for key in keys[:entries_max] if (entry := self.get(key)) is not None]
         return page, len(keys) > entries_max
 
     def write(self, key: str, value: Value, expected_version: int | None) -> Written | Refusal:
         stored = self.stored.get(key)
-        version = stored.version if stored else 0
-        if expected_version is not None and expected_version != version:
-            return Refusal(RefusalReason.VERSION_CONFLICT, f"{key} has version {version}, not {expected_version}")
-        if refusal := self._refuse_value(key, value, stored) or self._refuse_new(int(stored is None)):
-            return refusal
-        return self._put(key, value)
+        refusal = _refuse_version(key, stored, expected_version) or self._refuse_value(key, value, stored)
+        return refusal or self._refuse_new(int(stored is None), RELEASED_KEYS_MAX) or self._put(key, value)
 
     def write_all(self, values: Mapping[str, Value]) -> Written | Refusal:
         """Writes all values atomically. Returns the highest of the new versions."""
         refusals = (self._refuse_value(key, value, self.stored.get(key)) for key, value in values.items())
-        refusal = next(filter(None, refusals), None) or self._refuse_new(len(values.keys() - self.stored.keys()))
+        refusal = next(filter(None, refusals), None) or self._refuse_new(
+            sum(key not in self.stored for key in values), RELEASED_KEYS_MAX
+        )
         return refusal or Written(max(self._put(key, value).version for key, value in values.items()))
+
+    def transact(self, operations: Sequence[Operation]) -> Written | Refusal:
+        """Applies all operations or none. No two operations may have the same key."""
+        values: dict[str, Value] = {}
+        for operation in operations:
+            outcome = self._outcome(operation)
+            if isinstance(outcome, Refusal):
+                return msgspec.structs.replace(outcome, key=operation.key)
+            if outcome is not None:
+                values[operation.key] = outcome
+        refusal = self._refuse_new(sum(key not in self.stored for key in values), KEYS_MAX)
+        return refusal or Written(max((self._put(key, value).version for key, value in values.items()), default=0))
+
+    def _outcome(self, operation: Operation) -> Value | Refusal | None:
+        """Returns the key's new value, or None if the operation only checks the version."""
+        key, value = operation.key, operation.put
+        stored = self.stored.get(key)
+        if refusal := _refuse_version(key, stored, operation.expected_version):
+            return refusal
+        if operation.add is not None:
+            if stored is None:
+                return Refusal(RefusalReason.KEY_UNKNOWN, f"{key} was never written")
+            if not isinstance(stored.value, int):
+                return Refusal(RefusalReason.WRONG_VALUE, f"{key} holds a value of another type")
+            value = stored.value + operation.add
+            if value < self._reserved[key]:
+                free = stored.value - self._reserved[key]
+                return Refusal(RefusalReason.TOO_FEW_COPIES, f"{free} of {key} are free, not {-operation.add}")
+            if value > COPIES_MAX:
+                return Refusal(RefusalReason.TOO_MANY_COPIES, f"{key} would be {value}, beyond {COPIES_MAX}")
+        return None if value is None else self._refuse_value(key, value, stored) or value
 
     def decrement(self, title: str, quantity: int) -> StockLeft | Refusal:
         key = stock_key(title)
@@ -150,14 +211,16 @@ class Keyspace:
                 continue
             assert isinstance(entry.value, int)
             if quantity > entry.value:
-                left = f"Only {entry.value} of {quantity} copies of “{title}” are left."
-                reasons.append(Reason("out_of_stock", left if entry.value else f"“{title}” is sold out."))
+                shown = self._title(title)
+                left = f"Only {entry.value} of {quantity} copies of “{shown}” are left."
+                reasons.append(Reason("out_of_stock", left if entry.value else f"“{shown}” is sold out."))
             busy = busy or quantity > entry.value - entry.reserved
         if reasons:
             return HoldResult(VoteKind.ABORT, tuple(reasons[:REASONS_MAX]))
         if busy:
             return HoldResult(VoteKind.BUSY)
         self._reserved.update(_by_key(work))
+        self._changed.update(dict.fromkeys(_by_key(work)))
         return HoldResult(VoteKind.COMMIT)
 
     def commit(self, attempt: Attempt, work: Quantities) -> str:
@@ -168,8 +231,20 @@ class Keyspace:
         return ""
 
     def release(self, attempt: Attempt, work: Quantities) -> None:
-        self._reserved.subtract(_by_key(work))
-        assert all(self._reserved[stock_key(title)] >= 0 for title in work), work
+        for key, quantity in _by_key(work).items():
+            self._reserved[key] -= quantity
+            assert self._reserved[key] >= 0, work
+            if not self._reserved[key]:
+                del self._reserved[key]
+            self._changed[key] = None
+
+    def _title(self, key: str) -> str:
+        """Returns the current title of the book with this key, for a message to the customer."""
+        details = self.stored.get(details_key(key))
+        try:
+            return (details and msgspec.json.decode(str(details.value), type=_Titled).title[:TITLE_LENGTH_MAX]) or key
+        except msgspec.DecodeError:
+            return key
 
     def _refuse_value(self, key: str, value: Value, stored: Stored | None) -> Refusal | None:
         if key.startswith((STOCK_PREFIX, PRICE_PREFIX)) and (not isinstance(value, int) or value < 0):
@@ -181,20 +256,28 @@ class Keyspace:
             return Refusal(RefusalReason.TOO_FEW_COPIES, f"{reserved} copies of {key} are reserved, more than {value}")
         return None
 
-    def _refuse_new(self, keys: int) -> Refusal | None:
-        if keys and len(self.stored) + keys > KEYS_MAX:
+    def _refuse_new(self, keys: int, keys_max: int) -> Refusal | None:
+        if keys and len(self.stored) + keys > keys_max:
             return Refusal(
-                RefusalReason.FULL, f"the database has {len(self.stored)} keys, and {KEYS_MAX} are the limit"
+                RefusalReason.FULL, f"the database has {len(self.stored)} keys, and {keys_max} are the limit"
             )
         return None
 
     def _put(self, key: str, value: Value) -> Written:
         stored = self.stored.get(key)
         if stored is None:
-            insort(self._keys, key)
+            self._keys.add(key)
+        self._changed[key] = None
         version = stored.version + 1 if stored else 1
         self.stored[key] = Stored(value, version)
         return Written(version)
+
+
+def _refuse_version(key: str, stored: Stored | None, expected: int | None) -> Refusal | None:
+    version = stored.version if stored else 0
+    if expected is not None and expected != version:
+        return Refusal(RefusalReason.VERSION_CONFLICT, f"{key} has version {version}, not {expected}")
+    return None
 
 
 def _by_key(quantities: Quantities) -> dict[str, int]:

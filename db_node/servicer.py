@@ -1,10 +1,21 @@
 """DatabaseService: reads and writes of the replicated database."""
 
+from itertools import accumulate
 from typing import Any
 
-from db_node.database_machine import Command, DatabaseMachine, DecrementStock, Write, WriteAll, encode
+from db_node.database_machine import Command, DatabaseMachine, DecrementStock, Transact, Write, WriteAll, encode
 from db_node.freshness import Freshness
-from db_node.keyspace import Entry, Refusal, RefusalReason, StockLeft, Value, WriteResult, Written
+from db_node.keyspace import (
+    RELEASED_KEYS_MAX,
+    Entry,
+    Operation,
+    Refusal,
+    RefusalReason,
+    StockLeft,
+    Value,
+    WriteResult,
+    Written,
+)
 from db_node.remembered_requests import RequestId
 from utils.db_client.keys import LAB_EDITION, STOCK_PREFIX, price_key, stock_key
 from utils.domain.order import TITLE_LENGTH_MAX
@@ -24,8 +35,12 @@ from utils.rpc.errors import (
 )
 
 KEY_LENGTH_MAX = len(STOCK_PREFIX) + TITLE_LENGTH_MAX
-TEXT_LENGTH_MAX = 4_096
+TEXT_LENGTH_MAX = 16_384
 ENTRIES_MAX = 1_000
+# A page ends early at this many characters of text, which keeps it within the size limit of a gRPC message.
+PAGE_TEXT_MAX = 1_000_000
+# Applying a transaction of this size blocks the event loop for about 10 ms.
+OPERATIONS_MAX = 2_000
 RESERVATIONS_MAX = 1_000
 CLIENT_ID_LENGTH_MAX = 64
 # A write may be at most this large, which is half of the size limit of a log entry.
@@ -56,13 +71,47 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         entries_max = min(request.max_entries or ENTRIES_MAX, ENTRIES_MAX)
         stale_ms = await self._consistent(request.consistency, context)
         entries, more = self._machine.keyspace.scan(request.prefix, request.after_key, entries_max)
-        return pb.ReadAllResponse(entries=[_entry(entry) for entry in entries], more=more, stale_ms=stale_ms)
+        page = _within_size(entries)
+        return pb.ReadAllResponse(
+            entries=map(_entry, page), more=more or len(page) < len(entries), stale_ms=stale_ms, revision=self._applied
+        )
+
+    async def ReadChanges(self, request: pb.ReadChangesRequest, context: Any) -> pb.ReadChangesResponse:
+        if request.after_revision > self._applied:
+            await self._reach(request.after_revision, context)
+        applied, prefixes, keys_max = self._applied, tuple(request.prefixes), ENTRIES_MAX
+        while changed := self._machine.changes.after(request.after_revision, applied, keys_max):
+            keys, revision = changed
+            found = (self._machine.keyspace.get(key) for key in keys if key.startswith(prefixes))
+            entries = [entry for entry in found if entry is not None]
+            # A single transaction is never split. Its size is limited when it is written.
+            if keys_max == 1 or len(_within_size(entries)) == len(entries):
+                stale_ms = self._freshness.stale_ms
+                return pb.ReadChangesResponse(
+                    entries=map(_entry, entries), revision=revision, more=revision < applied, stale_ms=stale_ms
+                )
+            keys_max //= 10
+        raise FailedPrecondition("this node no longer knows the changes after that revision", reason="compacted")
+
+    async def Transact(self, request: pb.TransactRequest, context: Any) -> pb.TransactResponse:
+        if not 1 <= len(request.operations) <= OPERATIONS_MAX or request.ByteSize() > WRITTEN_BYTES_MAX:
+            raise InvalidArgument(
+                f"a transaction has from 1 to {OPERATIONS_MAX} operations, and at most {WRITTEN_BYTES_MAX} bytes"
+            )
+        operations = tuple(map(_operation, request.operations))
+        if len({operation.key for operation in operations}) < len(operations):
+            raise InvalidArgument("a transaction may name each key only once")
+        await self._write(Transact(operations, _request_id(request.request_id)), context)
+        return pb.TransactResponse()
 
     async def Write(self, request: pb.WriteRequest, context: Any) -> pb.WriteResponse:
         _check_key(request.key)
         _check_writer(context.caller, request.key)
         expected_version = request.expected_version if request.HasField("expected_version") else None
-        command = Write(request.key, _value(request.value), expected_version, _request_id(request.request_id))
+        value, request_id = _value(request.value), _request_id(request.request_id)
+        command: Command = Write(request.key, value, expected_version, request_id)
+        if self._exceeds_released_limit(1):
+            command = Transact((Operation(request.key, value, None, expected_version),), request_id)
         result = await self._write(command, context)
         assert isinstance(result, Written), result
         return pb.WriteResponse(version=result.version)
@@ -73,7 +122,11 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         for key in request.values:
             _check_key(key)
         values = {key: _value(value) for key, value in request.values.items()}
-        await self._write(WriteAll(values, _request_id(request.request_id)), context)
+        request_id = _request_id(request.request_id)
+        command: Command = WriteAll(values, request_id)
+        if self._exceeds_released_limit(len(values)):
+            command = Transact(tuple(Operation(key, value) for key, value in values.items()), request_id)
+        await self._write(command, context)
         return pb.WriteAllResponse()
 
     async def DecrementStock(self, request: pb.DecrementStockRequest, context: Any) -> pb.DecrementStockResponse:
@@ -100,6 +153,22 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             reservations=self._reservations(),
             stale_ms=self._freshness.stale_ms,
         )
+
+    @property
+    def _applied(self) -> int:
+        # The node's status may be published after the entries were applied.
+        return max(self._node.status.last_applied, self._machine.changes.revision)
+
+    def _exceeds_released_limit(self, new_keys: int) -> bool:
+        return len(self._machine.keyspace.stored) + new_keys > RELEASED_KEYS_MAX
+
+    async def _reach(self, revision: int, context: Any) -> None:
+        """Raises unless this node has the revision. Only the primary can tell that a revision does not exist."""
+        if not self._node.status.ready:
+            raise Unavailable(f"{self._node.status.node_id} has not reached revision {revision} yet")
+        await self._consistent(pb.CONSISTENCY_LINEARIZABLE, context)
+        if revision > self._applied:
+            raise FailedPrecondition(f"the database never had revision {revision}", reason="future_revision")
 
     async def _write(self, command: Command, context: Any) -> Written | StockLeft:
         with raft_errors():
@@ -133,6 +202,21 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
 def _entry(entry: Entry) -> pb.Entry:
     value = pb.Value(integer=entry.value) if isinstance(entry.value, int) else pb.Value(text=entry.value)
     return pb.Entry(key=entry.key, value=value, version=entry.version, reserved=entry.reserved)
+
+
+def _within_size(entries: list[Entry]) -> list[Entry]:
+    sizes = accumulate(len(entry.value) if isinstance(entry.value, str) else 0 for entry in entries)
+    return [entry for entry, size in zip(entries, sizes, strict=True) if size <= PAGE_TEXT_MAX]
+
+
+def _operation(message: pb.Operation) -> Operation:
+    _check_key(message.key)
+    return Operation(
+        message.key,
+        _value(message.put) if message.HasField("put") else None,
+        message.add if message.HasField("add") else None,
+        message.expected_version if message.HasField("expected_version") else None,
+    )
 
 
 def _check_key(key: str) -> None:
@@ -172,4 +256,5 @@ def _refused(refusal: Refusal) -> ServiceError:
         case RefusalReason.FULL:
             return ResourceExhausted(refusal.message)
         case _:
-            return FailedPrecondition(refusal.message, reason=refusal.reason)
+            key = {"key": refusal.key} if refusal.key else {}
+            return FailedPrecondition(refusal.message, reason=refusal.reason, **key)

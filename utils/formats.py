@@ -51,13 +51,15 @@ class Format(Generic[T]):
         assert VERSION_WITHOUT_BYTE < version < _WITHOUT_VERSION_MIN
         self.what = what
         self.version = version
-        self._prefix = bytes((version,))
         self._encoder = msgspec.msgpack.Encoder()
         self._decoder: msgspec.msgpack.Decoder[T] = msgspec.msgpack.Decoder(kind)
 
-    def encode(self, value: T) -> bytes:
-        """The encoding is deterministic: equal values give equal bytes."""
-        return self._prefix + self._encoder.encode(value)
+    def encode(self, value: T, *, version: int | None = None) -> bytes:
+        """The encoding is deterministic: equal values give equal bytes.
+
+        Pass an earlier `version` if the value uses nothing newer. Nodes that are not upgraded yet can then read it.
+        """
+        return bytes((version or self.version,)) + self._encoder.encode(value)
 
     def decode(self, data: bytes) -> T:
         """Raises FormatTooNewError for a later version, and msgspec.DecodeError for malformed data."""

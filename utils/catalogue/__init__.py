@@ -17,7 +17,9 @@ _Line = Annotated[str, msgspec.Meta(min_length=1, max_length=TITLE_LENGTH_MAX, p
 
 
 class CatalogueBook(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A book with its initial price and stock. Orders, stock and prices refer to a book by its title.
+    """An item for sale. `price_cents` and `stock` are the initial values of a sample book.
+
+    `key` and `book_id` never change. Stock, prices and orders refer to the key, and the REST API shows the id.
 
     The constraints apply only to the data file. For a book that the shopkeeper added, the author, subjects and
     description may be empty, and the year may be 0 (unknown).
@@ -35,6 +37,20 @@ class CatalogueBook(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     also_called: tuple[_Line, ...] = ()
     # 13 digits, or empty.
     isbn: str = ""
+    # Defaults to the title. See `utils.db_client.keys`.
+    key: str = ""
+    # BookDetails describes the remaining fields.
+    sku: str = ""
+    format: str = ""
+    condition: str = ""
+    publisher: str = ""
+    language: str = ""
+    location: str = ""
+    cover: str = ""
+
+    def __post_init__(self) -> None:
+        if not self.key:
+            msgspec.structs.force_setattr(self, "key", self.title)
 
     @property
     def book(self) -> Book:

@@ -19,12 +19,15 @@ from utils.rpc.errors import ServiceError
 
 log = get_logger()
 
-VERSION: Final = 1
-# The descriptive fields of a book. They have the same names in imported lists, BookDetails and CatalogueBook.
-DETAIL_FIELDS: Final = ("author", "year", "subjects", "description", "isbn")
+VERSION: Final = 2
+# The attributes of a book besides its title. They have the same names in imported lists, BookDetails and CatalogueBook.
+DETAIL_FIELDS: Final = (
+    "author", "year", "subjects", "description", "isbn", "sku", "format", "condition", "publisher", "language",
+    "location",
+)  # fmt: skip
 
 
-class BookDetails(msgspec.Struct, frozen=True, omit_defaults=True):
+class BookDetails(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """A stored format (see docs/formats.md). An empty string, or the year 0, means unknown."""
 
     author: str = ""
@@ -36,6 +39,23 @@ class BookDetails(msgspec.Struct, frozen=True, omit_defaults=True):
     removed: bool = False
     # The version of this format. It is omitted from the JSON when it is 1.
     version: int = 1
+    # Empty if the title equals the book's key.
+    title: str = ""
+    sku: str = ""
+    # Free text, such as "Paperback" and "Used - Good".
+    format: str = ""
+    condition: str = ""
+    publisher: str = ""
+    language: str = ""
+    # The shelf location. Customers never see it.
+    location: str = ""
+    # The digest that identifies the cover image, which is stored outside the replicated database.
+    cover: str = ""
+    # The number of copies that the most recent import stated. It lets a later import recognise an outdated count.
+    counted: int | None = None
+
+
+_DECODER: Final = msgspec.json.Decoder(BookDetails)
 
 
 class DetailsReader:
@@ -72,43 +92,50 @@ def encode(details: BookDetails) -> str:
     return msgspec.json.encode(msgspec.structs.replace(details, version=VERSION)).decode()
 
 
-def read_details(texts: Mapping[str, str]) -> dict[str, BookDetails]:
-    """Decodes JSON values by database key into details by title. Logs and skips those that it cannot decode."""
-    details = {}
-    for key, text in texts.items():
-        try:
-            found = msgspec.json.decode(text, type=BookDetails)
-            if found.version > VERSION:
-                raise FormatTooNewError("a book's details", found.version, VERSION, key)
-        except (msgspec.DecodeError, FormatTooNewError) as error:
-            log.warning("the details of a book cannot be read", key=key, error=str(error))
-            continue
-        details[key.removeprefix(DETAILS_PREFIX)] = found
+def decode(key: str, text: str) -> BookDetails | None:
+    """Decodes the details of the book with this key. Logs the error and returns None if they are unreadable."""
+    try:
+        details = _DECODER.decode(text)
+        if details.version > VERSION:
+            raise FormatTooNewError("a book's details", details.version, VERSION, key)
+    except (msgspec.DecodeError, FormatTooNewError) as error:
+        log.warning("the details of a book cannot be read", key=key, error=str(error))
+        return None
     return details
+
+
+def read_details(texts: Mapping[str, str]) -> dict[str, BookDetails]:
+    """Decodes JSON values by database key into details by book key. Skips unreadable values."""
+    decoded = ((key.removeprefix(DETAILS_PREFIX), decode(key, text)) for key, text in texts.items())
+    return {key: details for key, details in decoded if details is not None}
 
 
 def catalogue_with(samples: Sequence[CatalogueBook], details: Mapping[str, BookDetails]) -> tuple[CatalogueBook, ...]:
     """Returns all books for sale: first those that the shopkeeper added, then the samples with any edits applied."""
-    own = dict(details)
-    edited = [(sample, own.pop(sample.title, None)) for sample in samples]
-    books = [_edited(_new(title), entered) for title, entered in own.items() if not entered.removed]
-    for sample, entered in edited:
-        if entered is None:
+    keys = {sample.key for sample in samples}
+    books = [book_of(key, entered) for key, entered in details.items() if key not in keys and not entered.removed]
+    for sample in samples:
+        if (entered := details.get(sample.key)) is None:
             books.append(sample)
         elif not entered.removed:
-            books.append(_edited(sample, entered))
+            books.append(book_of(sample.key, entered, sample))
     return tuple(books)
 
 
 def details_of(book: CatalogueBook) -> BookDetails:
-    return BookDetails(**{name: getattr(book, name) for name in DETAIL_FIELDS})
+    title = "" if book.title == book.key else book.title
+    return BookDetails(title=title, cover=book.cover, **{name: getattr(book, name) for name in DETAIL_FIELDS})
 
 
-def _edited(book: CatalogueBook, details: BookDetails) -> CatalogueBook:
-    return msgspec.structs.replace(book, **{name: getattr(details, name) for name in DETAIL_FIELDS})
+def book_of(key: str, details: BookDetails, sample: CatalogueBook | None = None) -> CatalogueBook:
+    """Builds the book with this key. Pass the sample book that has the same key, if the shop sells one."""
+    fields = {name: getattr(details, name) for name in DETAIL_FIELDS}
+    fields |= {"key": key, "title": details.title or key, "cover": details.cover}
+    if sample is not None:
+        return msgspec.structs.replace(sample, **fields)
+    return CatalogueBook(own_book_id(key), price_cents=0, stock=0, **fields)
 
 
-def _new(title: str) -> CatalogueBook:
-    """Returns a blank book. Its real price and stock are stored under separate database keys."""
-    book_id = f"own-{hashlib.sha256(title.encode()).hexdigest()[:24]}"
-    return CatalogueBook(book_id, title, author="", year=0, price_cents=0, stock=0, subjects=(), description="")
+def own_book_id(key: str) -> str:
+    """Returns the id of a book that is not a sample book."""
+    return f"own-{hashlib.sha256(key.encode()).hexdigest()[:24]}"

@@ -17,18 +17,20 @@ import msgspec
 from utils.pb import database_pb2 as pb, database_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
-from utils.rpc.errors import DeadlineExceeded, ServiceError, Unavailable
+from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ServiceError, Unavailable
 from utils.rpc.transport import Credentials
 
 # A stale read tries the next node if the current node takes longer than this to return a response or a page.
 STALE_TRY_TIMEOUT_S = 1.0
 WRITES_IN_FLIGHT_MAX = 64
 _PAGE = 1_000
+# The largest value of the uint32 field.
+_QUANTITY_MAX = 2**32 - 1
 
 _T = TypeVar("_T")
 
 
-class DatabaseEntry(msgspec.Struct, frozen=True):
+class DatabaseEntry(msgspec.Struct, frozen=True, gc=False):
     """A key with its value and version. For a stock key, `value` includes the `reserved` copies."""
 
     key: str
@@ -42,6 +44,26 @@ class StaleEntries(msgspec.Struct, frozen=True):
 
     entries: tuple[DatabaseEntry, ...]
     stale_ms: int | None
+
+
+class Page(StaleEntries, frozen=True):
+    """One page of keys or changes. It covers the log up to `revision`, which is None if the node is too old to say."""
+
+    revision: int | None
+    more: bool
+
+
+class Operation(msgspec.Struct, frozen=True):
+    """One step of a transaction. It writes `put`, or adds `add` to an integer, or only checks the key's version."""
+
+    key: str
+    put: int | str | None = None
+    add: int | None = None
+    # 0 requires that the key is new.
+    expected_version: int | None = None
+
+
+_Stale = TypeVar("_Stale", bound=StaleEntries)
 
 
 class DatabaseClient:
@@ -120,6 +142,26 @@ class DatabaseClient:
 
         return await self._read_round_robin(ask, timeout_s)
 
+    async def read_page_stale(self, prefix: str, after_key: str, *, timeout_s: float) -> Page:
+        """Returns the next page of the keys that begin with `prefix`, from any node."""
+        request = pb.ReadAllRequest(prefix=prefix, after_key=after_key, consistency=pb.CONSISTENCY_STALE)
+
+        async def ask(node: database_pb2_grpc.DatabaseServiceStub, timeout: float) -> Page:
+            page = await node.ReadAll(request, timeout=min(timeout, STALE_TRY_TIMEOUT_S))
+            return _page(page, page.revision if page.HasField("revision") else None)
+
+        return await self._read_round_robin(ask, timeout_s)
+
+    async def read_changes(self, prefixes: Sequence[str], after_revision: int, *, timeout_s: float) -> Page:
+        """Returns the next page of changed entries from any node. `utils.db_client.watch` handles the errors."""
+        request = pb.ReadChangesRequest(prefixes=prefixes, after_revision=after_revision)
+
+        async def ask(node: database_pb2_grpc.DatabaseServiceStub, timeout: float) -> Page:
+            page = await node.ReadChanges(request, timeout=min(timeout, STALE_TRY_TIMEOUT_S))
+            return _page(page, page.revision)
+
+        return await self._read_round_robin(ask, timeout_s)
+
     async def write(self, key: str, value: int | str, *, expected_version: int | None = None, timeout_s: float) -> int:
         """Writes the value, and returns the new version. An `expected_version` of 0 requires that the key is new.
 
@@ -144,8 +186,24 @@ class DatabaseClient:
 
         await self._send_once(send, timeout_s)
 
+    async def transact(self, operations: Sequence[Operation], *, timeout_s: float) -> None:
+        """Applies all operations or none. They may name each key once, and total at most 1 MiB and 2,000 keys.
+
+        Raises FailedPrecondition, whose metadata has the `key` and the `reason`: "version_conflict", "too_few_copies"
+        or "too_many_copies". Raises NotFound for an addition to a key that was never written.
+        """
+        messages = [_operation(operation) for operation in operations]
+
+        async def send(request_id: pb.RequestId, timeout: float) -> None:
+            request = pb.TransactRequest(operations=messages, request_id=request_id)
+            await self._primary.Transact(request, timeout=timeout)
+
+        await self._send_once(send, timeout_s)
+
     async def decrement_stock(self, title: str, quantity: int, *, timeout_s: float) -> int:
         """Returns how many copies are left. Raises FailedPrecondition if fewer than `quantity` are free."""
+        if not 1 <= quantity <= _QUANTITY_MAX:
+            raise InvalidArgument(f"the number of copies must be from 1 to {_QUANTITY_MAX:,}, not {quantity}")
 
         async def send(request_id: pb.RequestId, timeout: float) -> int:
             request = pb.DecrementStockRequest(book=title, quantity=quantity, request_id=request_id)
@@ -169,13 +227,13 @@ class DatabaseClient:
             self._ids.put_nowait((client_id, sequence))
 
     async def _read_round_robin(
-        self, ask: Callable[[database_pb2_grpc.DatabaseServiceStub, float], Awaitable[StaleEntries]], timeout_s: float
-    ) -> StaleEntries:
+        self, ask: Callable[[database_pb2_grpc.DatabaseServiceStub, float], Awaitable[_Stale]], timeout_s: float
+    ) -> _Stale:
         """Returns the first response with a known staleness, or any response if none has one. Raises if all fail."""
         deadline = asyncio.get_running_loop().time() + timeout_s
         nodes = list(self._nodes.values())
         self._turn = (self._turn + 1) % len(nodes)
-        response: StaleEntries | None = None
+        response: _Stale | None = None
         error: ServiceError | None = None
         for node in nodes[self._turn :] + nodes[: self._turn]:
             remaining = deadline - asyncio.get_running_loop().time()
@@ -211,6 +269,20 @@ async def _pages(
         oldest = max(oldest or 0, page.stale_ms) if known else None
         more, after_key = page.more, entries[-1].key if entries else ""
     return tuple(entries), oldest
+
+
+def _page(response: pb.ReadAllResponse | pb.ReadChangesResponse, revision: int | None) -> Page:
+    stale_ms = response.stale_ms if response.HasField("stale_ms") else None
+    return Page(tuple(map(_entry, response.entries)), stale_ms, revision, response.more)
+
+
+def _operation(operation: Operation) -> pb.Operation:
+    message = pb.Operation(key=operation.key, expected_version=operation.expected_version)
+    if operation.put is not None:
+        message.put.CopyFrom(_value(operation.put))
+    elif operation.add is not None:
+        message.add = operation.add
+    return message
 
 
 def _value(value: int | str) -> pb.Value:

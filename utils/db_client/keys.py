@@ -1,24 +1,29 @@
-"""The names of the keys in the database cluster."""
+"""The names of the keys in the database cluster.
+
+Each book has a key that never changes, and three database entries that are named after it. A new book's key is its
+title, with a suffix if another book already has that key. The title can be edited later, so never show a key to a
+customer.
+"""
 
 STOCK_PREFIX = "stock:"
 PRICE_PREFIX = "price:"
 DETAILS_PREFIX = "book:"
-# This key is written after each change to book details. Readers watch its version to detect changes.
+# Released readers reload book details only when the version of this key increases, so writers still write it.
 DETAILS_CHANGED = "books:changed"
 # The title prefix of the books that the lab's simulated customers buy. They are not part of the shop's catalogue.
 LAB_EDITION = "Lab Edition"
 
 
 def stock_key(title: str) -> str:
-    """The key for a book's number of copies, including reserved ones."""
+    """Names the entry for a book's copies, including reserved ones. `title` is the book's key."""
     return STOCK_PREFIX + title
 
 
 def price_key(title: str) -> str:
-    """The key for a book's price in cents."""
+    """Names the entry for a book's price in cents. `title` is the book's key."""
     return PRICE_PREFIX + title
 
 
 def details_key(title: str) -> str:
-    """The key for a book's details, such as its author and description."""
+    """Names the entry for a book's details, such as its author. `title` is the book's key."""
     return DETAILS_PREFIX + title

@@ -76,6 +76,8 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "bookstore.v1.DatabaseService": {
         "Read": (ORCHESTRATOR, OPERATOR),
         "ReadAll": (ORCHESTRATOR, SUGGESTIONS, OPERATOR, LAB),
+        "ReadChanges": (ORCHESTRATOR, SUGGESTIONS, OPERATOR),
+        "Transact": (OPERATOR,),
         "GetDatabaseStatus": (SAME, OPERATOR),
         "Write": (OPERATOR, LAB),
         "WriteAll": (OPERATOR,),

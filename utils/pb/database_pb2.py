@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17utils/pb/database.proto\x12\x0c\x62ookstore.v1\"2\n\x05Value\x12\x11\n\x07integer\x18\x01 \x01(\x03H\x00\x12\x0e\n\x04text\x18\x02 \x01(\tH\x00\x42\x06\n\x04kind\"[\n\x05\x45ntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\"\n\x05value\x18\x02 \x01(\x0b\x32\x13.bookstore.v1.Value\x12\x0f\n\x07version\x18\x03 \x01(\x04\x12\x10\n\x08reserved\x18\x04 \x01(\x04\"0\n\tRequestId\x12\x11\n\tclient_id\x18\x01 \x01(\t\x12\x10\n\x08sequence\x18\x02 \x01(\x04\"J\n\x0bReadRequest\x12\x0b\n\x03key\x18\x01 \x01(\t\x12.\n\x0b\x63onsistency\x18\x02 \x01(\x0e\x32\x19.bookstore.v1.Consistency\"V\n\x0cReadResponse\x12\"\n\x05\x65ntry\x18\x01 \x01(\x0b\x32\x13.bookstore.v1.Entry\x12\x15\n\x08stale_ms\x18\x02 \x01(\rH\x00\x88\x01\x01\x42\x0b\n\t_stale_ms\"\xa0\x01\n\x0cWriteRequest\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\"\n\x05value\x18\x02 \x01(\x0b\x32\x13.bookstore.v1.Value\x12\x1d\n\x10\x65xpected_version\x18\x03 \x01(\x04H\x00\x88\x01\x01\x12+\n\nrequest_id\x18\x04 \x01(\x0b\x32\x17.bookstore.v1.RequestIdB\x13\n\x11_expected_version\" \n\rWriteResponse\x12\x0f\n\x07version\x18\x01 \x01(\x04\"\xbd\x01\n\x0fWriteAllRequest\x12\x39\n\x06values\x18\x01 \x03(\x0b\x32).bookstore.v1.WriteAllRequest.ValuesEntry\x12+\n\nrequest_id\x18\x02 \x01(\x0b\x32\x17.bookstore.v1.RequestId\x1a\x42\n\x0bValuesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\"\n\x05value\x18\x02 \x01(\x0b\x32\x13.bookstore.v1.Value:\x02\x38\x01\"\x12\n\x10WriteAllResponse\"d\n\x15\x44\x65\x63rementStockRequest\x12\x0c\n\x04\x62ook\x18\x01 \x01(\t\x12\x10\n\x08quantity\x18\x02 \x01(\r\x12+\n\nrequest_id\x18\x03 \x01(\x0b\x32\x17.bookstore.v1.RequestId\"8\n\x16\x44\x65\x63rementStockResponse\x12\r\n\x05stock\x18\x01 \x01(\x04\x12\x0f\n\x07version\x18\x02 \x01(\x04\"x\n\x0eReadAllRequest\x12\x0e\n\x06prefix\x18\x01 \x01(\t\x12\x11\n\tafter_key\x18\x02 \x01(\t\x12\x13\n\x0bmax_entries\x18\x03 \x01(\r\x12.\n\x0b\x63onsistency\x18\x04 \x01(\x0e\x32\x19.bookstore.v1.Consistency\"i\n\x0fReadAllResponse\x12$\n\x07\x65ntries\x18\x01 \x03(\x0b\x32\x13.bookstore.v1.Entry\x12\x0c\n\x04more\x18\x02 \x01(\x08\x12\x15\n\x08stale_ms\x18\x03 \x01(\rH\x00\x88\x01\x01\x42\x0b\n\t_stale_ms\"\x1a\n\x18GetDatabaseStatusRequest\"^\n\x0bReservation\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12\x0e\n\x06number\x18\x03 \x01(\x04\x12\x0c\n\x04\x62ook\x18\x04 \x01(\t\x12\x10\n\x08quantity\x18\x05 \x01(\x04\"\xdb\x01\n\x19GetDatabaseStatusResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x12\n\nis_primary\x18\x02 \x01(\x08\x12\x12\n\nprimary_id\x18\x03 \x01(\t\x12\x0c\n\x04term\x18\x04 \x01(\x04\x12\x14\n\x0clast_applied\x18\x05 \x01(\x04\x12\x0c\n\x04keys\x18\x06 \x01(\r\x12/\n\x0creservations\x18\x07 \x03(\x0b\x32\x19.bookstore.v1.Reservation\x12\x15\n\x08stale_ms\x18\x08 \x01(\rH\x00\x88\x01\x01\x42\x0b\n\t_stale_ms*B\n\x0b\x43onsistency\x12\x1c\n\x18\x43ONSISTENCY_LINEARIZABLE\x10\x00\x12\x15\n\x11\x43ONSISTENCY_STALE\x10\x01\x32\xe8\x03\n\x0f\x44\x61tabaseService\x12=\n\x04Read\x12\x19.bookstore.v1.ReadRequest\x1a\x1a.bookstore.v1.ReadResponse\x12@\n\x05Write\x12\x1a.bookstore.v1.WriteRequest\x1a\x1b.bookstore.v1.WriteResponse\x12I\n\x08WriteAll\x12\x1d.bookstore.v1.WriteAllRequest\x1a\x1e.bookstore.v1.WriteAllResponse\x12[\n\x0e\x44\x65\x63rementStock\x12#.bookstore.v1.DecrementStockRequest\x1a$.bookstore.v1.DecrementStockResponse\x12\x46\n\x07ReadAll\x12\x1c.bookstore.v1.ReadAllRequest\x1a\x1d.bookstore.v1.ReadAllResponse\x12\x64\n\x11GetDatabaseStatus\x12&.bookstore.v1.GetDatabaseStatusRequest\x1a\'.bookstore.v1.GetDatabaseStatusResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17utils/pb/database.proto\x12\x0c\x62ookstore.v1\"2\n\x05Value\x12\x11\n\x07integer\x18\x01 \x01(\x03H\x00\x12\x0e\n\x04text\x18\x02 \x01(\tH\x00\x42\x06\n\x04kind\"[\n\x05\x45ntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\"\n\x05value\x18\x02 \x01(\x0b\x32\x13.bookstore.v1.Value\x12\x0f\n\x07version\x18\x03 \x01(\x04\x12\x10\n\x08reserved\x18\x04 \x01(\x04\"0\n\tRequestId\x12\x11\n\tclient_id\x18\x01 \x01(\t\x12\x10\n\x08sequence\x18\x02 \x01(\x04\"J\n\x0bReadRequest\x12\x0b\n\x03key\x18\x01 \x01(\t\x12.\n\x0b\x63onsistency\x18\x02 \x01(\x0e\x32\x19.bookstore.v1.Consistency\"V\n\x0cReadResponse\x12\"\n\x05\x65ntry\x18\x01 \x01(\x0b\x32\x13.bookstore.v1.Entry\x12\x15\n\x08stale_ms\x18\x02 \x01(\rH\x00\x88\x01\x01\x42\x0b\n\t_stale_ms\"\xa0\x01\n\x0cWriteRequest\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\"\n\x05value\x18\x02 \x01(\x0b\x32\x13.bookstore.v1.Value\x12\x1d\n\x10\x65xpected_version\x18\x03 \x01(\x04H\x00\x88\x01\x01\x12+\n\nrequest_id\x18\x04 \x01(\x0b\x32\x17.bookstore.v1.RequestIdB\x13\n\x11_expected_version\" \n\rWriteResponse\x12\x0f\n\x07version\x18\x01 \x01(\x04\"\xbd\x01\n\x0fWriteAllRequest\x12\x39\n\x06values\x18\x01 \x03(\x0b\x32).bookstore.v1.WriteAllRequest.ValuesEntry\x12+\n\nrequest_id\x18\x02 \x01(\x0b\x32\x17.bookstore.v1.RequestId\x1a\x42\n\x0bValuesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\"\n\x05value\x18\x02 \x01(\x0b\x32\x13.bookstore.v1.Value:\x02\x38\x01\"\x12\n\x10WriteAllResponse\"\x89\x01\n\tOperation\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\"\n\x03put\x18\x02 \x01(\x0b\x32\x13.bookstore.v1.ValueH\x00\x12\r\n\x03\x61\x64\x64\x18\x03 \x01(\x12H\x00\x12\x1d\n\x10\x65xpected_version\x18\x04 \x01(\x04H\x01\x88\x01\x01\x42\x08\n\x06\x61\x63tionB\x13\n\x11_expected_version\"k\n\x0fTransactRequest\x12+\n\noperations\x18\x01 \x03(\x0b\x32\x17.bookstore.v1.Operation\x12+\n\nrequest_id\x18\x02 \x01(\x0b\x32\x17.bookstore.v1.RequestId\"\x12\n\x10TransactResponse\"d\n\x15\x44\x65\x63rementStockRequest\x12\x0c\n\x04\x62ook\x18\x01 \x01(\t\x12\x10\n\x08quantity\x18\x02 \x01(\r\x12+\n\nrequest_id\x18\x03 \x01(\x0b\x32\x17.bookstore.v1.RequestId\"8\n\x16\x44\x65\x63rementStockResponse\x12\r\n\x05stock\x18\x01 \x01(\x04\x12\x0f\n\x07version\x18\x02 \x01(\x04\"x\n\x0eReadAllRequest\x12\x0e\n\x06prefix\x18\x01 \x01(\t\x12\x11\n\tafter_key\x18\x02 \x01(\t\x12\x13\n\x0bmax_entries\x18\x03 \x01(\r\x12.\n\x0b\x63onsistency\x18\x04 \x01(\x0e\x32\x19.bookstore.v1.Consistency\"\x8d\x01\n\x0fReadAllResponse\x12$\n\x07\x65ntries\x18\x01 \x03(\x0b\x32\x13.bookstore.v1.Entry\x12\x0c\n\x04more\x18\x02 \x01(\x08\x12\x15\n\x08stale_ms\x18\x03 \x01(\rH\x00\x88\x01\x01\x12\x15\n\x08revision\x18\x04 \x01(\x04H\x01\x88\x01\x01\x42\x0b\n\t_stale_msB\x0b\n\t_revision\">\n\x12ReadChangesRequest\x12\x10\n\x08prefixes\x18\x01 \x03(\t\x12\x16\n\x0e\x61\x66ter_revision\x18\x02 \x01(\x04\"\x7f\n\x13ReadChangesResponse\x12$\n\x07\x65ntries\x18\x01 \x03(\x0b\x32\x13.bookstore.v1.Entry\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x0c\n\x04more\x18\x03 \x01(\x08\x12\x15\n\x08stale_ms\x18\x04 \x01(\rH\x00\x88\x01\x01\x42\x0b\n\t_stale_ms\"\x1a\n\x18GetDatabaseStatusRequest\"^\n\x0bReservation\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12\x0e\n\x06number\x18\x03 \x01(\x04\x12\x0c\n\x04\x62ook\x18\x04 \x01(\t\x12\x10\n\x08quantity\x18\x05 \x01(\x04\"\xdb\x01\n\x19GetDatabaseStatusResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x12\n\nis_primary\x18\x02 \x01(\x08\x12\x12\n\nprimary_id\x18\x03 \x01(\t\x12\x0c\n\x04term\x18\x04 \x01(\x04\x12\x14\n\x0clast_applied\x18\x05 \x01(\x04\x12\x0c\n\x04keys\x18\x06 \x01(\r\x12/\n\x0creservations\x18\x07 \x03(\x0b\x32\x19.bookstore.v1.Reservation\x12\x15\n\x08stale_ms\x18\x08 \x01(\rH\x00\x88\x01\x01\x42\x0b\n\t_stale_ms*B\n\x0b\x43onsistency\x12\x1c\n\x18\x43ONSISTENCY_LINEARIZABLE\x10\x00\x12\x15\n\x11\x43ONSISTENCY_STALE\x10\x01\x32\x87\x05\n\x0f\x44\x61tabaseService\x12=\n\x04Read\x12\x19.bookstore.v1.ReadRequest\x1a\x1a.bookstore.v1.ReadResponse\x12@\n\x05Write\x12\x1a.bookstore.v1.WriteRequest\x1a\x1b.bookstore.v1.WriteResponse\x12I\n\x08WriteAll\x12\x1d.bookstore.v1.WriteAllRequest\x1a\x1e.bookstore.v1.WriteAllResponse\x12[\n\x0e\x44\x65\x63rementStock\x12#.bookstore.v1.DecrementStockRequest\x1a$.bookstore.v1.DecrementStockResponse\x12\x46\n\x07ReadAll\x12\x1c.bookstore.v1.ReadAllRequest\x1a\x1d.bookstore.v1.ReadAllResponse\x12I\n\x08Transact\x12\x1d.bookstore.v1.TransactRequest\x1a\x1e.bookstore.v1.TransactResponse\x12R\n\x0bReadChanges\x12 .bookstore.v1.ReadChangesRequest\x1a!.bookstore.v1.ReadChangesResponse\x12\x64\n\x11GetDatabaseStatus\x12&.bookstore.v1.GetDatabaseStatusRequest\x1a\'.bookstore.v1.GetDatabaseStatusResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,8 +33,8 @@ if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_WRITEALLREQUEST_VALUESENTRY']._loaded_options = None
   _globals['_WRITEALLREQUEST_VALUESENTRY']._serialized_options = b'8\001'
-  _globals['_CONSISTENCY']._serialized_start=1544
-  _globals['_CONSISTENCY']._serialized_end=1610
+  _globals['_CONSISTENCY']._serialized_start=2043
+  _globals['_CONSISTENCY']._serialized_end=2109
   _globals['_VALUE']._serialized_start=41
   _globals['_VALUE']._serialized_end=91
   _globals['_ENTRY']._serialized_start=93
@@ -55,20 +55,30 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_WRITEALLREQUEST_VALUESENTRY']._serialized_end=787
   _globals['_WRITEALLRESPONSE']._serialized_start=789
   _globals['_WRITEALLRESPONSE']._serialized_end=807
-  _globals['_DECREMENTSTOCKREQUEST']._serialized_start=809
-  _globals['_DECREMENTSTOCKREQUEST']._serialized_end=909
-  _globals['_DECREMENTSTOCKRESPONSE']._serialized_start=911
-  _globals['_DECREMENTSTOCKRESPONSE']._serialized_end=967
-  _globals['_READALLREQUEST']._serialized_start=969
-  _globals['_READALLREQUEST']._serialized_end=1089
-  _globals['_READALLRESPONSE']._serialized_start=1091
-  _globals['_READALLRESPONSE']._serialized_end=1196
-  _globals['_GETDATABASESTATUSREQUEST']._serialized_start=1198
-  _globals['_GETDATABASESTATUSREQUEST']._serialized_end=1224
-  _globals['_RESERVATION']._serialized_start=1226
-  _globals['_RESERVATION']._serialized_end=1320
-  _globals['_GETDATABASESTATUSRESPONSE']._serialized_start=1323
-  _globals['_GETDATABASESTATUSRESPONSE']._serialized_end=1542
-  _globals['_DATABASESERVICE']._serialized_start=1613
-  _globals['_DATABASESERVICE']._serialized_end=2101
+  _globals['_OPERATION']._serialized_start=810
+  _globals['_OPERATION']._serialized_end=947
+  _globals['_TRANSACTREQUEST']._serialized_start=949
+  _globals['_TRANSACTREQUEST']._serialized_end=1056
+  _globals['_TRANSACTRESPONSE']._serialized_start=1058
+  _globals['_TRANSACTRESPONSE']._serialized_end=1076
+  _globals['_DECREMENTSTOCKREQUEST']._serialized_start=1078
+  _globals['_DECREMENTSTOCKREQUEST']._serialized_end=1178
+  _globals['_DECREMENTSTOCKRESPONSE']._serialized_start=1180
+  _globals['_DECREMENTSTOCKRESPONSE']._serialized_end=1236
+  _globals['_READALLREQUEST']._serialized_start=1238
+  _globals['_READALLREQUEST']._serialized_end=1358
+  _globals['_READALLRESPONSE']._serialized_start=1361
+  _globals['_READALLRESPONSE']._serialized_end=1502
+  _globals['_READCHANGESREQUEST']._serialized_start=1504
+  _globals['_READCHANGESREQUEST']._serialized_end=1566
+  _globals['_READCHANGESRESPONSE']._serialized_start=1568
+  _globals['_READCHANGESRESPONSE']._serialized_end=1695
+  _globals['_GETDATABASESTATUSREQUEST']._serialized_start=1697
+  _globals['_GETDATABASESTATUSREQUEST']._serialized_end=1723
+  _globals['_RESERVATION']._serialized_start=1725
+  _globals['_RESERVATION']._serialized_end=1819
+  _globals['_GETDATABASESTATUSRESPONSE']._serialized_start=1822
+  _globals['_GETDATABASESTATUSRESPONSE']._serialized_end=2041
+  _globals['_DATABASESERVICE']._serialized_start=2112
+  _globals['_DATABASESERVICE']._serialized_end=2759
 # @@protoc_insertion_point(module_scope)

@@ -59,6 +59,16 @@ class DatabaseServiceStub:
                 request_serializer=utils_dot_pb_dot_database__pb2.ReadAllRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_database__pb2.ReadAllResponse.FromString,
                 _registered_method=True)
+        self.Transact = channel.unary_unary(
+                '/bookstore.v1.DatabaseService/Transact',
+                request_serializer=utils_dot_pb_dot_database__pb2.TransactRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_database__pb2.TransactResponse.FromString,
+                _registered_method=True)
+        self.ReadChanges = channel.unary_unary(
+                '/bookstore.v1.DatabaseService/ReadChanges',
+                request_serializer=utils_dot_pb_dot_database__pb2.ReadChangesRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_database__pb2.ReadChangesResponse.FromString,
+                _registered_method=True)
         self.GetDatabaseStatus = channel.unary_unary(
                 '/bookstore.v1.DatabaseService/GetDatabaseStatus',
                 request_serializer=utils_dot_pb_dot_database__pb2.GetDatabaseStatusRequest.SerializeToString,
@@ -103,6 +113,21 @@ class DatabaseServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Transact(self, request, context):
+        """FAILED_PRECONDITION for a version conflict, or if a book's stock would be less than its reserved copies.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReadChanges(self, request, context):
+        """FAILED_PRECONDITION with the reason "compacted" if the node no longer knows all changes after the revision, or with
+        "future_revision" if the database never had that revision. UNAVAILABLE if this node has not reached it yet.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def GetDatabaseStatus(self, request, context):
         """Missing associated documentation comment in .proto file."""
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
@@ -136,6 +161,16 @@ def add_DatabaseServiceServicer_to_server(servicer, server):
                     servicer.ReadAll,
                     request_deserializer=utils_dot_pb_dot_database__pb2.ReadAllRequest.FromString,
                     response_serializer=utils_dot_pb_dot_database__pb2.ReadAllResponse.SerializeToString,
+            ),
+            'Transact': grpc.unary_unary_rpc_method_handler(
+                    servicer.Transact,
+                    request_deserializer=utils_dot_pb_dot_database__pb2.TransactRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_database__pb2.TransactResponse.SerializeToString,
+            ),
+            'ReadChanges': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReadChanges,
+                    request_deserializer=utils_dot_pb_dot_database__pb2.ReadChangesRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_database__pb2.ReadChangesResponse.SerializeToString,
             ),
             'GetDatabaseStatus': grpc.unary_unary_rpc_method_handler(
                     servicer.GetDatabaseStatus,
@@ -278,6 +313,60 @@ class DatabaseService:
             '/bookstore.v1.DatabaseService/ReadAll',
             utils_dot_pb_dot_database__pb2.ReadAllRequest.SerializeToString,
             utils_dot_pb_dot_database__pb2.ReadAllResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Transact(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.DatabaseService/Transact',
+            utils_dot_pb_dot_database__pb2.TransactRequest.SerializeToString,
+            utils_dot_pb_dot_database__pb2.TransactResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReadChanges(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.DatabaseService/ReadChanges',
+            utils_dot_pb_dot_database__pb2.ReadChangesRequest.SerializeToString,
+            utils_dot_pb_dot_database__pb2.ReadChangesResponse.FromString,
             options,
             channel_credentials,
             insecure,

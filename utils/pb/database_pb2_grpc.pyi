@@ -23,6 +23,12 @@ class DatabaseServiceStub:
     DecrementStock: _aio.UnaryUnaryMultiCallable[_database_pb2.DecrementStockRequest, _database_pb2.DecrementStockResponse]
     """FAILED_PRECONDITION if fewer than `quantity` copies are unreserved."""
     ReadAll: _aio.UnaryUnaryMultiCallable[_database_pb2.ReadAllRequest, _database_pb2.ReadAllResponse]
+    Transact: _aio.UnaryUnaryMultiCallable[_database_pb2.TransactRequest, _database_pb2.TransactResponse]
+    """FAILED_PRECONDITION for a version conflict, or if a book's stock would be less than its reserved copies."""
+    ReadChanges: _aio.UnaryUnaryMultiCallable[_database_pb2.ReadChangesRequest, _database_pb2.ReadChangesResponse]
+    """FAILED_PRECONDITION with the reason "compacted" if the node no longer knows all changes after the revision, or with
+    "future_revision" if the database never had that revision. UNAVAILABLE if this node has not reached it yet.
+    """
     GetDatabaseStatus: _aio.UnaryUnaryMultiCallable[_database_pb2.GetDatabaseStatusRequest, _database_pb2.GetDatabaseStatusResponse]
 
 class DatabaseServiceServicer(metaclass=_abc_1.ABCMeta):
@@ -64,6 +70,24 @@ class DatabaseServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _database_pb2.ReadAllRequest,
         context: _aio.ServicerContext[_database_pb2.ReadAllRequest, _abc.Awaitable[_database_pb2.ReadAllResponse]],
     ) -> _abc.Awaitable[_database_pb2.ReadAllResponse]: ...
+
+    @_abc_1.abstractmethod
+    def Transact(
+        self,
+        request: _database_pb2.TransactRequest,
+        context: _aio.ServicerContext[_database_pb2.TransactRequest, _abc.Awaitable[_database_pb2.TransactResponse]],
+    ) -> _abc.Awaitable[_database_pb2.TransactResponse]:
+        """FAILED_PRECONDITION for a version conflict, or if a book's stock would be less than its reserved copies."""
+
+    @_abc_1.abstractmethod
+    def ReadChanges(
+        self,
+        request: _database_pb2.ReadChangesRequest,
+        context: _aio.ServicerContext[_database_pb2.ReadChangesRequest, _abc.Awaitable[_database_pb2.ReadChangesResponse]],
+    ) -> _abc.Awaitable[_database_pb2.ReadChangesResponse]:
+        """FAILED_PRECONDITION with the reason "compacted" if the node no longer knows all changes after the revision, or with
+        "future_revision" if the database never had that revision. UNAVAILABLE if this node has not reached it yet.
+        """
 
     @_abc_1.abstractmethod
     def GetDatabaseStatus(

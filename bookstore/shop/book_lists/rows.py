@@ -58,6 +58,20 @@ class BookRow(msgspec.Struct, frozen=True):
     year: int | None = None
     subjects: tuple[str, ...] = ()
     description: str = ""
+    # The id from this shop's own export.
+    book_id: str = ""
+    sku: str = ""
+    format: str = ""
+    condition: str = ""
+    publisher: str = ""
+    language: str = ""
+    location: str = ""
+    # A change of stock, such as a delivery. A row has either this field or `copies`.
+    copies_added: int | None = None
+    # The stock at the time of this shop's own export.
+    copies_exported: int | None = None
+    # False for a status such as draft, sold or archived.
+    for_sale: bool | None = None
 
 
 class BookRows(msgspec.Struct, frozen=True):
@@ -67,6 +81,10 @@ class BookRows(msgspec.Struct, frozen=True):
     problems: Sequence[RowProblem]
     notes: Sequence[str]
     is_encoding_guessed: bool = False
+    # For each field, the column or default value that it was read from, as the preview shows it.
+    sources: Mapping[str, str] = {}
+    # The name of the recognised layout, such as "Shopify".
+    layout: str = ""
 
 
 def read_rows(tables: FileTables, sheet: str | None = None) -> BookRows:
