@@ -2,6 +2,11 @@
 
 import msgspec
 
+from bookstore.shop.errors import InvalidInputError
+
+# The released name of the error that rejects a whole file.
+ListError = InvalidInputError
+
 
 class CellError(Exception):
     """A cell is invalid. The message is written to follow the cell's text, so that the two form one sentence."""

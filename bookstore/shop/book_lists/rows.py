@@ -87,7 +87,10 @@ class BookRows(msgspec.Struct, frozen=True):
     layout: str = ""
 
 
-def read_rows(tables: FileTables, sheet: str | None = None) -> BookRows:
+def read_rows(
+    tables: FileTables, sheet: str | None = None, *, columns: Mapping[str, str] = {}, defaults: Mapping[str, str] = {}
+) -> BookRows:
+    """`columns` maps a field to the header to use, and `defaults` maps a field to the text for its empty cells."""
     table, header = find_table(tables.tables, sheet)
     if len(table.rows) - header.row > ROWS_MAX:
         raise InvalidInputError(f"the file has more than {ROWS_MAX:,} rows: import it in parts")
@@ -141,6 +144,14 @@ class _RowReader:
             year=self._value(number, row, "year", _year),
             subjects=self._value(number, row, "subjects", _subjects) or (),
             description=self._value(number, row, "description", _line) or "",
+            book_id=self._value(number, row, "id", _line) or "",
+            sku=self._value(number, row, "sku", _line) or "",
+            format=self._value(number, row, "format", _line) or "",
+            condition=self._value(number, row, "condition", _line) or "",
+            publisher=self._value(number, row, "publisher", _line) or "",
+            language=self._value(number, row, "language", _line) or "",
+            location=self._value(number, row, "location", _line) or "",
+            copies_added=self._value(number, row, "received", self._copies),
         )
         if not book.title and not book.isbn and len(self.problems) == problems:
             self.problems.append(RowProblem(number, "", "has neither a title nor an ISBN: add one, or delete the row"))
