@@ -7,10 +7,12 @@ from typing import Final
 
 _LAUNCHER: Final = "certificates environment health memory ports postgres postgres_programs state supervisor system"
 _CLI: Final = "books cluster database hints nodes orders table up"
+_BOOK_LISTS: Final = "changes code_pages encodings files headers numbers problems rows tables"
 MOVED: Final = {
     **{f"bookstore.{name}": f"bookstore.launcher.{name}" for name in _LAUNCHER.split()},
     **{f"bookstore.{name}": f"bookstore.cli.{name}" for name in _CLI.split()},
     "bookstore.book_lists": "bookstore.shop.book_lists",
+    **{f"bookstore.book_lists.{name}": f"bookstore.shop.book_lists.{name}" for name in _BOOK_LISTS.split()},
     "bookstore.faults": "lab.faults.injector",
     "bookstore.packet_loss": "lab.faults.packet_loss",
     "bookstore.inner_faults": "lab.faults.in_process",
@@ -38,4 +40,5 @@ class _Aliases(importlib.abc.InspectLoader):
         return _ALIAS.format(MOVED[fullname])
 
 
-sys.meta_path.append(_Aliases())
+# This finder must come first. The path finder would load a second copy of each submodule of a moved package.
+sys.meta_path.insert(0, _Aliases())

@@ -5,45 +5,32 @@ import datetime as dt
 import io
 import json
 import zipfile
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from decimal import Decimal
+from pathlib import Path
 from typing import IO, Any, Final
 
-import msgspec
 import python_calamine
 
+from bookstore.shop.book_lists.cells import ROWS_MAX, BrokenCell, Cell, FileTable, FileTables, Row, is_empty
 from bookstore.shop.book_lists.encodings import decode
 from bookstore.shop.errors import InvalidInputError
+
+__all__ = ["BYTES_MAX", "ROWS_MAX", "BrokenCell", "Cell", "FileTable", "FileTables", "Row", "is_empty", "read_tables"]
 
 BYTES_MAX: Final = 64 * 1024 * 1024
 # Guards against zip bombs: a small workbook can unpack to a huge size.
 UNPACKED_BYTES_MAX: Final = 1024 * 1024 * 1024
-ROWS_MAX: Final = 100_000
 # Read extra rows to allow for headings above the books, and to detect a file that exceeds ROWS_MAX.
 _ROWS_READ: Final = ROWS_MAX + 32
 _WORKBOOK_SIGNATURES: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
 _SEPARATORS: Final = ",;\t|"
 
-# A cell is a Decimal or a date only if the file format stores it with that type.
-Cell = str | Decimal | dt.date
-Row = Sequence[Cell]
 
-
-class FileTable(msgspec.Struct, frozen=True):
-    """`rows` includes empty rows, so that row numbers match the file. `name` is the sheet's name, if any."""
-
-    rows: Sequence[Row]
-    name: str = ""
-
-
-class FileTables(msgspec.Struct, frozen=True):
-    """One table per sheet or per candidate separator. `warning` is set if the encoding was guessed."""
-
-    tables: Sequence[FileTable]
-    warning: str = ""
-
-
-def read_tables(file: IO[bytes], encoding: str | None = None) -> FileTables:
+def read_tables(file: IO[bytes] | Path, encoding: str | None = None) -> FileTables:
+    if isinstance(file, Path):
+        with file.open("rb") as opened:
+            return read_tables(opened, encoding)
     data = file.read(BYTES_MAX + 1)
     if len(data) > BYTES_MAX:
         raise InvalidInputError(f"the file exceeds the limit of {BYTES_MAX >> 20} MB: import it in parts")
@@ -163,7 +150,3 @@ def _cell(value: Any) -> Cell:
 
 def _as_text(value: Any) -> str:
     return str(value.get("name", value)) if isinstance(value, dict) else str(value)
-
-
-def is_empty(row: Iterable[Cell]) -> bool:
-    return not any(cell if not isinstance(cell, str) else cell.strip() for cell in row)

@@ -52,3 +52,13 @@ def test_the_old_entry_point_runs_a_service_with_fault_hooks(tmp_path: Path) -> 
     settings = {"PYTHONPATH": str(tmp_path), "NODE_ID": "order_queue_1", "INNER_FAULTS": str(faults)}
     run_module("bookstore.inner_faults", "service", str(tmp_path / "written"), **settings)
     assert has_sprung(faults)
+
+
+def test_importing_a_submodule_by_its_old_path_leaves_the_new_package_intact() -> None:
+    script = """
+import bookstore.book_lists.tables
+from bookstore.shop.book_lists import tables
+print(tables.__name__, tables is bookstore.book_lists.tables)
+"""
+    printed = subprocess.check_output([sys.executable, "-c", script], text=True, timeout=60)
+    assert printed.split() == ["bookstore.shop.book_lists.tables", "True"]
