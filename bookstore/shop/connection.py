@@ -2,12 +2,18 @@
 
 import asyncio
 import contextlib
-import functools
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, NoReturn, Self, TypeVar, cast
 
 from bookstore.shop.customers import CustomerData
-from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError, UnavailableError
+from bookstore.shop.errors import (
+    InvalidInputError,
+    NotConfiguredError,
+    NotFoundError,
+    RefusedError,
+    ShopError,
+    UnavailableError,
+)
 from utils.db_client.client import DatabaseClient
 from utils.pb import fulfilment_pb2_grpc, introspection_pb2_grpc, order_queue_pb2_grpc, refund_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
@@ -27,27 +33,27 @@ _ERRORS: Final = {
 _T = TypeVar("_T")
 
 
-def _requires(argument: str) -> Any:
-    """Returns a placeholder for a client that the connection was not given. Reading it raises ShopError."""
+def _not_configured(argument: str) -> NotConfiguredError:
+    return NotConfiguredError(f"this operation needs a Shop that was created with {argument}", argument=argument)
 
-    def missing(_: object) -> None:
-        raise ShopError(f"this operation needs a Shop that was created with {argument}", argument=argument)
 
-    return functools.cached_property(missing)
+class _MissingClient:
+    """Stands in for the client of a service whose address was not given. Any use raises NotConfiguredError."""
+
+    def __init__(self, argument: str) -> None:
+        self._argument = argument
+
+    def __getattr__(self, _: str) -> NoReturn:
+        raise _not_configured(self._argument)
 
 
 class Shop:
     """The first argument of every operation. Create one per process, after any fork, and share it between threads.
 
     Addresses are host:port. Pass only the services that you use: `database_nodes` for books, `queue_nodes` for orders,
-    and `suggestions_node` for the search index. `credentials` default to those of the process.
+    and `suggestions_node` for the search index. `credentials` default to those of the process. An operation
+    raises NotConfiguredError if it needs a service, or the keys in `customers`, that you did not pass.
     """
-
-    database: DatabaseClient = _requires("database_nodes")
-    queue: Any = _requires("queue_nodes")
-    fulfilment: Any = _requires("queue_nodes")
-    refunds: Any = _requires("queue_nodes")
-    suggestions: Any = _requires("suggestions_node")
 
     def __init__(
         self,
@@ -59,6 +65,12 @@ class Shop:
         credentials: Credentials | None = None,
     ) -> None:
         self.customers = customers
+        # `_connect` replaces each placeholder whose address was given.
+        self.database = cast("DatabaseClient", _MissingClient("database_nodes"))
+        self.queue: Any = _MissingClient("queue_nodes")
+        self.fulfilment: Any = _MissingClient("queue_nodes")
+        self.refunds: Any = _MissingClient("queue_nodes")
+        self.suggestions: Any = _MissingClient("suggestions_node")
         self._runtime = BlockingRuntime()
         self._clients = contextlib.AsyncExitStack()
         self._runtime.run(self._connect(database_nodes, queue_nodes, suggestions_node, credentials))
@@ -86,7 +98,7 @@ class Shop:
 
     def require_customers(self) -> CustomerData:
         if self.customers is None:
-            raise RefusedError("customer data is encrypted, and the shop's key was not given")
+            raise _not_configured("customers")
         return self.customers
 
     async def _connect(

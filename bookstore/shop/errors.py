@@ -22,5 +22,9 @@ class RefusedError(ShopError):
     """The current state of the order or the shop does not allow the operation."""
 
 
+class NotConfiguredError(ShopError):
+    """The operation needs a service or a key that the Shop was created without. `argument` names what is missing."""
+
+
 class UnavailableError(ShopError):
     """A service is down or timed out. The operation may have taken effect."""

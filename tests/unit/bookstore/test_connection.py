@@ -1,12 +1,13 @@
-"""Tests how a Shop behaves when it was not given the address of a service."""
+"""Tests how a Shop behaves when it was not given the address of a service, or the customers' keys."""
 
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 
 from bookstore.shop import catalogue, imports, orders, packing, refunds
 from bookstore.shop.connection import Shop
-from bookstore.shop.errors import ShopError
+from bookstore.shop.errors import NotConfiguredError
 
 
 @pytest.mark.parametrize(
@@ -17,9 +18,10 @@ from bookstore.shop.errors import ShopError
         (lambda shop: packing.mark_not_shipped(shop, ["first"], operator="ada"), "queue_nodes"),
         (lambda shop: refunds.refund_order(shop, "first", operator="ada", reason="Lost."), "queue_nodes"),
         (imports.wait_until_indexed, "suggestions_node"),
+        (lambda shop: packing.reprint(shop, Path(), "monday"), "customers"),
     ],
 )
 def test_the_error_names_the_missing_argument(operation: Callable[[Shop], object], argument: str) -> None:
-    with Shop() as shop, pytest.raises(ShopError, match=argument) as raised:
+    with Shop() as shop, pytest.raises(NotConfiguredError, match=argument) as raised:
         operation(shop)
     assert raised.value.argument == argument
