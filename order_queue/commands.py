@@ -3,6 +3,8 @@
 A command's tag and field names are stored. docs/formats.md explains how they may change.
 """
 
+from typing import Final
+
 import msgspec
 
 from utils.clocks.history import EventHistory
@@ -118,7 +120,23 @@ Change = RequestRefund | MarkSent | TakeBackSent | ErasePersonalData
 Command = Enqueue | RecordRejection | CompleteOrders | MarkRecorded | Evict | CompleteRefund | Change
 
 COMMAND: Format[Command] = Format("a command of the order queue", Command, version=QUEUE_VERSION)
-encode = COMMAND.encode
+# The last version whose items had no label, SKU or location.
+_VERSION_WITHOUT_LABELS: Final = 6
+
+
+def encode(command: Command) -> bytes:
+    """Uses the previous version if possible, so that nodes that are not upgraded yet can follow an upgraded leader."""
+    order = _order_in(command)
+    needs_labels = order is not None and any(item.label or item.sku or item.location for item in order.items)
+    return COMMAND.encode(command, version=None if needs_labels else _VERSION_WITHOUT_LABELS)
+
+
+def _order_in(command: Command) -> QueuedOrder | None:
+    if isinstance(command, Enqueue):
+        return command.order
+    if isinstance(command, Change) and command.archived is not None:
+        return command.archived.order
+    return None
 
 
 class Registered(msgspec.Struct, frozen=True):

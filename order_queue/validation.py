@@ -12,7 +12,9 @@ from google.protobuf.message import Message
 
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import (
+    ATTRIBUTE_LENGTH_MAX,
     ITEMS_MAX,
+    LABEL_LENGTH_MAX,
     ORDER_ID,
     QUANTITY_MAX,
     REASONS_MAX,
@@ -129,6 +131,9 @@ def _items(message: order_queue_pb2.QueuedOrder) -> None:
     amount_cents = message.shipping_cents
     for item in message.items:
         required_text("an item's title", item.title, TITLE_LENGTH_MAX)
+        _text("an item's label", item.label, LABEL_LENGTH_MAX)
+        _text("an item's SKU", item.sku, ATTRIBUTE_LENGTH_MAX)
+        _text("an item's location", item.location, ATTRIBUTE_LENGTH_MAX)
         _require(1 <= item.quantity <= QUANTITY_MAX, f"an item's quantity must be from 1 to {QUANTITY_MAX}")
         amount_cents += item.unit_price_cents * item.quantity
     _require(message.amount_cents <= AMOUNT_CENTS_MAX, f"amount_cents must be at most {AMOUNT_CENTS_MAX}")

@@ -15,12 +15,15 @@ ORDER_ID: Final = re.compile(r"[0-9a-f]{32}")
 ITEMS_MAX: Final = 100
 QUANTITY_MAX: Final = 10_000
 TITLE_LENGTH_MAX: Final = 200
+LABEL_LENGTH_MAX: Final = 400
+# The limit for an item's SKU, and for its shelf location.
+ATTRIBUTE_LENGTH_MAX: Final = 100
 TEXT_LENGTH_MAX: Final = 500
 # The maximum number of reasons for one rejection.
 REASONS_MAX: Final = 50
 
 # The format version of the queue's commands and snapshots, which contain orders. Increment it for every new field.
-QUEUE_VERSION: Final = 6
+QUEUE_VERSION: Final = 7
 
 
 class PaymentMethod(enum.StrEnum):
@@ -28,17 +31,37 @@ class PaymentMethod(enum.StrEnum):
     BANK_TRANSFER = "bankTransfer"
 
 
-class OrderItem(msgspec.Struct, frozen=True):
+class OrderItem(msgspec.Struct, frozen=True, omit_defaults=True):
+    """`title` carries the book's key, or the name that the customer gave if the shop has no such book."""
+
     title: str
     quantity: int
+    # See `PricedItem.label`.
+    label: str = ""
+
+    @property
+    def display_title(self) -> str:
+        return self.label or self.title
 
 
-class PricedItem(msgspec.Struct, frozen=True):
-    """`unit_price_cents` is the price when the order was accepted."""
+class PricedItem(msgspec.Struct, frozen=True, omit_defaults=True):
+    """An item as it was sold. Later edits of the book do not change the item.
+
+    `title` carries the book's key, which participants use to reserve stock. Show `display_title` to people.
+    """
 
     title: str
     quantity: int
     unit_price_cents: int
+    # The book's title, with its format and condition if they are set. Empty if that text equals the key.
+    label: str = ""
+    sku: str = ""
+    # The shelf location. Customers must never see it.
+    location: str = ""
+
+    @property
+    def display_title(self) -> str:
+        return self.label or self.title
 
 
 class Confidential(msgspec.Struct, frozen=True):

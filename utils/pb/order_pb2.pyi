@@ -41,17 +41,22 @@ class OrderItem(_message.Message):
 
     TITLE_FIELD_NUMBER: _builtins.int
     QUANTITY_FIELD_NUMBER: _builtins.int
+    LABEL_FIELD_NUMBER: _builtins.int
     title: _builtins.str
+    """The book's key, or the name that the customer gave if the shop has no such book."""
     quantity: _builtins.int
+    label: _builtins.str
+    """See PricedItem.label."""
     def __init__(
         self,
         *,
         title: _builtins.str = ...,
         quantity: _builtins.int = ...,
+        label: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["quantity", b"quantity", "title", b"title"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["label", b"label", "quantity", b"quantity", "title", b"title"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -59,26 +64,41 @@ Global___OrderItem: _TypeAlias = OrderItem  # noqa: Y015
 
 @_typing.final
 class PricedItem(_message.Message):
-    """An item with its price when the order was accepted."""
+    """An item as it was sold. Later edits of the book do not change the item."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
     TITLE_FIELD_NUMBER: _builtins.int
     QUANTITY_FIELD_NUMBER: _builtins.int
     UNIT_PRICE_CENTS_FIELD_NUMBER: _builtins.int
+    LABEL_FIELD_NUMBER: _builtins.int
+    SKU_FIELD_NUMBER: _builtins.int
+    LOCATION_FIELD_NUMBER: _builtins.int
     title: _builtins.str
+    """The book's key, which participants use to reserve stock. Show this field to people only if `label` is empty."""
     quantity: _builtins.int
     unit_price_cents: _builtins.int
+    label: _builtins.str
+    """The book's title, with its format and condition if they are set. Empty if that text equals the key. A label has at
+    most 400 characters.
+    """
+    sku: _builtins.str
+    """A SKU has at most 100 characters."""
+    location: _builtins.str
+    """The shelf location has at most 100 characters. Customers must never see it."""
     def __init__(
         self,
         *,
         title: _builtins.str = ...,
         quantity: _builtins.int = ...,
         unit_price_cents: _builtins.int = ...,
+        label: _builtins.str = ...,
+        sku: _builtins.str = ...,
+        location: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["quantity", b"quantity", "title", b"title", "unit_price_cents", b"unit_price_cents"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["label", b"label", "location", b"location", "quantity", b"quantity", "sku", b"sku", "title", b"title", "unit_price_cents", b"unit_price_cents"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -3,12 +3,13 @@
 from collections.abc import Sequence
 
 import msgspec
-from msgspec.structs import fields
+from msgspec.structs import asdict, fields
 
 from utils.clocks.history import EventHistory, HistoryEvent, PackedClock, pack_clock, unpack, unpack_clock
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import (
     ITEMS_MAX,
+    LABEL_LENGTH_MAX,
     ORDER_ID,
     QUANTITY_MAX,
     TEXT_LENGTH_MAX,
@@ -136,7 +137,9 @@ def items_from_proto(messages: Sequence[order_pb2.OrderItem]) -> tuple[OrderItem
     titles_from_proto([message.title for message in messages])
     if any(message.quantity > QUANTITY_MAX for message in messages):
         raise InvalidArgument(f"a quantity is at most {QUANTITY_MAX}")
-    return tuple(OrderItem(message.title, message.quantity) for message in messages)
+    if any(len(message.label) > LABEL_LENGTH_MAX for message in messages):
+        raise InvalidArgument(f"a label has at most {LABEL_LENGTH_MAX} characters")
+    return tuple(OrderItem(message.title, message.quantity, message.label) for message in messages)
 
 
 def titles_from_proto(titles: Sequence[str]) -> tuple[str, ...]:
@@ -147,11 +150,13 @@ def titles_from_proto(titles: Sequence[str]) -> tuple[str, ...]:
 
 
 def priced_item_to_proto(item: PricedItem) -> order_pb2.PricedItem:
-    return order_pb2.PricedItem(title=item.title, quantity=item.quantity, unit_price_cents=item.unit_price_cents)
+    return order_pb2.PricedItem(**asdict(item))
 
 
 def priced_item_from_proto(message: order_pb2.PricedItem) -> PricedItem:
-    return PricedItem(message.title, message.quantity, message.unit_price_cents)
+    return PricedItem(
+        message.title, message.quantity, message.unit_price_cents, message.label, message.sku, message.location
+    )
 
 
 def customer_from_proto(message: order_pb2.Customer) -> Customer:
