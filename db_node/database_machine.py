@@ -124,7 +124,7 @@ class _State(msgspec.Struct):
     highest_epoch: int = 0
     # The ids of the orders that were restocked, from OrderIds.dump.
     restocked: bytes = b""
-    # Since version 5, `stored` is empty, and these compressed parts hold its keys.
+    # `stored` holds only the first _PART_KEYS keys. These compressed parts hold the other keys, and need version 5.
     parts: tuple[bytes, ...] = ()
 
 
@@ -172,10 +172,11 @@ class DatabaseMachine:
         )
 
         def encode_state() -> bytes:
-            items, parts = iter(stored.items()), []
+            items = iter(stored.items())
+            state.stored = dict(islice(items, _PART_KEYS))
             while part := dict(islice(items, _PART_KEYS)):
-                parts.append(zlib.compress(msgspec.msgpack.encode(part), level=1))
-            return SNAPSHOT.encode(msgspec.structs.replace(state, parts=tuple(parts)))
+                state.parts += (zlib.compress(msgspec.msgpack.encode(part), level=1),)
+            return SNAPSHOT.encode(state, version=5 if state.parts else 4)
 
         return encode_state
 

@@ -2,7 +2,7 @@
 
 import enum
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice, takewhile
 
 import msgspec
@@ -105,6 +105,12 @@ class Keyspace:
     @property
     def reserved_copies(self) -> int:
         return self._reserved.total()
+
+    def free_copies(self) -> Iterator[tuple[int, str]]:
+        """Yields the unreserved copies and the key of each book. The metrics exporter calls this in its own thread."""
+        for key, stored in self.stored.copy().items():
+            if key.startswith(STOCK_PREFIX):
+                yield int(stored.value) - self._reserved[key], key.removeprefix(STOCK_PREFIX)
 
     def take_changed(self) -> list[str]:
         changed, self._changed = self._changed, {}

@@ -5,8 +5,6 @@ from collections.abc import Sequence
 from typing import Final
 
 from db_node.database_machine import DatabaseMachine
-from db_node.keyspace import KEYS_MAX, Entry
-from utils.db_client.keys import STOCK_PREFIX
 from utils.observe import metrics
 from utils.observe.metrics import Figure
 from utils.raft.consensus import Consensus
@@ -18,12 +16,9 @@ BOOKS_SHOWN: Final = 10
 def watch(node: Consensus, machine: DatabaseMachine) -> None:
     """Registers the stock gauges. Only the primary reports values, so that no book is counted twice."""
 
-    def books() -> Sequence[Entry]:
-        return machine.keyspace.scan(STOCK_PREFIX, "", KEYS_MAX)[0] if node.status.ready else ()
-
     def free() -> Sequence[Figure]:
-        copies = ((int(book.value) - book.reserved, book.key.removeprefix(STOCK_PREFIX)) for book in books())
-        return [(count, {"book": title}) for count, title in heapq.nsmallest(BOOKS_SHOWN, copies)]
+        fewest = heapq.nsmallest(BOOKS_SHOWN, machine.keyspace.free_copies()) if node.status.ready else []
+        return [(count, {"book": key}) for count, key in fewest]
 
     metrics.watch_all("bookstore.stock.free", free)
-    metrics.watch("bookstore.stock.reserved", lambda: sum(book.reserved for book in books()))
+    metrics.watch("bookstore.stock.reserved", lambda: machine.keyspace.reserved_copies if node.status.ready else 0)

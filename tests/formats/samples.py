@@ -6,6 +6,7 @@ Never change a sample. When a format gains a field or a command, append a new sa
 from typing import Final
 
 from db_node import database_machine as database
+from db_node.keyspace import Operation
 from db_node.remembered_requests import RequestId
 from order_queue import commands as queue
 from payment.payments import Charge, Payment, PaymentState
@@ -105,6 +106,10 @@ DATABASE_COMMANDS: Final[dict[str, database.Command]] = {
     "WriteAll": database.WriteAll(
         {"book:Book C": "{}", "stock:Book C": 3, "price:Book C": 900}, RequestId("client-1", 2)
     ),
+    "Transact": database.Transact(
+        (Operation("book:Book C", '{"title":"Book Sea"}', None, 1), Operation("stock:Book C", add=-1)),
+        RequestId("client-1", 3),
+    ),
 }
 
 _FOURTH = Attempt("d" * 32, 4, 2)
@@ -148,4 +153,15 @@ BOOK_DETAILS: Final = {
     "Solaris": BookDetails("Stanisław Lem", 1961, ("science fiction",), "A planet that thinks.", "9780156027601"),
     "Emma": BookDetails("Jane Austen", removed=True),
     "Atlas": BookDetails(),
+    "Dune [0123abcd]": BookDetails(
+        title="Dune",
+        sku="U2",
+        format="Paperback",
+        condition="Used",
+        publisher="Gull Press",
+        language="English",
+        location="B4",
+        cover="ab" * 16,
+        counted=0,
+    ),
 }

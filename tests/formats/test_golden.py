@@ -185,7 +185,9 @@ def test_etcd_layouts_of_every_version_are_read(path: Path) -> None:
 @pytest.mark.parametrize("path", golden("book_details-*.json"), ids=names(golden("book_details-*.json")))
 def test_details_of_books_of_every_version_are_read(path: Path) -> None:
     texts = {key: text.decode() for key, text in read(path).items()}
-    assert read_details(texts) == {title: samples.BOOK_DETAILS[title] for title in read_details(texts)}
+    version = int(path.stem.rpartition("-")[2])
+    expected = {key: replace(samples.BOOK_DETAILS[key], version=version) for key in read_details(texts)}
+    assert read_details(texts) == expected
     assert len(read_details(texts)) == len(texts)
 
 

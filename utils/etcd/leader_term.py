@@ -6,6 +6,7 @@ term's leader key, so a command that is not in the log when the term ends can ne
 """
 
 import asyncio
+from collections.abc import Callable
 from typing import Any
 
 from utils.etcd.client import EtcdClient
@@ -16,6 +17,7 @@ from utils.etcd.replica import CALL_TIMEOUT_S, Replica
 from utils.observe.logging import get_logger
 from utils.raft.errors import NotLeaderError
 from utils.raft.io.proposals import Proposal, Proposals
+from utils.raft.state_machine import capture
 from utils.rpc.transport import backoff_s
 
 log = get_logger()
@@ -141,12 +143,14 @@ class LeaderTerm:
     def _save_snapshot_if_due(self) -> None:
         replica = self._replica
         if replica.schedule.is_due and (self._saving is None or self._saving.done()):
-            data = replica.machine.snapshot()
-            replica.schedule.taken(len(data))
+            encode = capture(replica.machine)
+            replica.schedule.started()
             keep_after = replica.last_applied - replica.schedule.kept_entries
-            self._saving = asyncio.create_task(self._save(replica.last_applied, data, keep_after))
+            self._saving = asyncio.create_task(self._save(replica.last_applied, encode, keep_after))
 
-    async def _save(self, index: int, data: bytes, keep_after: int) -> None:
+    async def _save(self, index: int, encode: Callable[[], bytes], keep_after: int) -> None:
+        data = await asyncio.to_thread(encode)
+        self._replica.schedule.encoded(len(data))
         chunks = [data[start : start + CHUNK_BYTES] for start in range(0, len(data), CHUNK_BYTES)]
         requests = [self._layout.write_chunk(self.term, index, number, chunk) for number, chunk in enumerate(chunks)]
         requests.append(self._layout.adopt_snapshot(self.term, SnapshotPointer(index, len(chunks)), keep_after))

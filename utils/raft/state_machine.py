@@ -1,6 +1,7 @@
 """The state machine that a service implements. All nodes of a cluster apply the same commands to it."""
 
-from typing import Any, Protocol
+from collections.abc import Callable
+from typing import Any, Protocol, runtime_checkable
 
 
 class StateMachine(Protocol):
@@ -17,3 +18,24 @@ class StateMachine(Protocol):
 
     def restore(self, snapshot: bytes) -> None:
         """Replaces the whole state. Raises FormatTooNewError."""
+
+
+@runtime_checkable
+class Capturing(Protocol):
+    """An optional extension for a large state, whose `snapshot` would block heartbeats and cause an election."""
+
+    def capture(self) -> Callable[[], bytes]:
+        """Quickly copies the state, and returns a function that encodes the copy as `snapshot` would.
+
+        The function is called once, in another thread, while further commands are applied.
+        """
+
+
+def capture(machine: StateMachine) -> Callable[[], bytes]:
+    """Returns a function that gives the snapshot of the current state. The function may run in another thread."""
+    if isinstance(machine, Capturing):
+        return machine.capture()
+    data = machine.snapshot()
+    if not isinstance(data, bytes):
+        raise TypeError(f"StateMachine.snapshot must return bytes, not {type(data).__name__}")
+    return lambda: data

@@ -44,7 +44,7 @@ def test_a_key_holds_only_values_of_its_type(db: Database, key: str, value: int 
 
 
 def test_keys_are_bounded(db: Database, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(keyspace, "KEYS_MAX", len(db.keyspace.stored))
+    monkeypatch.setattr(keyspace, "RELEASED_KEYS_MAX", len(db.keyspace.stored))
     assert reason(db.write("one more", 1)) is RefusalReason.FULL
     assert db.write("price:Book A", 5) == Written(2)
 
@@ -69,7 +69,7 @@ def test_many_values_are_written_together_and_once(db: Database) -> None:
 def test_if_one_value_is_refused_none_is_written(
     db: Database, monkeypatch: pytest.MonkeyPatch, values: dict[str, int | str], why: RefusalReason
 ) -> None:
-    monkeypatch.setattr(keyspace, "KEYS_MAX", len(db.keyspace.stored) + 1)
+    monkeypatch.setattr(keyspace, "RELEASED_KEYS_MAX", len(db.keyspace.stored) + 1)
     db.prepare(attempt(), Book_A=5)
     before = dict(db.keyspace.stored)
     assert reason(db.run(WriteAll(values, db.next_request()))) is why

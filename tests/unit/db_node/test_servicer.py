@@ -9,7 +9,7 @@ import pytest
 from db_node.freshness import Freshness
 from db_node.node import seed
 from db_node.replicated_participant import ReplicatedParticipant
-from db_node.servicer import DatabaseServicer
+from db_node.servicer import TEXT_LENGTH_MAX, DatabaseServicer
 from tests.unit.db_node.fake_consensus import FakeConsensus
 from tests.unit.db_node.words import Database
 from tests.unit.two_phase_commit_participant.builders import attempt, commit, compensation, transaction
@@ -109,8 +109,13 @@ async def test_a_write_without_request_id_or_value_is_refused(primary: Primary) 
         with pytest.raises(InvalidArgument, match="book"):
             await primary.decrement(book, 1)
     with pytest.raises(InvalidArgument, match="text"):
-        await primary.write("motd", "x" * 5_000)
-    for values in ({}, {"": 1}, {"motd": "x" * 5_000}, {f"key {number}": "x" * 4_000 for number in range(300)}):
+        await primary.write("motd", "x" * (TEXT_LENGTH_MAX + 1))
+    for values in (
+        {},
+        {"": 1},
+        {"motd": "x" * (TEXT_LENGTH_MAX + 1)},
+        {f"key {number}": "x" * 4_000 for number in range(300)},
+    ):
         with pytest.raises(InvalidArgument):
             await primary.write_all(values)
     assert primary.consensus.commands == []

@@ -16,7 +16,7 @@ from utils.raft.io.log_file import StorageFullError
 from utils.raft.io.proposals import Proposals
 from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.io.storage import Storage
-from utils.raft.state_machine import StateMachine
+from utils.raft.state_machine import StateMachine, capture
 
 log = get_logger()
 
@@ -24,7 +24,7 @@ _T = TypeVar("_T")
 
 
 class Applier:
-    """Reads and writes snapshots in a thread, so that replication continues. Saves one snapshot at a time."""
+    """Encodes, writes and reads snapshots in a thread, so that replication continues. Saves one at a time."""
 
     def __init__(
         self,
@@ -99,15 +99,19 @@ class Applier:
 
     def _take_snapshot(self) -> asyncio.Task[bool]:
         started = time.perf_counter()
-        data = self._machine.snapshot()
-        if not isinstance(data, bytes):
-            raise TypeError(f"StateMachine.snapshot must return bytes, not {type(data).__name__}")
+        encode = capture(self._machine)
         paused_ms = round((time.perf_counter() - started) * 1_000, 1)
-        index, term = self.last_applied.index, self.last_applied.term
-        log.info("this node has taken a snapshot", index=index, bytes=len(data), paused_ms=paused_ms)
-        self._schedule.taken(len(data))
-        snapshot = RaftSnapshot(index, term, self._configuration, data)
-        self.saving = self._start(self._save(snapshot, index - self._schedule.kept_entries))
+        base, configuration = self.last_applied, self._configuration
+        self._schedule.started()
+        compactable_index = base.index - self._schedule.kept_entries
+
+        async def encode_and_save() -> bool:
+            data = await self._in_thread(encode)
+            log.info("this node has taken a snapshot", index=base.index, bytes=len(data), paused_ms=paused_ms)
+            self._schedule.encoded(len(data))
+            return await self._save(RaftSnapshot(base.index, base.term, configuration, data), compactable_index)
+
+        self.saving = self._start(encode_and_save())
         return self.saving
 
     async def _save(self, snapshot: RaftSnapshot, compactable_index: int) -> bool:

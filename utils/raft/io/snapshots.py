@@ -9,8 +9,8 @@ _KEPT_DIVISOR = 10
 class SnapshotSchedule:
     """A snapshot is due after `entries` entries or `log_bytes` bytes of commands since the last one.
 
-    `StateMachine.snapshot` blocks the event loop for a few milliseconds per megabyte. So the log must also have grown
-    by the size of the last snapshot, which keeps the pauses proportional to the work done.
+    The log must also have grown by the size of the last snapshot, so that the cost of snapshots stays proportional to
+    the work done.
     """
 
     def __init__(self, *, entries: int, log_bytes: int) -> None:
@@ -43,12 +43,16 @@ class SnapshotSchedule:
         self._log_bytes += size_bytes
         self._sizes.append(size_bytes)
 
-    def taken(self, size_bytes: int) -> None:
-        """Records that a snapshot of this size was taken."""
+    def started(self) -> None:
+        """Records that the state was captured for a snapshot."""
         self._entries = self._log_bytes = 0
+
+    def encoded(self, size_bytes: int) -> None:
+        """Records the size of the snapshot that was started last."""
         self._snapshot_bytes = size_bytes
 
     def restored(self, size_bytes: int) -> None:
         """Records that the state machine was restored from a snapshot of this size. The log now begins after it."""
-        self.taken(size_bytes)
+        self.started()
+        self.encoded(size_bytes)
         self._sizes.clear()

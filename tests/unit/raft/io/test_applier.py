@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+import threading
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from unittest import mock
@@ -112,3 +113,26 @@ async def test_a_state_that_is_not_bytes_is_not_blamed_on_the_disk(
     with pytest.raises(TypeError, match="must return bytes, not str"):
         harness.apply(20)
     assert not harness.is_saving()
+
+
+async def test_a_capturing_machine_is_encoded_in_a_thread_while_entries_are_applied(tmp_path: Path) -> None:
+    may_encode = threading.Event()
+
+    def capture() -> Callable[[], bytes]:
+        data = harness.machine.snapshot()
+        return lambda: data if may_encode.wait(30) else b"the event loop was blocked"
+
+    storage = storage_in(tmp_path)
+    storage.open()
+    harness = Harness(storage)
+    harness.machine.capture = capture
+    harness.apply(20)
+    captured = harness.machine.snapshot()
+    await asyncio.sleep(0)
+    harness.apply(5)
+    may_encode.set()
+    await harness.core_calls.get()
+    await harness.applier.stop()
+    snapshot = storage.read_snapshot()
+    storage.close()
+    assert (snapshot.last_included_index, snapshot.data) == (20, captured)

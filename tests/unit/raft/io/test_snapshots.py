@@ -21,7 +21,7 @@ def test_a_snapshot_is_due_at_the_entry_or_byte_threshold(schedule: SnapshotSche
     before = schedule.is_due
     apply(schedule, 1)
     assert (before, schedule.is_due) == (False, True)
-    schedule.taken(0)
+    schedule.started()
     assert not schedule.is_due
 
 
@@ -36,7 +36,8 @@ def test_a_tenth_stays_in_the_log_for_followers_that_lag(schedule: SnapshotSched
 
 
 def test_a_large_state_is_not_taken_again_before_the_log_has_grown_as_much(schedule: SnapshotSchedule) -> None:
-    schedule.taken(5_000)
+    schedule.started()
+    schedule.encoded(5_000)
     apply(schedule, 100, 49)
     before = schedule.is_due
     apply(schedule, 3, 49)

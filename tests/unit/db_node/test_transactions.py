@@ -1,0 +1,124 @@
+"""Transactions, and snapshots of a large database."""
+
+from typing import Any
+
+import pytest
+
+from db_node import database_machine, keyspace, servicer
+from db_node.database_machine import DatabaseMachine, Transact, Write, encode
+from db_node.keyspace import COPIES_MAX, Operation, RefusalReason, Stored
+from db_node.remembered_requests import RequestId
+from tests.unit.db_node.test_servicer import Context, Primary
+from tests.unit.db_node.words import Database
+from tests.unit.two_phase_commit_participant.builders import attempt
+from utils.pb import database_pb2 as pb
+from utils.rpc.errors import InvalidArgument, ResourceExhausted
+
+
+def transact(db: Database, *operations: Operation) -> Any:
+    return db.run(Transact(operations, db.next_request()))
+
+
+def test_a_retried_delivery_is_added_once_and_keeps_a_sale() -> None:
+    db = Database()
+    delivery = Transact((Operation("stock:Book A", add=5), Operation("note", 1, expected_version=0)), RequestId("a", 1))
+    first = db.run(delivery)
+    db.decrement("Book A", 1)
+    assert db.run(delivery) == first
+    assert db.stock("Book A")[0] == 14
+
+
+@pytest.mark.parametrize(
+    ("operation", "reason"),
+    [
+        (Operation("price:Book A", expected_version=7), RefusalReason.VERSION_CONFLICT),
+        (Operation("price:Book A", 5, expected_version=0), RefusalReason.VERSION_CONFLICT),
+        (Operation("price:Book A", "free"), RefusalReason.WRONG_VALUE),
+        (Operation("motto", add=1), RefusalReason.WRONG_VALUE),
+        (Operation("stock:Unknown", add=1), RefusalReason.KEY_UNKNOWN),
+        (Operation("stock:Book A", add=-7), RefusalReason.TOO_FEW_COPIES),
+        (Operation("stock:Book A", add=COPIES_MAX), RefusalReason.TOO_MANY_COPIES),
+    ],
+)
+def test_a_refused_transaction_names_the_key_and_changes_nothing(operation: Operation, reason: RefusalReason) -> None:
+    db = Database()
+    db.write("motto", "sapere aude")
+    db.prepare(attempt(), Book_A=4)
+    before = dict(db.keyspace.stored)
+    refusal = transact(db, Operation("stock:Book B", add=1), operation)
+    assert (refusal.reason, refusal.key) == (reason, operation.key)
+    assert db.keyspace.stored == before
+
+
+def test_a_difference_may_take_every_unreserved_copy_and_a_check_writes_nothing() -> None:
+    db = Database()
+    db.prepare(attempt(), Book_A=4)
+    transact(db, Operation("stock:Book A", add=-6), Operation("stock:Book B", expected_version=1))
+    assert (db.stock("Book A"), db.stock("Book B")) == ((4, 4, 2), (2, 0, 1))
+
+
+def test_a_vote_names_a_book_by_its_current_title() -> None:
+    db = Database()
+    transact(db, Operation("book:Book B", '{"title":"Book Bee"}'))
+    (reason,) = db.prepare(attempt(), Book_B=3).reasons
+    assert reason.message == "Only 2 of 3 copies of “Book Bee” are left."
+
+
+@pytest.mark.parametrize("keys", [[], ["a", "a"], [""], [str(n) for n in range(servicer.OPERATIONS_MAX + 1)]])
+async def test_a_malformed_transaction_is_not_proposed(keys: list[str]) -> None:
+    primary = Primary()
+    operations = [pb.Operation(key=key, put=pb.Value(integer=1)) for key in keys]
+    with pytest.raises(InvalidArgument):
+        await primary.Transact(pb.TransactRequest(operations=operations, request_id=primary.request_id()), Context())
+    assert primary.consensus.commands == []
+
+
+async def test_released_writes_work_up_to_the_current_limit_of_keys(monkeypatch: pytest.MonkeyPatch) -> None:
+    for module in (keyspace, servicer):
+        monkeypatch.setattr(module, "RELEASED_KEYS_MAX", 3)
+    monkeypatch.setattr(keyspace, "KEYS_MAX", 5)
+    primary = Primary()
+    assert await primary.write("fourth", 1) == 1
+    await primary.write_all({"fifth": 1})
+    with pytest.raises(ResourceExhausted, match="5 are the limit"):
+        await primary.write("sixth", 1)
+
+
+def test_the_previous_release_can_read_everything_but_transactions_and_large_snapshots() -> None:
+    db = Database()
+    assert (encode(Write("a", 1, None, db.next_request()))[0], db.snapshot()[0]) == (4, 4)
+
+
+def test_a_captured_state_ignores_later_commands(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(database_machine, "_PART_KEYS", 1)
+    db = Database()
+    db.prepare(attempt(), Book_A=4)
+    expected, encode_state = db.snapshot(), db.capture()
+    db.write("later", 1)
+    db.prepare(attempt(number=2), Book_B=1)
+    assert encode_state() == expected
+    restored = DatabaseMachine()
+    restored.restore(expected)
+    assert list(restored.keyspace.stored) == ["stock:Book A", "stock:Book B", "price:Book A"]
+    assert (expected[0], restored.keyspace.reserved_copies) == (5, 4)
+
+
+def test_a_stored_snapshot_with_compressed_parts_is_read() -> None:
+    """This is not a golden file, because builds of zlib compress the same data differently."""
+    machine = DatabaseMachine()
+    machine.restore(bytes.fromhex(_COMPRESSED))
+    assert machine.keyspace.stored == {
+        "stock:Book A": Stored(10, 1),
+        "stock:Book B": Stored(2, 1),
+        "price:Book A": Stored(1_250, 1),
+    }
+
+
+_COMPRESSED = (
+    "0589a673746f72656481ac73746f636b3a426f6f6b204182a576616c75650aa776657273696f6e01a7636c69656e747380a77265636f7264"
+    "7380ae66696e69736865645f62656c6f7700a565706f636883a66e756d62657200a76e6f64655f6964a0ab696e6361726e6174696f6ea0a9"
+    "6465636973696f6e73c4340384a96465636973696f6e7390aa756e66696e697368656490ae66696e69736865645f62656c6f7700a9666f72"
+    "676f7474656e00ad686967686573745f65706f636800a9726573746f636b6564c400a5706172747392c42778016b5c535c929f9c6de5949f"
+    "9fade0d4b4b42c31a734956979596a5171667e1e2300cece0c6dc42978016b5c535094999c6ae5949f9fade0d8b4b42c31a734f52ccba3e5"
+    "65a945c599f9798c00f0d30e0c"
+)
