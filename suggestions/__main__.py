@@ -8,6 +8,8 @@ from suggestions.book_store import BookStore
 from suggestions.catalogue import LiveCatalogue
 from suggestions.chooser import Chooser
 from suggestions.config import SuggestionsConfig
+from suggestions.cover_servicer import CoverServicer
+from suggestions.cover_store import CoverStore
 from suggestions.indexer import Indexer
 from suggestions.query_encoder import QueryEncoder, find_model, open_encoder
 from suggestions.recommender import Recommender
@@ -21,7 +23,7 @@ from utils.config import from_environment
 from utils.db_client.client import DatabaseClient
 from utils.generative_ai.client import open_generative_ai
 from utils.observe.logging import configure_logging
-from utils.pb import suggestions_pb2_grpc
+from utils.pb import covers_pb2_grpc, suggestions_pb2_grpc
 from utils.rpc.server import RpcServer
 from utils.rpc.service import run_service
 from utils.verification.events import SUGGESTIONS
@@ -35,6 +37,7 @@ async def main(stopping: asyncio.Event) -> None:
     config = from_environment(SuggestionsConfig)
     configure_logging("suggestions", config.node_id)
     store = BookStore(config.database_url)
+    covers = CoverStore(config.database_url)
     database = DatabaseClient(config.db_nodes)
     catalogue = LiveCatalogue(sample_books(), DetailsReader(database))
     stock = StockWatcher(database)
@@ -44,6 +47,7 @@ async def main(stopping: asyncio.Event) -> None:
     verification = VerificationPeer(SUGGESTIONS)
     server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
     verification.add_to(server)
+    covers_pb2_grpc.add_CoverServiceServicer_to_server(CoverServicer(covers), server)  # type: ignore[arg-type]
     searcher = Searcher(store, encoder, partial(server.set_serving, part=SEMANTIC_SEARCH))
     suggestions_pb2_grpc.add_SuggestionsServiceServicer_to_server(
         SuggestionsServicer(verification, recommender),
@@ -69,6 +73,7 @@ async def main(stopping: asyncio.Event) -> None:
         on_changes=recommender.invalidate_caches,
     )
     try:
+        await covers.open()
         await server.start()
         await searcher.set_vectors(False)
         await store.open()
@@ -83,6 +88,7 @@ async def main(stopping: asyncio.Event) -> None:
         await server.stop()
         await verification.close()
         await store.close()
+        await covers.close()
         await database.close()
         encoder.close()
         if ai is not None:

@@ -15,7 +15,7 @@ from bookstore.shop.errors import (
     UnavailableError,
 )
 from utils.db_client.client import DatabaseClient
-from utils.pb import fulfilment_pb2_grpc, introspection_pb2_grpc, order_queue_pb2_grpc, refund_pb2_grpc
+from utils.pb import covers_pb2_grpc, fulfilment_pb2_grpc, introspection_pb2_grpc, order_queue_pb2_grpc, refund_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
@@ -51,8 +51,8 @@ class Shop:
     """The first argument of every operation. Create one per process, after any fork, and share it between threads.
 
     Addresses are host:port. Pass only the services that you use: `database_nodes` for books, `queue_nodes` for orders,
-    and `suggestions_node` for the search index. `credentials` default to those of the process. An operation
-    raises NotConfiguredError if it needs a service, or the keys in `customers`, that you did not pass.
+    and `suggestions_node` for the search index and covers. `credentials` default to those of the process. An
+    operation raises NotConfiguredError if it needs a service, or the keys in `customers`, that you did not pass.
     """
 
     def __init__(
@@ -71,6 +71,7 @@ class Shop:
         self.fulfilment: Any = _MissingClient("queue_nodes")
         self.refunds: Any = _MissingClient("queue_nodes")
         self.suggestions: Any = _MissingClient("suggestions_node")
+        self.covers: Any = _MissingClient("suggestions_node")
         self._runtime = BlockingRuntime()
         self._clients = contextlib.AsyncExitStack()
         self._runtime.run(self._connect(database_nodes, queue_nodes, suggestions_node, credentials))
@@ -117,6 +118,7 @@ class Shop:
             channel = Channel(suggestions, credentials)
             self._clients.push_async_callback(channel.aclose)
             self.suggestions = introspection_pb2_grpc.IntrospectionServiceStub(channel)
+            self.covers = covers_pb2_grpc.CoverServiceStub(channel)
 
     async def _disconnect(self) -> None:
         # Calls are still in flight after Ctrl-C, and would otherwise retry on closed channels.

@@ -43,6 +43,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "Forget": (ORCHESTRATOR,),
     },
     "bookstore.v1.DiscoveryService": {"RecommendBooks": (ORCHESTRATOR,), "SearchBooks": (ORCHESTRATOR,)},
+    "bookstore.v1.CoverService": {"PutCover": (OPERATOR,), "GetCover": (ORCHESTRATOR,)},
     # Queue and execution of an order.
     "bookstore.v1.OrderQueueService": {
         "Enqueue": (ORCHESTRATOR,),
