@@ -7,13 +7,13 @@ from typing import Final, TypedDict, Unpack
 
 from msgspec.structs import replace
 
+from bookstore.shop import storage
 from bookstore.shop.book_lists.changes import Change, Comparison, ShopBook, merged
 from bookstore.shop.book_lists.problems import CellError
 from bookstore.shop.book_lists.rows import BookRow, read_fields, read_isbn
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
-from utils.catalogue import load_catalogue
-from utils.catalogue.details import BookDetails, details_of, encode, read_details
+from utils.catalogue.details import encode
 from utils.db_client import keys
 from utils.db_client.client import DatabaseClient
 from utils.domain import spelling
@@ -42,19 +42,7 @@ class BookFields(TypedDict, total=False):
 
 def list_books(shop: Shop, *, include_removed: bool = False) -> list[ShopBook]:
     """Returns the books, sorted by title."""
-    details, prices, stock = [
-        shop.run(shop.database.read_all, prefix, timeout_s=_BULK_TIMEOUT_S)
-        for prefix in (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFIX)
-    ]
-    known = {book.title: details_of(book) for book in load_catalogue()}
-    known |= read_details({entry.key: str(entry.value) for entry in details})
-    prices_cents = {entry.key.removeprefix(keys.PRICE_PREFIX): int(entry.value) for entry in prices}
-    copies = {entry.key.removeprefix(keys.STOCK_PREFIX): int(entry.value) for entry in stock}
-    books = [
-        ShopBook(title, known.get(title, BookDetails()), price, copies[title])
-        for title, price in prices_cents.items()
-        if title in copies and (title in known or not title.startswith(keys.LAB_EDITION))
-    ]
+    books = storage.read_inventory(shop).books
     return [book for book in books if include_removed or not book.details.removed]
 
 
@@ -104,6 +92,13 @@ def remove_book(shop: Shop, name: str) -> ShopBook:
     book = get_book(shop, name)
     write_changes(shop, [Change(book, replace(book, details=replace(book.details, removed=True)))])
     return book
+
+
+def set_covers(shop: Shop, covers: Sequence[tuple[ShopBook, str]]) -> None:
+    """Gives each book the cover with that digest, or no cover for "". Pass books from `get_book` or `list_books`."""
+    changes = {book.key: Change(book, book.with_details(cover=digest)) for book, digest in covers}
+    for batch in storage.batches(change for change in changes.values() if change.after != change.before):
+        storage.Writer(shop).write(batch, storage.PUBLISH)
 
 
 def take_copies(shop: Shop, title: str, copies: int) -> int:

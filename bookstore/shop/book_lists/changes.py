@@ -8,32 +8,15 @@ import msgspec
 
 from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.rows import BookRow
+from bookstore.shop.book_lists.shop_book import Change, ShopBook
 from utils.catalogue.details import DETAIL_FIELDS, BookDetails
 from utils.domain import spelling
 from utils.domain.order import TITLE_LENGTH_MAX
 
+__all__ = ["Change", "Comparison", "ShopBook", "merged"]
+
 # Titles are compared without punctuation, except + and #: C, C++ and C# are different books.
 _PUNCTUATION: Final = re.compile(r"[^\w+#]+")
-
-
-class ShopBook(msgspec.Struct, frozen=True):
-    """A book in the catalogue, which may be marked as removed."""
-
-    title: str
-    details: BookDetails
-    price_cents: int
-    copies: int
-
-
-class Change(msgspec.Struct, frozen=True):
-    """A planned change to one book. `before` is None if the catalogue has never had the book."""
-
-    before: ShopBook | None
-    after: ShopBook
-
-    @property
-    def is_new(self) -> bool:
-        return self.before is None or self.before.details.removed
 
 
 class BookIndex:
@@ -127,7 +110,7 @@ def merged(book: ShopBook, row: BookRow) -> ShopBook:
     new = {name: value for name in DETAIL_FIELDS if (value := getattr(row, name))}
     details = msgspec.structs.replace(book.details, removed=False, **new)
     return ShopBook(
-        book.title,
+        book.key,
         details,
         book.price_cents if row.price_cents is None else row.price_cents,
         book.copies if row.copies is None else row.copies,

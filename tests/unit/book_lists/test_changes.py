@@ -114,5 +114,5 @@ def test_importing_an_export_changes_nothing(ending: str, cells: list[tuple[str,
 
 
 def test_a_text_that_looks_like_a_formula_stays_text() -> None:
-    evil = msgspec.structs.replace(EMMA, title="=1+1")
+    evil = msgspec.structs.replace(EMMA, key="=1+1")
     assert "\n'=1+1," in export_books([evil], ".csv").decode("utf-8-sig")

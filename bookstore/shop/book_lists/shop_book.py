@@ -1,0 +1,58 @@
+"""A book as the bookseller sees it, and a change to it."""
+
+import msgspec
+from msgspec.structs import replace
+
+from utils.catalogue.details import BookDetails, own_book_id
+
+
+class ShopBook(msgspec.Struct, frozen=True, gc=False):
+    """An item in the catalogue, which may be marked as removed. Show its title and `book_id`, never its key."""
+
+    key: str
+    details: BookDetails
+    price_cents: int
+    copies: int
+    # Empty unless the book is a sample book.
+    sample_id: str = ""
+    # The versions of the database entries when they were read. `details_version` is None if the details are unreadable.
+    details_version: int | None = 0
+    price_version: int = 0
+
+    @property
+    def title(self) -> str:
+        return self.details.title or self.key
+
+    @property
+    def book_id(self) -> str:
+        return self.sample_id or own_book_id(self.key)
+
+    def with_details(self, **fields: object) -> "ShopBook":
+        """Returns a copy in which these fields of BookDetails are replaced."""
+        if fields.get("title") == self.key:
+            fields["title"] = ""
+        return replace(self, details=replace(self.details, **fields))
+
+    def describe(self) -> str:
+        """Returns the title with everything that tells the book from its other editions and copies."""
+        details = self.details
+        isbn, sku = details.isbn and f"ISBN {details.isbn}", details.sku and f"SKU {details.sku}"
+        marks = (details.format, details.condition, isbn, sku, "removed" if details.removed else "")
+        author = f" by {details.author}" if details.author else ""
+        return f"“{self.title}”{author} ({', '.join(filter(None, (*marks, f'id {self.book_id}')))})"
+
+
+class Change(msgspec.Struct, frozen=True, gc=False):
+    """A planned change to one book. `before` is None if the catalogue has never had the book."""
+
+    before: ShopBook | None
+    after: ShopBook
+
+    @property
+    def is_new(self) -> bool:
+        """Whether the change puts the book on sale, for the first time or again."""
+        return self.before is None or (self.before.details.removed and not self.after.details.removed)
+
+    @property
+    def copies_added(self) -> int:
+        return self.after.copies - (self.before.copies if self.before else 0)

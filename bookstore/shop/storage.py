@@ -1,0 +1,182 @@
+"""Reads books from the database, and writes changes as transactions that cannot overwrite a concurrent change."""
+
+import functools
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from bookstore.shop.book_lists.shop_book import Change, ShopBook
+from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.errors import NotFoundError, RefusedError
+from utils.catalogue import CatalogueBook, load_catalogue
+from utils.catalogue.details import BookDetails, decode, details_of, encode, own_book_id
+from utils.db_client import keys
+from utils.db_client.client import DatabaseEntry, Operation
+from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unimplemented
+
+# A transaction that adds a book or assigns an SKU advances this key by compare-and-set. Two writers therefore cannot
+# both add the same book or assign the same SKU.
+_IDENTITIES_KEY: Final = "books:identities"
+# Released readers reload details only after this operation, so it belongs in the last transaction of a command.
+PUBLISH: Final = Operation(keys.DETAILS_CHANGED, put=1)
+_READ_ALL_TIMEOUT_S: Final = 120.0
+_WRITE_TIMEOUT_S: Final = 30.0
+_BATCH_BOOKS: Final = 250
+# This size leaves room for one more book below the database's limit of 1 MiB.
+_BATCH_BYTES: Final = 750_000
+
+
+class ConflictError(RefusedError):
+    """Another writer changed the database entry `key` after it was read. The transaction had no effect."""
+
+    def __init__(self, key: str) -> None:
+        super().__init__("another command changed the catalogue at the same time: repeat this command")
+        self.key = key
+
+
+class Inventory(msgspec.Struct, frozen=True):
+    """All books, including removed ones. `other_keys` are in use, but not by a book of the catalogue."""
+
+    books: Sequence[ShopBook]
+    other_keys: frozenset[str]
+    identities_version: int
+
+
+@functools.cache
+def samples() -> Mapping[str, CatalogueBook]:
+    return {book.key: book for book in load_catalogue()}
+
+
+def read_entry(shop: Shop, key: str) -> DatabaseEntry | None:
+    try:
+        return shop.run(shop.database.read, key, timeout_s=TIMEOUT_S)
+    except NotFoundError:
+        return None
+
+
+def read_inventory(shop: Shop) -> Inventory:
+    # Each version is read before the data that it guards, so a write during the scan causes a conflict later.
+    identities = read_entry(shop, _IDENTITIES_KEY)
+    details, prices, stock = (_read_all(shop, p) for p in (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFIX))
+    has_samples = samples().keys() <= prices.keys()
+    books = [
+        # Popping frees each JSON text as soon as it is decoded.
+        _book(key, details.pop(key, None), price, stock[key], has_samples=has_samples)
+        for key, price in prices.items()
+        if key in stock and (key in details or not key.startswith(keys.LAB_EDITION))
+    ]
+    other_keys = frozenset({*details, *prices, *stock}.difference(book.key for book in books))
+    return Inventory(books, other_keys, identities.version if identities else 0)
+
+
+def read_book(shop: Shop, book_id: str) -> ShopBook | None:
+    """Finds a book by its id without reading the details of the other books."""
+    prices = _read_all(shop, keys.PRICE_PREFIX)
+    sample_key = next((key for key, sample in samples().items() if sample.book_id == book_id), None)
+    key = next((key for key in prices if key == sample_key or own_book_id(key) == book_id), None)
+    if key is None or (stock := read_entry(shop, keys.stock_key(key))) is None:
+        return None
+    details = read_entry(shop, keys.details_key(key))
+    return _book(key, details, prices[key], stock, has_samples=samples().keys() <= prices.keys())
+
+
+def operations_of(change: Change) -> list[Operation]:
+    """Writes the stock as a difference, so that a sale after the book was read is not undone."""
+    before, after = change.before, change.after
+    if after.details_version is None:
+        raise RefusedError(f"the details of “{after.title}” cannot be read: use the newest version of this program")
+    operations = []
+    if before is None or before.details != after.details:
+        operations.append(Operation(keys.details_key(after.key), encode(after.details), None, after.details_version))
+    # Sales change the stock's version, so the price's version keeps two writers from applying the same difference.
+    if before is None or before.price_cents != after.price_cents or change.copies_added:
+        operations.append(Operation(keys.price_key(after.key), after.price_cents, None, after.price_version))
+    if before is None:
+        operations.append(Operation(keys.stock_key(after.key), put=after.copies, expected_version=0))
+    elif change.copies_added:
+        operations.append(Operation(keys.stock_key(after.key), add=change.copies_added))
+    return operations
+
+
+def batches(changes: Iterable[Change]) -> Iterator[list[Change]]:
+    """Splits the changes into batches that each fit into one transaction."""
+    batch: list[Change] = []
+    size = 0
+    for change in changes:
+        if len(batch) == _BATCH_BOOKS or size > _BATCH_BYTES:
+            yield batch
+            batch, size = [], 0
+        batch.append(change)
+        size += len(msgspec.json.encode(change.after.details)) + 3 * len(change.after.key.encode())
+    if batch:
+        yield batch
+
+
+class Writer:
+    """Writes changes that were planned from an Inventory with this `identities_version`."""
+
+    def __init__(self, shop: Shop, identities_version: int = 0) -> None:
+        self._shop = shop
+        self._identities_version = identities_version
+
+    def write(self, changes: Sequence[Change], *others: Operation) -> None:
+        """Applies everything atomically. Raises ConflictError, or RefusedError if too few copies are left."""
+        operations = [*others, *(operation for change in changes for operation in operations_of(change))]
+        claims = any(c.before is None or c.after.details.sku not in ("", c.before.details.sku) for c in changes)
+        if claims:
+            operations.append(Operation(_IDENTITIES_KEY, put=1, expected_version=self._identities_version))
+        transact(self._shop, operations, (change.after for change in changes))
+        self._identities_version += claims
+
+
+def transact(shop: Shop, operations: Sequence[Operation], books: Iterable[ShopBook]) -> None:
+    """Applies the operations atomically. An error about the stock names the book from `books`."""
+
+    async def send() -> None:
+        try:
+            await shop.database.transact(operations, timeout_s=_WRITE_TIMEOUT_S)
+        except (Unimplemented, PermissionDenied) as error:
+            raise RefusedError(
+                f"the database does not accept transactions ({error.message}): "
+                "finish upgrading its nodes, and use the operator's certificate if the shop requires one"
+            ) from error
+        except FailedPrecondition as error:
+            reason, key = error.metadata.get("reason"), error.metadata.get("key", "")
+            if reason == "version_conflict":
+                raise ConflictError(key) from error
+            if reason == "too_few_copies":
+                book = next(book for book in books if keys.stock_key(book.key) == key)
+                stock = await shop.database.read(key, timeout_s=TIMEOUT_S)
+                raise RefusedError(
+                    f"“{book.title}” has too few copies for this change: "
+                    f"{stock.value} in stock, of which orders have reserved {stock.reserved}"
+                ) from error
+            raise
+
+    shop.run(send)
+
+
+def _read_all(shop: Shop, prefix: str) -> dict[str, DatabaseEntry]:
+    entries = shop.run(shop.database.read_all, prefix, timeout_s=_READ_ALL_TIMEOUT_S)
+    return {entry.key.removeprefix(prefix): entry for entry in entries}
+
+
+def _book(
+    key: str, stored: DatabaseEntry | None, price: DatabaseEntry, stock: DatabaseEntry, *, has_samples: bool
+) -> ShopBook:
+    # In a shop without samples, an earlier version may have given a sample's key to one of the shop's own books.
+    sample = samples().get(key) if has_samples or stored is None else None
+    details: BookDetails | None = details_of(sample) if sample else BookDetails()
+    if stored is not None:
+        details = decode(key, str(stored.value))
+    return ShopBook(
+        key,
+        # The version describes the stored JSON only, and must not make equal details differ.
+        msgspec.structs.replace(details, version=1) if details else BookDetails(),
+        int(price.value),
+        int(stock.value),
+        sample.book_id if sample else "",
+        None if details is None else stored.version if stored else 0,
+        price.version,
+    )
