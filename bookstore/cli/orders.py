@@ -178,7 +178,8 @@ def _show_list(records: list[OrderRecord]) -> None:
 
 def _show_packing(result: packing.PackingResult, if_empty: str) -> None:
     last = f"The packing slips are ready. Open and print {result.page.as_uri()}" if result.page else if_empty
-    print(*result.notes, last, sep="\n")
+    # The packing list is closed after this function returns, so the path must not wait in a buffer.
+    print(*result.notes, last, sep="\n", flush=True)
 
 
 def _show_unsent(outcome: OrderOutcome) -> None:

@@ -14,6 +14,7 @@ import msgspec
 import psutil
 
 from bookstore.launcher import state, system
+from utils.durable_files import write_durably
 from utils.topology import CLUSTER_NODES, CLUSTER_NODES_MAX
 
 # Clusters lose their leaders when the disk fills up.
@@ -93,7 +94,7 @@ def _fixed_setting(data_directory: Path, name: str, *, wanted: str, default: str
     if not file.exists():
         # Existing data that lacks this settings file was written by an older version, which always used the default.
         is_new = not (data_directory / system.DB_NODES[0]).exists()
-        system.write_durably(file, wanted if wanted and is_new else default)
+        write_durably(file, wanted if wanted and is_new else default)
     return file.read_text()
 
 

@@ -11,7 +11,7 @@ import psutil
 from bookstore.launcher.postgres_programs import PostgresError, programs
 from bookstore.launcher.system import HOST, POSTGRES, ProcessSpec, secret
 from utils import portability
-from utils.raft.io.files import OsFiles
+from utils.durable_files import sync_directory
 
 USER = "bookstore"
 DATABASE = "postgres"
@@ -65,7 +65,7 @@ def _initialise(files: Path, data_directory: Path) -> None:
             f"PostgreSQL's files could not be made in {files}: {outcome.stderr.strip() or outcome.stdout.strip()}"
         )
     partial.rename(files)
-    OsFiles().sync_directory(data_directory)
+    sync_directory(data_directory)
 
 
 def _stop_leftover(files: Path) -> None:

@@ -13,8 +13,7 @@ from typing import Final, Literal
 from bookstore.launcher.environment import with_own
 from bookstore.launcher.ports import is_in_use, reserve_ports
 from utils.config import from_environment, variable
-from utils.identity.files import write_file
-from utils.raft.io.files import OsFiles
+from utils.durable_files import sync_directory, write_durably
 from utils.topology import (
     CLUSTER_NODES as CLUSTER_NODES,
     CLUSTER_NODES_MAX as CLUSTER_NODES_MAX,
@@ -121,12 +120,6 @@ def disk_is_full(data_directory: Path) -> bool:
     return shutil.disk_usage(data_directory).free < DISK_BYTES_FULL
 
 
-def write_durably(path: Path, text: str) -> None:
-    """Replaces the file atomically, and fsyncs it and its directory."""
-    write_file(path, text.encode(), mode=0o600)
-    OsFiles().sync_directory(path.parent)
-
-
 def secret(data_directory: Path, name: str) -> str:
     """Returns a random secret. The first call stores it in the data directory, readable only by the owner.
 
@@ -136,7 +129,7 @@ def secret(data_directory: Path, name: str) -> str:
     if not path.exists() or not path.stat().st_size:
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         write_durably(path, secrets.token_hex(32))
-        OsFiles().sync_directory(data_directory)
+        sync_directory(data_directory)
     return path.read_text()
 
 

@@ -24,13 +24,13 @@ from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.orders import FULFILMENT_TIMEOUT_S, OrderOutcome, iter_orders, local_time
 from utils.domain.delivery import Delivery
 from utils.domain.money import SHIPPING_CENTS
-from utils.identity.files import write_file
+from utils.durable_files import sync_directory, write_durably
 from utils.pb.fulfilment_pb2 import MarkSentRequest, TakeBackSentRequest
 from utils.pb.order_queue_pb2 import QueuedOrder
-from utils.raft.io.files import OsFiles
 
 # Slips contain names and addresses in clear text, so they are deleted after a day. `reprint` recreates them.
 _SLIPS_KEPT_S: Final = 86_400.0
+# Threads may reprint and delete the same page concurrently.
 _FILES_LOCK: Final = threading.Lock()
 _TEMPLATES: Final = jinja2.Environment(
     loader=jinja2.PackageLoader("bookstore.shop"), autoescape=True, undefined=jinja2.StrictUndefined
@@ -97,7 +97,9 @@ def reprint(shop: Shop, folder: Path, packing_list: str) -> PackingResult:
     page = folder / f"{packing_list}.html"
     folder.mkdir(parents=True, exist_ok=True, mode=0o700)
     delete_slips(folder, older_than_s=_SLIPS_KEPT_S)
-    _write_durably(page, render_slips(packing_list, parcels))
+    html = render_slips(packing_list, parcels)
+    with _FILES_LOCK:
+        write_durably(page, html)
     return PackingResult(packing_list, page, notes)
 
 
@@ -154,13 +156,7 @@ def _open_packing_list(folder: Path) -> Iterator[tuple[str, bool]]:
             raise RefusedError("Orders are already being packed here: wait until that has finished.") from None
         marker = folder / "unfinished"
         if not (is_resumed := marker.exists()):
-            _write_durably(marker, f"{datetime.now().astimezone():%Y-%m-%d}-{secrets.token_hex(3)}")
+            write_durably(marker, f"{datetime.now().astimezone():%Y-%m-%d}-{secrets.token_hex(3)}")
         yield marker.read_text(), is_resumed
         marker.unlink()
-        OsFiles().sync_directory(folder)
-
-
-def _write_durably(path: Path, text: str) -> None:
-    with _FILES_LOCK:
-        write_file(path, text.encode(), mode=0o600)
-    OsFiles().sync_directory(path.parent)
+        sync_directory(folder)

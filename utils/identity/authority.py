@@ -24,7 +24,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from utils.identity.files import write_file
+from utils.durable_files import write_file
 from utils.identity.spiffe import TRUST_DOMAIN, Identity
 
 LIFETIME = timedelta(hours=24)

@@ -5,8 +5,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from utils.config import ConfigError
+from utils.durable_files import write_file
 from utils.identity.authority import Authorities
-from utils.identity.files import CERTIFICATE, KEY, TRUSTED, TlsFiles, write_file
+from utils.identity.files import CERTIFICATE, KEY, TRUSTED, TlsFiles
 from utils.identity.spiffe import Identity
 
 # Every certificate includes these hosts, because health checks and published ports use loopback.

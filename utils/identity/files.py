@@ -9,7 +9,6 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
-from utils import portability
 from utils.config import ConfigError
 from utils.identity.certificate import Certificate, read_certificate
 from utils.observe.logging import get_logger
@@ -104,15 +103,3 @@ def _stamp(path: str) -> tuple[int, int]:
     except OSError:
         return (0, 0)
     return (status.st_ino, status.st_mtime_ns)
-
-
-def write_file(path: Path, data: bytes, *, mode: int) -> None:
-    """Replaces the file atomically, even across a power cut. Its permissions never exceed `mode`."""
-    partial = path.with_name(f"{path.name}.partial")
-    partial.unlink(missing_ok=True)
-    descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
-    with os.fdopen(descriptor, "wb") as file:
-        file.write(data)
-        file.flush()
-        portability.sync(descriptor)
-    partial.rename(path)

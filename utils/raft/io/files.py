@@ -5,7 +5,7 @@ import os
 from pathlib import Path
 from typing import Protocol
 
-from utils import portability
+from utils import durable_files, portability
 from utils.observe.counters import count
 
 
@@ -119,8 +119,4 @@ class OsFiles:
         path.unlink()
 
     def sync_directory(self, path: Path) -> None:
-        descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        try:
-            portability.sync(descriptor)
-        finally:
-            os.close(descriptor)
+        durable_files.sync_directory(path)

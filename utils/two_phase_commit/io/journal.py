@@ -12,9 +12,9 @@ from typing import Any, Generic, Protocol, TypeVar
 import msgspec
 
 from utils.clocks.history import EventHistory
+from utils.durable_files import sync_directory
 from utils.formats import FormatTooNewError
 from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
-from utils.raft.io.files import OsFiles
 from utils.rpc.batching import Batcher
 from utils.rpc.errors import ResourceExhausted, ServiceError
 from utils.two_phase_commit.messages import (
@@ -105,7 +105,7 @@ class Journal:
             self.database.executescript(f"BEGIN; {script} PRAGMA user_version = {number}; COMMIT;")
         if version == 0:
             # SQLite fsyncs the directory when it creates its write-ahead log, but not for a new database file.
-            OsFiles().sync_directory(path.parent)
+            sync_directory(path.parent)
 
 
 class StoredRecords(Generic[Work]):
