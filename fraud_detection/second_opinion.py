@@ -51,7 +51,7 @@ def features(facts: OrderFacts, assessment: Assessment) -> dict[str, Any]:
     region = facts.device_language.rpartition("-")[2].upper()
     return {
         "amount_cents": facts.amount_cents,
-        "items": [{"title": item.title, "quantity": item.quantity} for item in facts.items[:_ITEMS_MAX]],
+        "items": [{"title": item.display_title, "quantity": item.quantity} for item in facts.items[:_ITEMS_MAX]],
         "titles": len(facts.items),
         "books": sum(item.quantity for item in facts.items),
         "payment": facts.instrument.kind,

@@ -21,7 +21,7 @@ from utils.rpc.errors import FailedPrecondition, NotFound, Unavailable
 
 log = get_logger()
 
-# Keeps a response well below the message size limit. See validation.ORDER_BYTES_MAX.
+# This limit keeps a response below the message size limit. See validation.ORDER_BYTES_MAX.
 _LISTED_MAX: Final = 100
 # Listing is refused if more orders than this await PostgreSQL. Each page decodes them all, blocking the event loop.
 _UNRECORDED_MAX: Final = 2_000

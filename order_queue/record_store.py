@@ -227,7 +227,7 @@ def _row(record: OrderRecord) -> dict[str, Any]:
 
 
 def _json_list(values: Sequence[Reason | PricedItem | Book]) -> Jsonb:
-    return Jsonb([asdict(value) for value in values])
+    return Jsonb(msgspec.to_builtins(values))
 
 
 def _record(row: dict[str, Any]) -> OrderRecord:

@@ -28,8 +28,8 @@ from utils.pb import order_pb2, order_queue_pb2
 from utils.rpc import convert
 from utils.rpc.errors import InvalidArgument
 
-# ORDER_BYTES_MAX and HANDED_OUT_MAX keep the largest poll response well below the message size limit.
-ORDER_BYTES_MAX: Final = 64 * 1024
+# ORDER_BYTES_MAX and HANDED_OUT_MAX keep the largest poll response below the message size limit.
+ORDER_BYTES_MAX: Final = 96 * 1024
 HANDED_OUT_MAX: Final = 128
 HELD_MAX: Final = 10_000
 RESULTS_MAX: Final = 1_000

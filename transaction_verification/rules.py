@@ -25,7 +25,7 @@ def check_items(items: Sequence[OrderItem], unknown_titles: Sequence[str]) -> It
         if not item.title.strip():
             yield Reason("title_missing", "One of your books has no title.", f"{field}/name")
         elif item.title in unknown:
-            yield Reason("book_unknown", f"We do not sell a book called “{item.title}”.", f"{field}/name")
+            yield Reason("book_unknown", f"We do not sell a book called “{item.display_title}”.", f"{field}/name")
         if item.quantity < 1:
             yield Reason("quantity_invalid", "Order at least one copy of each book.", f"{field}/quantity")
 

@@ -78,7 +78,7 @@ def _add_filters(parser: argparse.ArgumentParser) -> None:
     sent.add_argument("--sent", action="store_const", const=True, help="only shipped orders")
     sent.add_argument("--unsent", action="store_const", const=False, dest="sent", help="only orders waiting to ship")
     parser.add_argument("--day", type=_day, metavar="YYYY-MM-DD", help="the day on which the order was placed")
-    parser.add_argument("--title", help="part of a book's title")
+    parser.add_argument("--title", help="part of a book's title, as it was sold")
     parser.add_argument("--id", help="the start of the order id")
     parser.add_argument("--customer", metavar="CONTACT", help="the customer's email address or phone number")
 
@@ -212,8 +212,12 @@ def _show_history(data_directory: Path, arguments: argparse.Namespace) -> None:
 def _show(record: OrderRecord) -> None:
     print(f"order {record.order_id}: {STATES.get(record.state, 'unknown')}")
     if record.HasField("order"):
-        books = ", ".join(f"{item.quantity} × {item.title}" for item in record.order.items)
+        items = orders.items_of(record.order)
+        books = ", ".join(f"{item.quantity} × {item.display_title}" for item in items)
         print(f"  {books}: {record.order.amount_cents} cents (€{format_cents(record.order.amount_cents)})")
+        for item in items:
+            if known := [f"{name} {text}" for name, text in (("SKU", item.sku), ("shelf", item.location)) if text]:
+                print(f"  {item.display_title}: {', '.join(known)}")
         instrument = record.order.instrument
         code = f", confirmation code {record.confirmation_code}" if record.confirmation_code else ""
         print(f"  placed at {local_time(record.order.accepted_at_ms)}, {instrument.brand} {instrument.last_four}{code}")

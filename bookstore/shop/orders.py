@@ -12,8 +12,10 @@ from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import ShopError
 from utils.domain import spelling
 from utils.domain.money import format_cents
+from utils.domain.order import PricedItem
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
-from utils.pb.order_queue_pb2 import GetOrderRequest, OrderRecord
+from utils.pb.order_queue_pb2 import GetOrderRequest, OrderRecord, QueuedOrder
+from utils.rpc.convert import priced_item_from_proto
 
 FULFILMENT_TIMEOUT_S: Final = 15.0
 STATES: Final = {
@@ -62,7 +64,10 @@ def iter_orders(shop: Shop, *, to_be_sent: bool = False, packing_list: str = "")
 
 
 def list_orders(shop: Shop, wanted: OrderFilter) -> list[OrderRecord]:
-    """Returns the matching orders, oldest first. `wanted.day` is in this machine's time zone."""
+    """Returns the matching orders, oldest first.
+
+    `wanted.day` is in this machine's time zone. `wanted.title_part` is compared with each title as it was sold.
+    """
     title = spelling.key(wanted.title_part or "")
     return [
         record
@@ -70,7 +75,7 @@ def list_orders(shop: Shop, wanted: OrderFilter) -> list[OrderRecord]:
         if (not wanted.state or STATES[record.state] == wanted.state)
         and (not wanted.sent or record.HasField("sent"))
         and (not wanted.day or local_time(record.order.accepted_at_ms).startswith(wanted.day.isoformat()))
-        and (not title or any(title in spelling.key(item.title) for item in record.order.items))
+        and (not title or any(title in spelling.key(item.display_title) for item in items_of(record.order)))
         and record.order_id.startswith(wanted.id_prefix or "")
         and (not wanted.contact or shop.require_customers().was_placed_by(record, wanted.contact))
     ]
@@ -85,6 +90,10 @@ def export_orders(records: Iterable[OrderRecord], suffix: str) -> bytes:
     return workbook("Orders", columns, cells)
 
 
+def items_of(order: QueuedOrder) -> list[PricedItem]:
+    return [priced_item_from_proto(item) for item in order.items]
+
+
 def local_time(unix_ms: int) -> str:
     return f"{datetime.fromtimestamp(unix_ms / 1_000, UTC).astimezone():%Y-%m-%d %H:%M}" if unix_ms else ""
 
@@ -96,7 +105,7 @@ def summary(record: OrderRecord) -> dict[str, str]:
         "order": record.order_id,
         "placed": local_time(record.order.accepted_at_ms),
         "state": STATES[record.state],
-        "books": "; ".join(f"{item.quantity} × {item.title}" for item in record.order.items),
+        "books": "; ".join(f"{item.quantity} × {item.display_title}" for item in items_of(record.order)),
         "copies": str(sum(item.quantity for item in order.items)) if order else "",
         "shipping": format_cents(order.shipping_cents) if order else "",
         "total": format_cents(order.amount_cents) if order else "",

@@ -9,32 +9,25 @@ import fcntl
 import secrets
 import threading
 import time
-from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
 from datetime import datetime
 from pathlib import Path
 from typing import Final
 
-import jinja2
 import msgspec
 
 from bookstore.shop.connection import Shop
-from bookstore.shop.customers import address_lines
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
-from bookstore.shop.orders import FULFILMENT_TIMEOUT_S, OrderOutcome, iter_orders, local_time
-from utils.domain.delivery import Delivery
+from bookstore.shop.orders import FULFILMENT_TIMEOUT_S, OrderOutcome, iter_orders
+from bookstore.shop.slips import render_slips
 from utils.domain.money import SHIPPING_CENTS
 from utils.durable_files import sync_directory, write_durably
 from utils.pb.fulfilment_pb2 import MarkSentRequest, TakeBackSentRequest
-from utils.pb.order_queue_pb2 import QueuedOrder
 
 # Slips contain names and addresses in clear text, so they are deleted after a day. `reprint` recreates them.
 _SLIPS_KEPT_S: Final = 86_400.0
 # Threads may reprint and delete the same page concurrently.
 _FILES_LOCK: Final = threading.Lock()
-_TEMPLATES: Final = jinja2.Environment(
-    loader=jinja2.PackageLoader("bookstore.shop"), autoescape=True, undefined=jinja2.StrictUndefined
-)
 
 
 class PackingResult(msgspec.Struct, frozen=True):
@@ -101,17 +94,6 @@ def reprint(shop: Shop, folder: Path, packing_list: str) -> PackingResult:
     with _FILES_LOCK:
         write_durably(page, html)
     return PackingResult(packing_list, page, notes)
-
-
-def render_slips(packing_list: str, parcels: Sequence[tuple[QueuedOrder, Delivery]]) -> str:
-    """Returns self-contained HTML: a pick list, then one slip per parcel."""
-    copies = Counter[str]()
-    for order, _ in parcels:
-        copies.update({item.title: item.quantity for item in order.items})
-    pick_list = [{"title": title, "quantity": quantity} for title, quantity in sorted(copies.items())]
-    return _TEMPLATES.get_template("packing_slips.html").render(
-        name=packing_list, pick_list=pick_list, parcels=parcels, address_lines=address_lines, local_time=local_time
-    )
 
 
 def mark_not_shipped(

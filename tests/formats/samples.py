@@ -45,6 +45,8 @@ _ORDER = QueuedOrder(
     customer_hash="0123456789abcdef",
 )
 _DELIVERED = QueuedOrder("d" * 32, (PricedItem("Book C", 1, 900),), 0, 900, _CARD, customer_hash="fedcba98")
+_USED_COPY = PricedItem("Dune [0a1b2c3d]", 1, 700, label="Dune (Paperback, Used - Good)", sku="U-17", location="B2")
+_LABELLED = QueuedOrder("e" * 32, (_USED_COPY,), 0, 700, _CARD)
 _DECIDED = pack(HistoryEvent(ORDER_EXECUTOR, "committed", _CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR), 3, 1))
 _DECIDED_CLOCK = pack_clock(_CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR))
 
@@ -70,6 +72,7 @@ QUEUE_COMMANDS: Final[dict[str, queue.Command]] = {
     "MarkSent": queue.MarkSent(_DELIVERED.order_id, Sent("ada", "2026-01-01-abcd", 1_767_225_800_000), _BOUNDS),
     "ErasePersonalData": queue.ErasePersonalData(_FIRST, _BOUNDS),
     "TakeBackSent": queue.TakeBackSent(_DELIVERED.order_id, _BOUNDS, packing_list="2026-01-01-abcd"),
+    "Enqueue with a label": queue.Enqueue(_LABELLED, b"\x05fingerprint", _BOUNDS),
 }
 
 _ATTEMPTS = tuple(Attempt(order_id, 3, 1) for order_id in (_FIRST, _SECOND, _THIRD))

@@ -7,6 +7,7 @@ from typing import Any
 
 import psycopg
 import pytest
+from msgspec.structs import replace
 from psycopg.rows import dict_row
 
 from order_queue import record_store
@@ -205,3 +206,12 @@ async def test_orders_are_listed_until_they_are_shipped_and_become_erasable_when
     assert erased == machine.record(words.order_id(1))
     assert erased is not None
     assert (erased.delivery, erased.erased_index) == (b"", 7)
+
+
+async def test_a_record_keeps_what_was_sold_and_has_the_key_as_its_title(
+    postgres: PostgresServer, store: RecordStore
+) -> None:
+    record = replace(completed(1)[0], order=words.order_of(1, words.USED_COPY))
+    await store.write([record])
+    assert await store.read(record.order_id) == record
+    assert [item["title"] for item in rows(postgres)[0]["items"]] == ["Dune [0a1b2c3d]"]

@@ -1,5 +1,7 @@
 """Packing, order filters and exports, against an in-memory queue."""
 
+import argparse
+import contextlib
 import csv
 import io
 import time
@@ -11,7 +13,8 @@ from typing import Any
 import pytest
 from openpyxl import load_workbook
 
-from bookstore.shop import orders, packing
+from bookstore.cli import orders as cli
+from bookstore.shop import orders, packing, slips
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
@@ -27,6 +30,7 @@ from utils.sealing import Sealer
 
 KEY = "the key of this shop"
 CUSTOMERS = CustomerData(KEY)
+USED_COPY = PricedItem(title="Dune [0a1b2c3d]", quantity=1, label="Dune (Used - Good)", sku="U-17", location="A2")
 
 
 def delivery(name: str, shipping_method: str = "Standard", contact: str = "ada@example.com", **gift: Any) -> Delivery:
@@ -211,7 +215,7 @@ def test_a_customer_is_matched_by_a_phone_number_with_different_spacing(contact:
 
 def test_a_slip_has_the_delivery_details_and_escapes_customer_input() -> None:
     gift = delivery("Ada <script>", "Next-Day", gift_wrapping=True, gift_message="Happy & well", comment="<b>Ring</b>")
-    text = packing.render_slips("monday", [(record("first").order, gift)])
+    text = slips.render_slips("monday", [(record("first").order, gift)])
     for expected in (
         "Ada &lt;script&gt;",
         "SW1Y 4JH London",
@@ -224,6 +228,59 @@ def test_a_slip_has_the_delivery_details_and_escapes_customer_input() -> None:
     assert "<script" not in text
     # The city appears once, although the customer also typed it as the state.
     assert text.count("London") == 1
+
+
+def sold(*items: PricedItem, at_ms: int = 1) -> OrderRecord:
+    order = record("first")
+    order.order.CopyFrom(QueuedOrder(order_id="first", items=items, accepted_at_ms=at_ms))
+    return order
+
+
+def test_the_pick_list_has_one_row_per_book_in_the_order_of_the_shelves() -> None:
+    later = sold(PricedItem(title="Dun", quantity=2, label="Dune", location="a10"), USED_COPY, at_ms=2)
+    earlier = sold(PricedItem(title="Dun", quantity=1, location="Z1"), PricedItem(title="Anna Karenina", quantity=1))
+    other_copy = sold(PricedItem(title="Dune [ffffffff]", quantity=1, label=USED_COPY.label, sku="U-9", location="A2"))
+    rows = slips.pick_list(one.order for one in (later, earlier, other_copy))
+    assert [(row.location, row.quantity, row.display_title, row.sku) for row in rows] == [
+        ("A2", 1, "Dune (Used - Good)", "U-9"),
+        ("A2", 1, "Dune (Used - Good)", "U-17"),
+        ("a10", 3, "Dune", ""),
+        ("", 1, "Anna Karenina", ""),
+    ]
+
+
+def test_only_the_pick_list_shows_the_location_and_no_sheet_shows_the_key() -> None:
+    _, pick_list, slip = slips.render_slips("monday", [(sold(USED_COPY).order, delivery("Ada"))]).split("<section>")
+    texts = ("Dune (Used - Good)", "U-17", "A2", "0a1b2c3d")
+    assert [text for text in texts if text in pick_list] == ["Dune (Used - Good)", "U-17", "A2"]
+    assert [text for text in texts if text in slip] == ["Dune (Used - Good)", "U-17"]
+
+
+def test_orders_are_listed_and_found_by_the_title_as_sold(shop: Shop) -> None:
+    shop.fulfilment = Queue(sold(USED_COPY))
+    (found,) = orders.list_orders(shop, OrderFilter(title_part="used - good"))
+    assert orders.summary(found)["books"] == "1 × Dune (Used - Good)"
+    assert orders.list_orders(shop, OrderFilter(title_part="0a1b2c3d")) == []
+
+
+def test_show_prints_the_title_the_sku_and_the_location(capsys: pytest.CaptureFixture[str]) -> None:
+    cli._show(sold(USED_COPY))
+    assert capsys.readouterr().out.splitlines()[1:3] == [
+        "  1 × Dune (Used - Good): 0 cents (€0.00)",
+        "  Dune (Used - Good): SKU U-17, shelf A2",
+    ]
+
+
+def test_the_command_leaves_the_list_open_if_the_path_cannot_be_flushed(shop: Shop, tmp_path: Path) -> None:
+    class ClosedPipe(io.StringIO):
+        def flush(self) -> None:
+            raise BrokenPipeError
+
+    shop.fulfilment = Queue(record("first"))
+    arguments = argparse.Namespace(action="pack", again=None, order_id=[], operator="ada")
+    with pytest.raises(BrokenPipeError), contextlib.redirect_stdout(ClosedPipe()):
+        cli._act(shop, tmp_path, arguments)
+    assert "Resumed the interrupted packing list" in pack(shop, tmp_path).notes[0]
 
 
 def test_an_export_opens_as_text_in_a_spreadsheet() -> None:

@@ -1,6 +1,7 @@
 """The data that is sent to the generative model, and the effect of its response on the score."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
@@ -10,6 +11,8 @@ from fraud_detection.fingerprint import Fingerprints
 from fraud_detection.rules import Instrument, OrderFacts, SignalKind
 from fraud_detection.second_opinion import RISK, Opinion, features, signal_of
 from utils.domain.order import Address, Customer, OrderItem
+from utils.pb import order_pb2
+from utils.rpc.convert import items_from_proto
 
 FACTS = OrderFacts(
     customer=Customer("Mari Maasikas", "mari.maasikas@secret-domain.ee"),
@@ -28,6 +31,13 @@ def test_the_model_gets_no_personal_data() -> None:
     assert json.loads(output)["country"] == "unknown"
     assert json.loads(output)["browser_region"] == "EE"
     assert len(json.loads(output)["items"]) == 20
+
+
+def test_the_model_sees_titles_instead_of_keys() -> None:
+    message = order_pb2.OrderItem(title="Dune [0a1b2c3d]", quantity=2, label="Dune (Hardcover)")
+    facts = replace(FACTS, items=items_from_proto([message]))
+    assessment = Detector(FraudDetectionConfig(), Fingerprints("key")).judge(facts, 0.0)
+    assert features(facts, assessment)["items"] == [{"title": "Dune (Hardcover)", "quantity": 2}]
 
 
 @pytest.mark.parametrize(("risk", "weight"), [(0, None), (1, None), (50, 15), (100, 30)])

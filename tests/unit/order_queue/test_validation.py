@@ -8,7 +8,15 @@ import pytest
 from order_queue import validation
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, Harness, approved, enqueue_request, rejected, rejection_request
-from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, REASONS_MAX, TEXT_LENGTH_MAX, TITLE_LENGTH_MAX
+from utils.domain.order import (
+    ATTRIBUTE_LENGTH_MAX,
+    ITEMS_MAX,
+    LABEL_LENGTH_MAX,
+    QUANTITY_MAX,
+    REASONS_MAX,
+    TEXT_LENGTH_MAX,
+    TITLE_LENGTH_MAX,
+)
 from utils.pb import order_pb2, order_queue_pb2 as pb
 from utils.rpc.convert import queued_order_to_proto
 from utils.rpc.errors import InvalidArgument
@@ -22,12 +30,18 @@ def test_a_good_order_passes_unchanged() -> None:
     assert validation.queued_order(order()) == words.order(1, 2)
 
 
+def test_an_item_keeps_its_label_sku_and_location() -> None:
+    labelled = words.order_of(1, words.USED_COPY)
+    assert validation.queued_order(queued_order_to_proto(labelled)) == labelled
+
+
 def test_the_largest_order_passes() -> None:
     message = order()
     del message.items[:]
+    texts = {"label": "x" * LABEL_LENGTH_MAX, "sku": "x" * ATTRIBUTE_LENGTH_MAX, "location": "x" * ATTRIBUTE_LENGTH_MAX}
     for number in range(ITEMS_MAX):
         title = f"{number:03d}".ljust(TITLE_LENGTH_MAX, "x")
-        message.items.add(title=title, quantity=QUANTITY_MAX, unit_price_cents=10)
+        message.items.add(title=title, quantity=QUANTITY_MAX, unit_price_cents=10, **texts)
     message.shipping_cents = 0
     message.amount_cents = ITEMS_MAX * QUANTITY_MAX * 10
     assert validation.queued_order(message).quantity == ITEMS_MAX * QUANTITY_MAX
@@ -69,6 +83,10 @@ def _unknown_method(message: pb.QueuedOrder) -> None:
         (_first_item(title=" "), "title"),
         (_first_item(title="x" * (TITLE_LENGTH_MAX + 1)), "title"),
         (_first_item(title="Book\0A"), "title"),
+        (_first_item(label="x" * (LABEL_LENGTH_MAX + 1)), "label"),
+        (_first_item(label="Book\0A"), "label"),
+        (_first_item(sku="x" * (ATTRIBUTE_LENGTH_MAX + 1)), "SKU"),
+        (_first_item(location="x" * (ATTRIBUTE_LENGTH_MAX + 1)), "location"),
         (_first_item(quantity=0), "quantity"),
         (_first_item(quantity=QUANTITY_MAX + 1), "quantity"),
         (_first_item(unit_price_cents=10**12), "amount_cents must be at most"),
@@ -85,7 +103,7 @@ def _unknown_method(message: pb.QueuedOrder) -> None:
         (_set(clock={"entries": {"suggestions": 2**63}}), "clock"),
         (_set(accepted_at_ms=253_402_300_800_000), "accepted_at_ms"),
         (_set(customer_hash="somebody"), "customer_hash"),
-        (_set(suggested_books=[order_pb2.Book(title="x" * 500, author="𝔸" * 500)] * 45), "larger than 65536 bytes"),
+        (_set(suggested_books=[order_pb2.Book(title="x" * 500, author="𝔸" * 500)] * 45), "larger than 98304 bytes"),
     ],
 )
 def test_a_wrong_order_is_refused(change: Callable[[pb.QueuedOrder], None], named: str) -> None:

@@ -1,5 +1,7 @@
 """Builds orders, results and commands from the few values that matter to a test."""
 
+from msgspec.structs import replace
+
 from order_queue.commands import Bounds, CompleteOrders, Enqueue, Evict, MarkRecorded, RecordRejection, RequestRefund
 from order_queue.queue_machine import QueueMachine
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
@@ -7,6 +9,7 @@ from utils.domain.order_record import OrderRecord, OrderResult, OrderState
 
 BOUNDS = Bounds(pending_max=100, unrecorded_max=100)
 NO_STOCK = Reason("out_of_stock", "Book A is sold out.", "/items/0")
+USED_COPY = PricedItem("Dune [0a1b2c3d]", 1, 700, label="Dune (Used - Good)", sku="U-17", location="B2")
 
 
 def order_id(number: int) -> str:
@@ -34,6 +37,10 @@ def order(number: int, quantity: int = 1) -> QueuedOrder:
         accepted_at_ms=1_900_000_000_000,
         customer_hash="c0ffee00" * 4,
     )
+
+
+def order_of(number: int, item: PricedItem) -> QueuedOrder:
+    return replace(order(number), items=(item,), shipping_cents=0, amount_cents=item.quantity * item.unit_price_cents)
 
 
 def enqueue(number: int, quantity: int = 1, *, body: int = 1, bounds: Bounds = BOUNDS) -> Enqueue:

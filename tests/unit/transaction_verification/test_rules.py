@@ -31,6 +31,11 @@ def test_an_order_needs_items() -> None:
     assert item_reasons([]) == [("items_missing", "/items")]
 
 
+def test_a_book_that_is_no_longer_sold_is_named_by_its_label() -> None:
+    (reason,) = check_items([OrderItem("Dune [0a1b2c3d]", 1, "Dune")], ["Dune [0a1b2c3d]"])
+    assert reason.message == "We do not sell a book called “Dune”."
+
+
 def test_every_wrong_item_is_reported() -> None:
     items = [OrderItem("1984", 1), OrderItem("Nonesuch", 1), OrderItem(" ", 2), OrderItem("Book A", 0)]
     assert item_reasons(items, ["Nonesuch"]) == [

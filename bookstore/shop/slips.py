@@ -1,0 +1,53 @@
+"""Renders the pick list and the packing slips as one HTML page."""
+
+import re
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+import jinja2
+from msgspec.structs import replace
+
+from bookstore.shop.customers import address_lines
+from bookstore.shop.orders import items_of, local_time
+from utils.domain.delivery import Delivery
+from utils.domain.order import PricedItem
+from utils.pb.order_queue_pb2 import QueuedOrder
+
+_TEMPLATES: Final = jinja2.Environment(
+    loader=jinja2.PackageLoader("bookstore.shop"), autoescape=True, undefined=jinja2.StrictUndefined
+)
+_NUMBER: Final = re.compile(r"([0-9]+)")
+
+
+def render_slips(packing_list: str, parcels: Sequence[tuple[QueuedOrder, Delivery]]) -> str:
+    """Returns self-contained HTML: a pick list, then one slip per parcel."""
+    return _TEMPLATES.get_template("packing_slips.html").render(
+        name=packing_list,
+        pick_list=pick_list(order for order, _ in parcels),
+        parcels=parcels,
+        address_lines=address_lines,
+        items_of=items_of,
+        local_time=local_time,
+    )
+
+
+def pick_list(orders: Iterable[QueuedOrder]) -> list[PricedItem]:
+    """Returns one item per book with the total quantity, sorted by shelf location. Books without a location come last.
+
+    If a book was edited between two orders, the later order supplies the label, SKU and location.
+    """
+    by_key: dict[str, PricedItem] = {}
+    for order in sorted(orders, key=lambda order: order.accepted_at_ms):
+        for item in items_of(order):
+            earlier = by_key.get(item.title)
+            by_key[item.title] = replace(item, quantity=item.quantity + earlier.quantity) if earlier else item
+    return sorted(
+        by_key.values(),
+        key=lambda item: (not item.location, _natural(item.location), _natural(item.display_title), _natural(item.sku)),
+    )
+
+
+def _natural(text: str) -> list[str | int]:
+    """Returns a sort key that ignores case and compares numbers by value, so that "A2" comes before "A10"."""
+    # The pattern's group puts the numbers at the odd indexes.
+    return [int(part) if index % 2 else part.casefold() for index, part in enumerate(_NUMBER.split(text))]
