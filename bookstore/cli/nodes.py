@@ -68,10 +68,13 @@ def write_export(path: Path, content: bytes) -> None:
         sys.exit(f"{path} cannot be written: {error.strerror}")
 
 
+def parse_address(text: str) -> str:
+    address = text.strip()
+    host, _, port = address.rpartition(":")
+    if not host or not port.isascii() or not port.isdigit():
+        raise argparse.ArgumentTypeError(f"{address!r} is not host:port")
+    return address
+
+
 def _addresses(text: str) -> list[str]:
-    addresses = [address.strip() for address in text.split(",")]
-    for address in addresses:
-        host, _, port = address.rpartition(":")
-        if not host or not port.isascii() or not port.isdigit():
-            raise argparse.ArgumentTypeError(f"{address!r} is not host:port")
-    return addresses
+    return [parse_address(address) for address in text.split(",")]

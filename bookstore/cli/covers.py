@@ -1,0 +1,103 @@
+"""`bookstore books cover` and `bookstore books covers`: set the covers of books from image files."""
+
+import argparse
+import sys
+import warnings
+from collections import Counter
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from rich.console import Console
+from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
+
+from bookstore.cli.nodes import Commands, addressed_nodes, parse_address
+from bookstore.shop import covers
+from bookstore.shop.connection import Shop
+
+SHOWN_MAX: Final = 20
+
+# Rich must not interpret :books: or [paperback] in a title as an emoji or markup.
+console = Console(soft_wrap=True, highlight=False, markup=False, emoji=False)
+
+
+def add_actions(actions: Commands) -> None:
+    one = actions.add_parser("cover", help="set or clear the cover of one book")
+    one.add_argument("book", help="id, SKU, ISBN or title")
+    source = one.add_mutually_exclusive_group(required=True)
+    source.add_argument("file", nargs="?", type=Path, help="a JPEG, PNG, WebP, GIF, TIFF, BMP or AVIF image")
+    source.add_argument("--clear", action="store_true", help="show the generated cover again")
+    many = actions.add_parser("covers", help="set covers from a folder of images named by ISBN or SKU")
+    many.add_argument("folder", type=Path)
+    many.add_argument("--yes", action="store_true", help="apply the changes instead of only previewing them")
+    for parser in (one, many):
+        parser.add_argument(
+            "--suggestions",
+            type=parse_address,
+            metavar="HOST:PORT",
+            help="the suggestions service, which stores the images; required with --nodes",
+        )
+
+
+def run(data_directory: Path, arguments: argparse.Namespace) -> None:
+    """Raises ShopError."""
+    # Pillow warns about oversized images, which are refused anyway, and about damaged metadata, which is dropped.
+    warnings.filterwarnings("ignore", module="PIL")
+    is_folder = arguments.action == "covers"
+    stores_images = arguments.yes if is_folder else not arguments.clear
+    database = addressed_nodes(data_directory, arguments, "db_node")
+    suggestions = _suggestions_node(data_directory, arguments) if stores_images else ""
+    with Shop(database_nodes=database, suggestions_node=suggestions) as shop:
+        if is_folder:
+            _set_from_folder(shop, arguments.folder, applies=arguments.yes)
+        elif arguments.clear:
+            change = covers.clear_cover(shop, arguments.book)
+            result = "has no cover to clear" if change.after == change.before else "has its generated cover again"
+            console.print(f"{change.after.describe()} {result}.")
+        else:
+            with arguments.file.open("rb") as file:
+                change = covers.set_cover(shop, arguments.book, file)
+            result = "already has this cover" if change.after == change.before else "has a new cover"
+            console.print(f"{change.after.describe()} {result}.")
+
+
+def _suggestions_node(data_directory: Path, arguments: argparse.Namespace) -> str:
+    if arguments.suggestions:
+        return str(arguments.suggestions)
+    if arguments.nodes:
+        sys.exit("The suggestions service stores the images: with --nodes, also give --suggestions HOST:PORT.")
+    return addressed_nodes(data_directory, arguments, "suggestions")[0]
+
+
+def _set_from_folder(shop: Shop, folder: Path, *, applies: bool) -> None:
+    process = covers.apply_folder if applies else covers.preview_folder
+    with Progress(TextColumn("Images"), BarColumn(), MofNCompleteColumn(), console=console, transient=True) as bar:
+        task = bar.add_task("", total=None)
+        report = process(shop, folder, lambda done, total: bar.update(task, completed=done, total=total))
+    _print_first([_description(change) for change in report.changes])
+    replaced = sum(bool(change.book.details.cover) for change in report.changes)
+    console.print(
+        f"Covers: {len(report.changes) - replaced:,} new, {replaced:,} replaced, {report.unchanged:,} unchanged."
+    )
+    for kind, count in Counter(problem.kind for problem in report.problems).items():
+        console.print(f"Skipped {count:,} {kind} file{'s' * (count > 1)}:", style="red")
+        _print_first([problem for problem in report.problems if problem.kind == kind])
+    if report.changes:
+        console.print(
+            "Done. The storefront shows the covers within seconds."
+            if applies
+            else "Nothing was changed yet: add --yes to apply these changes."
+        )
+    if report.problems:
+        sys.exit(1)
+
+
+def _description(change: covers.CoverChange) -> str:
+    return f"{'replaced' if change.book.details.cover else 'new'}: {change.name} → {change.book.describe()}"
+
+
+def _print_first(lines: Sequence[object]) -> None:
+    for line in lines[:SHOWN_MAX]:
+        console.print(f"  {line}")
+    if len(lines) > SHOWN_MAX:
+        console.print(f"  and {len(lines) - SHOWN_MAX:,} more")

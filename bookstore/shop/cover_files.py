@@ -1,0 +1,107 @@
+"""Matches the files in a folder to books by their names, without opening the files."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from bookstore.shop.book_lists.problems import CellError
+from bookstore.shop.book_lists.rows import read_isbn
+from bookstore.shop.book_lists.shop_book import ShopBook
+from bookstore.shop.errors import InvalidInputError
+from utils.domain import spelling
+
+# Windows, macOS, zip archives and network drives create these files and folders.
+_SYSTEM_NAMES: Final = frozenset({"thumbs.db", "ehthumbs.db", "desktop.ini", "__macosx", "icon\r", "@eadir"})
+
+
+class CoverFile(msgspec.Struct, frozen=True):
+    path: Path
+    books: Sequence[ShopBook]
+
+
+class FileProblem(msgspec.Struct, frozen=True, order=True):
+    """A file that is skipped. `kind` is "unmatched", "duplicate" or "unreadable"."""
+
+    name: str
+    kind: str
+    cause: str
+
+    def __str__(self) -> str:
+        return f"{self.name}: {self.cause}"
+
+
+def list_files(folder: Path) -> list[Path]:
+    """Returns the entries of the folder, except hidden and system files. Raises InvalidInputError."""
+    try:
+        paths = sorted(folder.iterdir())
+    except OSError as error:
+        raise InvalidInputError(f"the folder {folder} cannot be read: {error.strerror}") from error
+    return [path for path in paths if not path.name.startswith(".") and path.name.lower() not in _SYSTEM_NAMES]
+
+
+def match_files(paths: Sequence[Path], books: Sequence[ShopBook]) -> tuple[list[CoverFile], list[FileProblem]]:
+    """Gives each book at most one file. A file named by the book's SKU wins over a file named by its ISBN."""
+    index = _Index(books)
+    problems: list[FileProblem] = []
+    # The files for each item that is named by SKU, and the files for each ISBN.
+    by_key: defaultdict[str, list[CoverFile]] = defaultdict(list)
+    by_isbn: defaultdict[str, list[CoverFile]] = defaultdict(list)
+    for path in paths:
+        name = spelling.line(path.stem)
+        if path.is_dir():
+            problems.append(FileProblem(path.name, "unmatched", "subfolders are not searched"))
+        elif len(named := index.with_sku(name)) > 1:
+            problems.append(FileProblem(path.name, "unmatched", "several SKUs differ from this name only in case"))
+        elif named:
+            by_key[named[0].key].append(CoverFile(path, named))
+        elif copies := index.with_isbn(isbn := _isbn(name)):
+            by_isbn[isbn].append(CoverFile(path, copies))
+        else:
+            problems.append(FileProblem(path.name, "unmatched", _why_unmatched(name, isbn)))
+    files = []
+    for code, groups in (("SKU", by_key), ("ISBN", by_isbn)):
+        for group in groups.values():
+            if len(group) > 1:
+                cause = f"{len(group)} files have the {code} of “{group[0].books[0].title}”: keep one of them"
+                problems += [FileProblem(file.path.name, "duplicate", cause) for file in group]
+            elif left := [book for book in group[0].books if code == "SKU" or book.key not in by_key]:
+                files.append(CoverFile(group[0].path, left))
+            else:
+                cause = "every item with this ISBN also has a file that is named by its SKU"
+                problems.append(FileProblem(group[0].path.name, "duplicate", cause))
+    return sorted(files, key=lambda file: file.path), problems
+
+
+class _Index:
+    def __init__(self, books: Sequence[ShopBook]) -> None:
+        self._by_sku: defaultdict[str, list[ShopBook]] = defaultdict(list)
+        self._by_isbn: defaultdict[str, list[ShopBook]] = defaultdict(list)
+        for book in books:
+            if book.details.sku:
+                self._by_sku[book.details.sku.casefold()].append(book)
+            if book.details.isbn:
+                self._by_isbn[book.details.isbn].append(book)
+
+    def with_sku(self, sku: str) -> list[ShopBook]:
+        """Ignores case unless an SKU matches exactly, because cameras and file systems change the case of names."""
+        similar = self._by_sku.get(sku.casefold(), [])
+        return [book for book in similar if book.details.sku == sku] or similar
+
+    def with_isbn(self, isbn: str) -> list[ShopBook]:
+        return self._by_isbn.get(isbn, [])
+
+
+def _isbn(name: str) -> str:
+    try:
+        return read_isbn(name)
+    except CellError:
+        return ""
+
+
+def _why_unmatched(name: str, isbn: str) -> str:
+    if isbn:
+        return f"no book on sale has the ISBN {isbn}"
+    return f"“{name}” is neither a valid ISBN nor the SKU of a book on sale"
