@@ -13,6 +13,7 @@ from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import Deadline, ShutdownDeadline
 from orchestrator.identity import Identities
 from orchestrator.model.problems import (
+    BookAmbiguous,
     ComponentUnavailable,
     KeyReused,
     OrderNotFound,
@@ -22,12 +23,12 @@ from orchestrator.model.problems import (
     TotalRaised,
 )
 from orchestrator.model.schemas import CheckoutRequest, PricedCheckout, parse_checkout
-from orchestrator.model.titles import Titles
+from orchestrator.pricing import Books, price_items
 from orchestrator.single_flight import SingleFlight
 from orchestrator.verification import Verdict
 from utils.clocks.history import EventHistory
 from utils.domain.money import AMOUNT_CENTS_MAX, SHIPPING_CENTS
-from utils.domain.order import ORDER_ID, PricedItem, QueuedOrder, Reason
+from utils.domain.order import ORDER_ID, QueuedOrder, Reason
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.observe.logging import get_logger
 from utils.rpc.errors import DeadlineExceeded, NotFound, ResourceExhausted, ServiceError, Unavailable
@@ -58,11 +59,6 @@ Sleep = Callable[[float], object]
 class Verifier(Protocol):
     def verify(self, order: PricedCheckout, *, timeout_s: float) -> Verdict:
         """Raises ComponentUnavailable."""
-
-
-class Prices(Protocol):
-    def price_cents(self, title: str) -> int | None:
-        """Returns None for a book that is not for sale. Raises ComponentUnavailable."""
 
 
 @dataclass(frozen=True)
@@ -97,8 +93,7 @@ class Checkout:
         self,
         *,
         identities: Identities,
-        titles: Titles,
-        prices: Prices,
+        books: Books,
         verifier: Verifier,
         queue: BlockingOrderQueue,
         sealer: Sealer,
@@ -107,8 +102,7 @@ class Checkout:
         sleep: Sleep | None = None,
     ) -> None:
         self._identities = identities
-        self._titles = titles
-        self._prices = prices
+        self._books = books
         self._verifier = verifier
         self._queue = queue
         self._sealer = sealer
@@ -131,10 +125,10 @@ class Checkout:
     def accept(self, ticket: Ticket, body: Mapping[str, Any]) -> OrderRecord:
         """Returns the queue's record of the order, which was accepted or rejected by this request or an earlier one.
 
-        Raises RequestInvalid, KeyReused, TotalRaised or QueueFull if nothing was ordered, ComponentUnavailable if this
-        request ordered nothing, and OrderUnconfirmed if the outcome is unknown.
+        Raises RequestInvalid, KeyReused, BookAmbiguous, TotalRaised or QueueFull if nothing was ordered,
+        ComponentUnavailable if this request ordered nothing, and OrderUnconfirmed if the outcome is unknown.
         """
-        request = parse_checkout(body, self._titles)
+        request = parse_checkout(body)
         fingerprint = self._identities.fingerprint(body)
         log.info("request received", order_id=ticket.order_id, items=len(request.items), keyed=ticket.keyed)
         if not ticket.keyed:
@@ -145,7 +139,7 @@ class Checkout:
             if earlier is None:
                 try:
                     return self._run(ticket, request, fingerprint)
-                except (RequestInvalid, TotalRaised, ComponentUnavailable, QueueFull):
+                except (RequestInvalid, BookAmbiguous, TotalRaised, ComponentUnavailable, QueueFull):
                     # These errors tell the client that nothing was ordered, so look for an earlier order with this key.
                     earlier = self._earlier(ticket, may_be_stale=False)
                     if earlier is None:
@@ -255,21 +249,17 @@ class Checkout:
                 self._sleep(_RETRY_DELAY_S)
 
     def _price(self, order_id: str, request: CheckoutRequest) -> PricedCheckout:
-        prices = {item.title: self._prices.price_cents(item.title) for item in request.items}
-        items = tuple(
-            PricedItem(item.title, item.quantity, price)
-            for item in request.items
-            if (price := prices[item.title]) is not None
-        )
+        priced = price_items(request.items, self._books)
         shipping_cents = SHIPPING_CENTS[request.shipping_method]
-        amount_cents = sum(item.quantity * item.unit_price_cents for item in items) + shipping_cents
+        amount_cents = sum(item.quantity * item.unit_price_cents for item in priced.items) + shipping_cents
         if amount_cents > AMOUNT_CENTS_MAX:
             raise RequestInvalid("The order total exceeds the limit for a single payment.")
         return PricedCheckout(
             order_id=order_id,
             request=request,
-            items=items,
-            unknown_titles=tuple(title for title, price in prices.items() if price is None),
+            requested=priced.requested,
+            items=priced.items,
+            unknown_titles=priced.unknown_titles,
             shipping_cents=shipping_cents,
             amount_cents=amount_cents,
             customer_hash=self._identities.customer_hash(request.customer.contact),

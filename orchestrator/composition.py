@@ -5,7 +5,9 @@ from contextlib import ExitStack, closing
 from flask import Flask
 
 from orchestrator.app import create_app
+from orchestrator.book_finder import BookFinder
 from orchestrator.catalogue_cache import CatalogueCache
+from orchestrator.catalogue_follower import CatalogueFollower
 from orchestrator.checkout import Checkout, CheckoutLimits
 from orchestrator.clients.book_guide import BookGuideClient
 from orchestrator.clients.database import BlockingDatabase
@@ -17,10 +19,9 @@ from orchestrator.config import OrchestratorConfig
 from orchestrator.deadline import ShutdownDeadline
 from orchestrator.discovery import Discovery
 from orchestrator.identity import Identities
-from orchestrator.model.titles import Titles
 from orchestrator.routes import Routes
 from orchestrator.verification import Verification
-from utils.catalogue import load_catalogue, sample_books
+from utils.catalogue import sample_books
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.rpc.blocking import BlockingRuntime
 from utils.sealing import Sealer
@@ -44,16 +45,15 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     # PostgreSQL needs no probe: the suggestions service is healthy only once PostgreSQL has the books.
     services = {str(name): address for name, address in verifiers.items()} | participants
     prober = stack.enter_context(closing(ReadinessProber(runtime, clusters, services)))
-    titles = Titles(load_catalogue())
-    catalogue = CatalogueCache(database, sample_books(), titles)
-    catalogue.start()
-    stack.callback(catalogue.close)
+    follower = CatalogueFollower(database, sample_books())
+    follower.start()
+    stack.callback(follower.close)
+    catalogue, finder = CatalogueCache(follower), BookFinder(database, follower)
     verification = Verification(verification_client, node_id=config.node_id, timeout_s=config.verification_timeout_s)
     stack.callback(verification.close)
     checkout = Checkout(
         identities=Identities(config.order_id_key),
-        titles=titles,
-        prices=catalogue,
+        books=finder,
         verifier=verification,
         queue=queue,
         sealer=Sealer([*config.delivery_key.split(), config.order_id_key]),
@@ -65,5 +65,5 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         shutdown=shutdown,
     )
     histories = stack.enter_context(closing(HistoryClient(runtime, clusters, participants)))
-    routes = Routes(checkout, catalogue, Discovery(guide), histories, prober)
+    routes = Routes(checkout, catalogue, Discovery(guide, finder), histories, prober, finder=finder)
     return create_app(routes, cors_origins=config.cors_origins), stack

@@ -4,6 +4,7 @@ import threading
 from collections.abc import Callable, Sequence
 from typing import Final, TypeVar
 
+from orchestrator.book_finder import BookFinder
 from orchestrator.clients.book_guide import BookGuideClient, FoundBooks, RecommendedBooks
 from orchestrator.model.problems import ComponentUnavailable, QueryInvalid
 from orchestrator.part import number_of
@@ -27,7 +28,8 @@ _T = TypeVar("_T")
 class Discovery:
     """Thread-safe. The methods take raw query-string values and validate them."""
 
-    def __init__(self, guide: BookGuideClient) -> None:
+    def __init__(self, guide: BookGuideClient, finder: BookFinder) -> None:
+        self._finder = finder
         self._guide = guide
         self._slots = threading.BoundedSemaphore(CONCURRENT_QUERIES_MAX)
 
@@ -40,14 +42,16 @@ class Discovery:
         limit = number_of("limit", limits, FOUND_DEFAULT, 1, FOUND_MAX)
         return self._call(lambda: self._guide.search(query, limit))
 
-    def recommend(self, titles: Sequence[str], limits: Sequence[str]) -> RecommendedBooks:
-        """Recommends books for the titles in a basket. Raises QueryInvalid, ComponentUnavailable."""
-        if not 0 < len(titles) <= ITEMS_MAX or not all(_is_line(title, TITLE_LENGTH_MAX) for title in titles):
+    def recommend(self, book_ids: Sequence[str], titles: Sequence[str], limits: Sequence[str]) -> RecommendedBooks:
+        """Recommends books for the books in a basket. Raises QueryInvalid, ComponentUnavailable."""
+        names = (*book_ids, *titles)
+        if not 0 < len(names) <= ITEMS_MAX or not all(_is_line(name, TITLE_LENGTH_MAX) for name in names):
             raise QueryInvalid(
-                f"title should be given 1 to {ITEMS_MAX} times, each of 1 to {TITLE_LENGTH_MAX} characters."
+                f"id or title should be given 1 to {ITEMS_MAX} times, each of 1 to {TITLE_LENGTH_MAX} characters."
             )
         limit = number_of("limit", limits, RECOMMENDED_DEFAULT, 1, RECOMMENDED_MAX)
-        return self._call(lambda: self._guide.recommend(titles, limit))
+        keys = self._finder.keys(book_ids, titles)
+        return self._call(lambda: self._guide.recommend(keys, limit))
 
     def _call(self, request: Callable[[], _T]) -> _T:
         if not self._slots.acquire(blocking=False):

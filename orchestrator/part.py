@@ -1,8 +1,7 @@
-"""The books that GET /books should return: a range of the catalogue, or specific titles."""
+"""The books that GET /books should return: a range of the catalogue, or specific books."""
 
-from collections.abc import Iterable, Mapping, Sequence
-from itertools import islice
-from typing import Final, TypeVar
+from collections.abc import Sequence
+from typing import Final
 
 import msgspec
 
@@ -12,34 +11,31 @@ from utils.domain.order import ITEMS_MAX, TITLE_LENGTH_MAX
 LIMIT_MAX: Final = 200
 OFFSET_MAX: Final = 1_000_000
 
-_T = TypeVar("_T")
-
 
 class Part(msgspec.Struct, frozen=True):
     offset: int = 0
     limit: int = LIMIT_MAX
     titles: tuple[str, ...] = ()
-
-    def of(self, books: Mapping[str, _T]) -> Iterable[_T]:
-        """Returns the selected values of `books`, which is keyed by title."""
-        if self.titles:
-            return [books[title] for title in self.titles if title in books]
-        return islice(books.values(), self.offset, self.offset + self.limit)
+    ids: tuple[str, ...] = ()
 
 
-def part_of(offsets: Sequence[str], limits: Sequence[str], titles: Sequence[str]) -> Part | None:
+def part_of(offsets: Sequence[str], limits: Sequence[str], titles: Sequence[str], ids: Sequence[str]) -> Part | None:
     """Parses the query-string parameters. Returns None if there are none. Raises QueryInvalid."""
-    if titles:
-        if offsets or limits:
-            raise QueryInvalid("title cannot be combined with offset or limit.")
-        if len(titles) > ITEMS_MAX or not all(0 < len(title) <= TITLE_LENGTH_MAX for title in titles):
-            raise QueryInvalid(
-                f"title should be given at most {ITEMS_MAX} times, each of 1 to {TITLE_LENGTH_MAX} characters."
-            )
-        return Part(titles=tuple(dict.fromkeys(titles)))
+    if sum(map(bool, (offsets or limits, titles, ids))) > 1:
+        raise QueryInvalid("id and title cannot be combined with each other, or with offset or limit.")
+    if titles or ids:
+        return Part(titles=_texts_of("title", titles), ids=_texts_of("id", ids))
     if not (offsets or limits):
         return None
     return Part(number_of("offset", offsets, 0, 0, OFFSET_MAX), number_of("limit", limits, LIMIT_MAX, 1, LIMIT_MAX))
+
+
+def _texts_of(name: str, texts: Sequence[str]) -> tuple[str, ...]:
+    if len(texts) > ITEMS_MAX or not all(0 < len(text) <= TITLE_LENGTH_MAX for text in texts):
+        raise QueryInvalid(
+            f"{name} should be given at most {ITEMS_MAX} times, each of 1 to {TITLE_LENGTH_MAX} characters."
+        )
+    return tuple(dict.fromkeys(texts))
 
 
 def number_of(name: str, texts: Sequence[str], default: int, minimum: int, maximum: int) -> int:

@@ -7,7 +7,7 @@ from typing import Any, Final
 import msgspec
 from flask import Response
 
-from orchestrator.model.problems import Problem, TotalRaised
+from orchestrator.model.problems import BookAmbiguous, Problem, TotalRaised
 from utils.domain.order import Book, Reason
 from utils.domain.order_record import OrderRecord, OrderState, Refund
 from utils.observe import tracing
@@ -83,6 +83,18 @@ def problem_response(problem: Problem) -> Response:
     body = error_response(problem.code, problem.message, problem.reasons, problem.order_id)
     if isinstance(problem, TotalRaised):
         body["totalCents"] = problem.total_cents
+    if isinstance(problem, BookAmbiguous):
+        body["candidates"] = [
+            {
+                "bookId": book.book_id,
+                "title": book.title,
+                "author": book.author,
+                "isbn": book.isbn,
+                "format": book.format,
+                "condition": book.condition,
+            }
+            for book in problem.candidates
+        ]
     return json_response(body, status=problem.status, headers=headers)
 
 

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from flask import Blueprint, Response, g, request
 
+from orchestrator.book_finder import BookFinder
 from orchestrator.catalogue_cache import CatalogueCache
 from orchestrator.checkout import Checkout, Ticket
 from orchestrator.clients.history import HistoryClient
@@ -53,10 +54,18 @@ class Routes:
     """The Flask views. They set `g.order_id` for the request's log line and span."""
 
     def __init__(
-        self, checkout: Checkout, cache: CatalogueCache, discovery: Discovery, histories: HistoryClient, probe: Probe
+        self,
+        checkout: Checkout,
+        cache: CatalogueCache,
+        discovery: Discovery,
+        histories: HistoryClient,
+        probe: Probe,
+        *,
+        finder: BookFinder,
     ) -> None:
         self._checkout = checkout
         self._cache = cache
+        self._finder = finder
         self._discovery = discovery
         self._histories = histories
         self._probe = probe
@@ -75,6 +84,7 @@ class Routes:
         routes.get("/books")(self.list_books)
         routes.get("/books/search")(self.search_books)
         routes.get("/books/recommendations")(self.recommend_books)
+        routes.get("/books/<book_id>")(self.get_book)
         routes.get("/api/database/stock/<path:book>")(self.get_stock)
         routes.get("/healthz")(self.get_health)
         routes.get("/readyz")(self.get_readiness)
@@ -142,19 +152,24 @@ class Routes:
         return Response(shiviz_response(history), mimetype="text/plain")
 
     def list_books(self) -> Response:
-        part = part_of(*(request.args.getlist(name) for name in ("offset", "limit", "title")))
+        part = part_of(*(request.args.getlist(name) for name in ("offset", "limit", "title", "id")))
+        if part is None:
+            return Response(self._cache.all_books(), mimetype="application/json")
         return json_response(self._cache.books(part))
+
+    def get_book(self, book_id: str) -> Response:
+        return json_response(self._cache.book(book_id))
 
     def search_books(self) -> Response:
         found = self._discovery.search(request.args.getlist("q"), request.args.getlist("limit"))
         return json_response({"books": books_response(found.books), "ranking": found.ranking})
 
     def recommend_books(self) -> Response:
-        recommended = self._discovery.recommend(request.args.getlist("title"), request.args.getlist("limit"))
+        recommended = self._discovery.recommend(*(request.args.getlist(name) for name in ("id", "title", "limit")))
         return json_response({"books": books_response(recommended.books), "source": recommended.source})
 
     def get_stock(self, book: str) -> Response:
-        stock = self._cache.stock(book)
+        stock = self._finder.stock(book)
         body = {"book": book, "stock": stock.stock, "version": stock.version, "reserved": stock.reserved}
         return json_response(body)
 

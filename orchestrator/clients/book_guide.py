@@ -45,8 +45,8 @@ class BookGuideClient:
         response = self._runtime.run(self._stub.SearchBooks(request, timeout=TIMEOUT_S))
         return FoundBooks(tuple(book_from_proto(book) for book in response.books), response.ranking)
 
-    def recommend(self, titles: Sequence[str], limit: int) -> RecommendedBooks:
-        request = pb.RecommendBooksRequest(titles=titles, limit=limit)
+    def recommend(self, keys: Sequence[str], limit: int) -> RecommendedBooks:
+        request = pb.RecommendBooksRequest(titles=keys, limit=limit)
         response = self._runtime.run(self._stub.RecommendBooks(request, timeout=TIMEOUT_S))
         return RecommendedBooks(tuple(book_from_proto(book) for book in response.books), response.source)
 

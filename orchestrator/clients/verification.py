@@ -228,7 +228,7 @@ class VerificationClient:
             "start": self._start(run, service),
             "customer": asdict(request.customer),
             "billing_address": asdict(request.billing_address),
-            "items": [asdict(item) for item in request.items],
+            "items": [asdict(item) for item in order.requested],
             "payment_method": convert.payment_method_to_proto(request.payment_method),
             "card": convert.card_to_proto(request.card, with_cvv=with_cvv) if by_card else None,
             "bank_account": None if by_card else asdict(request.bank_account),

@@ -3,8 +3,10 @@
 A 5xx status never means that an order was rejected.
 """
 
+from collections.abc import Sequence
 from typing import ClassVar
 
+from utils.catalogue import CatalogueBook
 from utils.domain.order import Reason
 
 
@@ -53,7 +55,21 @@ class OrderNotFound(Problem, status=404, code="order_not_found"):
 
 
 class BookNotFound(Problem, status=404, code="book_not_found"):
-    """No book has this title."""
+    """No book has this title or id."""
+
+
+class BookAmbiguous(Problem, status=409, code="book_ambiguous"):
+    """Nothing was ordered, because a name matches several books. `candidates` are the ones that are still sold."""
+
+    def __init__(self, candidates: Sequence[CatalogueBook], *, has_more: bool, field: str) -> None:
+        described = [
+            ", ".join(filter(None, (f"“{book.title}”", book.author, book.format, book.condition, f"id {book.book_id}")))
+            for book in candidates
+        ]
+        summary = "This name matches more than one book. Choose a book by its id"
+        message = f"{summary}: {'; '.join(described)}{'; and others' if has_more else ''}."
+        super().__init__(message, reasons=(Reason(self.code, f"{summary}.", field),) if field else ())
+        self.candidates = candidates
 
 
 class TotalRaised(Problem, status=409, code="total_raised"):

@@ -13,7 +13,6 @@ from typing import Any, Final
 import msgspec
 
 from orchestrator.model.problems import RequestInvalid
-from orchestrator.model.titles import Titles
 from utils.clocks.vector_clock import VectorClock
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
@@ -52,12 +51,20 @@ _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 _CONTROL_IN_LINES: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
 
 
+class RequestedItem(msgspec.Struct, frozen=True):
+    """Exactly one of `name` and `book_id` is set."""
+
+    name: str
+    quantity: int
+    book_id: str = ""
+
+
 class CheckoutRequest(msgspec.Struct, frozen=True):
-    """An order as the customer submitted it. Each title appears once in `items`."""
+    """An order as the customer submitted it."""
 
     customer: Customer
     billing_address: Address
-    items: tuple[OrderItem, ...]
+    items: tuple[RequestedItem, ...]
     payment_method: PaymentMethod
     # Empty for a bank transfer.
     card: PaymentCard
@@ -77,6 +84,8 @@ class PricedCheckout(msgspec.Struct, frozen=True):
 
     order_id: str
     request: CheckoutRequest
+    # Each requested book once. The title is the book's key, or one of `unknown_titles`.
+    requested: tuple[OrderItem, ...]
     items: tuple[PricedItem, ...]
     # The requested titles that are not for sale. If there are any, the item check (event A) rejects the order.
     unknown_titles: tuple[str, ...]
@@ -160,10 +169,7 @@ class _Object:
         return bool(self._member(name, bool, "true or false", default))
 
     def invalid(self, name: str, what: str) -> RequestInvalid:
-        """Builds the error for one member. The message never quotes the value, which may be card data."""
-        path = f"{self._path}/{name}"
-        message = f"{path[1:].replace('/', '.')} {what}"
-        return RequestInvalid(message, reasons=(Reason("field_invalid", message, path),))
+        return field_invalid(f"{self._path}/{name}", what)
 
     def _member(self, name: str, kind: type, what: str, default: Any) -> Any:
         value = self.members.get(name, default)
@@ -172,11 +178,14 @@ class _Object:
         return value
 
 
-def parse_checkout(body: Mapping[str, Any], titles: Titles | None = None) -> CheckoutRequest:
-    """Parses a body from `decode_object`. Raises RequestInvalid, whose reason names the field.
+def field_invalid(path: str, what: str) -> RequestInvalid:
+    """Builds the error for the field at a JSON pointer. The message never quotes the value, which may be card data."""
+    message = f"{path[1:].replace('/', '.')} {what}"
+    return RequestInvalid(message, reasons=(Reason("field_invalid", message, path),))
 
-    With `titles`, each item's name is resolved to its title in the catalogue.
-    """
+
+def parse_checkout(body: Mapping[str, Any]) -> CheckoutRequest:
+    """Parses a body from `decode_object`. Raises RequestInvalid, whose reason names the field."""
     checkout = _Object(body)
     _check_unused(checkout)
     user, address, card = (checkout.object(name) for name in ("user", "billingAddress", "creditCard"))
@@ -198,7 +207,7 @@ def parse_checkout(body: Mapping[str, Any], titles: Titles | None = None) -> Che
     return CheckoutRequest(
         customer=customer,
         billing_address=billing_address,
-        items=_items(checkout.array("items", ITEMS_MAX), titles or Titles(())),
+        items=_items(checkout.array("items", ITEMS_MAX)),
         payment_method=payment_method,
         card=payment_card if by_card else PaymentCard("", "", ""),
         bank_account=BankAccount("" if by_card else iban),
@@ -220,18 +229,16 @@ def parse_checkout(body: Mapping[str, Any], titles: Titles | None = None) -> Che
     )
 
 
-def _items(items: _Object, titles: Titles) -> tuple[OrderItem, ...]:
-    """Merges items that have the same title by adding their quantities."""
-    quantities: dict[str, int] = {}
-    for number in items.members:
-        item = items.object(number)
-        title = item.line("name", lambda text: titles.resolve(spelling.line(text)), length_max=TITLE_LENGTH_MAX)
-        if not title:
-            raise item.invalid("name", "should not be empty")
-        quantities[title] = quantities.get(title, 0) + item.whole_number("quantity", 1, QUANTITY_MAX)
-        if quantities[title] > QUANTITY_MAX:
-            raise item.invalid("quantity", f"should add up to at most {QUANTITY_MAX} copies of one title")
-    return tuple(OrderItem(title, quantity) for title, quantity in quantities.items())
+def _items(items: _Object) -> tuple[RequestedItem, ...]:
+    return tuple(_item(items.object(number)) for number in items.members)
+
+
+def _item(item: _Object) -> RequestedItem:
+    book_id = item.line("bookId", length_max=TITLE_LENGTH_MAX)
+    name = "" if book_id else item.line("name", length_max=TITLE_LENGTH_MAX)
+    if not (book_id or name):
+        raise item.invalid("name", "should not be empty unless bookId is given")
+    return RequestedItem(name, item.whole_number("quantity", 1, QUANTITY_MAX), book_id)
 
 
 def _check_unused(checkout: _Object) -> None:

@@ -77,7 +77,7 @@ paths:
               schema: {$ref: "#/components/schemas/EndedOrder"}
         "400": {$ref: "#/components/responses/BadRequest"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
-        "409": {$ref: "#/components/responses/TotalRaised"}
+        "409": {$ref: "#/components/responses/CheckoutConflict"}
         "413": {$ref: "#/components/responses/BodyTooLarge"}
         "415": {$ref: "#/components/responses/UnsupportedMediaType"}
         "422": {$ref: "#/components/responses/KeyReused"}
@@ -136,7 +136,7 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
-        "409": {$ref: "#/components/responses/TotalRaised"}
+        "409": {$ref: "#/components/responses/CheckoutConflict"}
         "413": {$ref: "#/components/responses/BodyTooLarge"}
         "415": {$ref: "#/components/responses/UnsupportedMediaType"}
         "422": {$ref: "#/components/responses/KeyReused"}
@@ -250,7 +250,8 @@ paths:
       summary: The catalogue, with prices and stock
       description: |
         Prices and stock come from a cache, and `staleMs` bounds their age. Without parameters, the response has the
-        whole catalogue. Page through a large catalogue with `offset` and `limit`, or select books with `title`.
+        whole catalogue. Page through a large catalogue with `offset` and `limit`, or select books with `id` or `title`.
+        The shop's own books come first, sorted by title, and the sample books follow.
       parameters:
         - name: offset
           in: query
@@ -261,7 +262,13 @@ paths:
           schema: {type: integer, minimum: 1, maximum: 200, default: 200}
         - name: title
           in: query
-          description: Returns only the books with these titles. It cannot be combined with `offset` or `limit`.
+          description: |
+            Returns only the books with exactly these titles. Several books may have the same title, and the titles
+            share a limit of 200 books equally. It cannot be combined with other parameters.
+          schema: {type: array, maxItems: 100, items: {type: string, minLength: 1, maxLength: 200}}
+        - name: id
+          in: query
+          description: Returns only the books with these ids. It cannot be combined with other parameters.
           schema: {type: array, maxItems: 100, items: {type: string, minLength: 1, maxLength: 200}}
       responses:
         "200":
@@ -280,7 +287,7 @@ paths:
                     type: [integer, "null"]
                     minimum: 0
                   total:
-                    description: The number of books in the whole catalogue. Present only with `offset`, `limit` or `title`.
+                    description: The number of books in the whole catalogue. Absent if the request has no parameters.
                     type: integer
                     minimum: 0
         "400": {$ref: "#/components/responses/QueryInvalid"}
@@ -330,11 +337,15 @@ paths:
       summary: Recommendations for a basket
       description: |
         Recommends books that are not in the basket. Books in stock and by different authors come first. The customer's
-        earlier orders are not considered here, unlike in the `suggestedBooks` of an order.
+        earlier orders are not considered here, unlike in the `suggestedBooks` of an order. Give from 1 to 100 values of
+        `id` and `title` in total.
       parameters:
+        - name: id
+          in: query
+          description: The id of a book in the basket. Repeat the parameter for each book. Unknown ids are ignored.
+          schema: {type: array, items: {type: string, minLength: 1, maxLength: 200}, minItems: 1, maxItems: 100}
         - name: title
           in: query
-          required: true
           description: A title in the basket. Repeat the parameter for each title. Unknown titles are ignored.
           schema: {type: array, items: {type: string, minLength: 1, maxLength: 200}, minItems: 1, maxItems: 100}
           example: [Dune, Foundation]
@@ -361,6 +372,39 @@ paths:
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
+  /books/{bookId}:
+    get:
+      operationId: getBook
+      summary: One book, with its other editions and copies
+      description: The price and stock come from the same cache as those of `/books`.
+      parameters:
+        - name: bookId
+          in: path
+          required: true
+          schema: {type: string}
+          example: dune
+      responses:
+        "200":
+          description: The book is for sale, although it may be out of stock.
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: "#/components/schemas/ShelfBook"
+                  - type: object
+                    required: [editions]
+                    properties:
+                      editions:
+                        description: |
+                          Other books for sale with the same ISBN, or the same title and author. Books in stock come
+                          first, sorted by price.
+                        type: array
+                        maxItems: 20
+                        items: {$ref: "#/components/schemas/ShelfBook"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
   /api/database/stock/{book}:
     get:
       operationId: getStock
@@ -370,7 +414,9 @@ paths:
         - name: book
           in: path
           required: true
-          description: The title, URL-encoded.
+          description: |
+            The book's id or exact title, URL-encoded. The title under which a book was first added still means that
+            book, unless exactly one book has that title now.
           schema: {type: string}
           example: Book A
       responses:
@@ -380,6 +426,11 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Stock"}
         "404": {$ref: "#/components/responses/NotFound"}
+        "409":
+          description: "`book_ambiguous`: several books have this title. Use the id of one of `candidates`."
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -487,9 +538,10 @@ components:
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
-    TotalRaised:
+    CheckoutConflict:
       description: |
-        `total_raised`: the order's total, `totalCents`, is higher than `shownTotalCents`. Nothing was ordered.
+        `total_raised`: the order's total, `totalCents`, is higher than `shownTotalCents`. `book_ambiguous`: an item's
+        `name` matches several books; choose one of `candidates`, and send its `bookId`. Nothing was ordered.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
@@ -542,7 +594,7 @@ components:
     CheckoutRequest:
       type: object
       description: |
-        Unknown fields are ignored, and null is the same as an absent field. Items with the same title are merged. Text
+        Unknown fields are ignored, and null is the same as an absent field. Items for the same book are merged. Text
         is normalized, so it may contain digits of any script, Unicode dashes and spaces, invisible characters and a
         trailing line break. If something is missing (a name, an address, a card, an item), the order is rejected with a
         reason.
@@ -582,10 +634,18 @@ components:
           maxItems: 100
           items:
             type: object
-            required: [name, quantity]
+            required: [quantity]
+            anyOf: [{required: [bookId]}, {required: [name]}]
             properties:
+              bookId:
+                description: The book's id. If it is given, `name` is ignored.
+                type: string
+                minLength: 1
+                maxLength: 200
               name:
-                description: The title. A different spelling is accepted if it matches exactly one book.
+                description: |
+                  The title. If no book has exactly this title, the title under which a book was first added is
+                  accepted, and then a different spelling. A name that matches a removed book never means another book.
                 type: string
                 minLength: 1
                 maxLength: 200
@@ -667,7 +727,9 @@ components:
         author: {type: string}
     ShelfBook:
       type: object
-      required: [bookId, title, author, year, subjects, description, priceCents, stock, version]
+      required:
+        [bookId, title, author, year, subjects, description, isbn, format, condition, publisher, language, cover,
+         priceCents, stock, version]
       properties:
         bookId: {type: string}
         title: {type: string}
@@ -675,6 +737,12 @@ components:
         year: {description: 0 if it is not known., type: integer}
         subjects: {type: array, items: {type: string}}
         description: {type: string}
+        isbn: {description: "13 digits, or empty.", type: string}
+        format: {description: "Free text, such as `Paperback`. It may be empty.", type: string}
+        condition: {description: "Free text, such as `Used - Good`. It may be empty.", type: string}
+        publisher: {type: string}
+        language: {type: string}
+        cover: {description: "The path of the cover image, or empty if the book has none.", type: string}
         priceCents: {type: integer, minimum: 0}
         stock: {type: integer, minimum: 0}
         version:
@@ -780,6 +848,20 @@ components:
               type: array
               items: {$ref: "#/components/schemas/Reason"}
         totalCents: {type: integer, description: "The price of the order. Only `total_raised` has it."}
+        candidates:
+          description: The matching books that are still sold. Only `book_ambiguous` has them.
+          type: array
+          minItems: 1
+          maxItems: 10
+          items:
+            allOf:
+              - $ref: "#/components/schemas/Book"
+              - type: object
+                required: [isbn, format, condition]
+                properties:
+                  isbn: {type: string}
+                  format: {type: string}
+                  condition: {type: string}
         orderId:
           description: The order that the error is about. Absent if there is none.
           $ref: "#/components/schemas/OrderId"

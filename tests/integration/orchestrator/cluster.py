@@ -217,9 +217,12 @@ class _Database(_Servicer):
 
     async def default_ReadAll(self, request: Any) -> Any:
         assert request.prefix in {PRICE_PREFIX, STOCK_PREFIX, DETAILS_PREFIX, DETAILS_CHANGED}
-        assert (request.consistency == db.CONSISTENCY_STALE) == (request.prefix != DETAILS_PREFIX)
+        assert request.consistency == db.CONSISTENCY_STALE
         found = [entry for key, entry in self._entries.items() if key.startswith(request.prefix)]
-        return db.ReadAllResponse(entries=found, stale_ms=3)
+        return db.ReadAllResponse(entries=found, stale_ms=3, revision=1)
+
+    async def default_ReadChanges(self, request: Any) -> Any:
+        return db.ReadChangesResponse(stale_ms=3, revision=1)
 
 
 class _Raft(_Servicer):

@@ -14,7 +14,7 @@ from tests.support.waiting import eventually
 from tests.unit.orchestrator.fakes import body
 from utils.catalogue.details import BookDetails, encode
 from utils.config import from_environment
-from utils.db_client.keys import DETAILS_PREFIX
+from utils.db_client.keys import DETAILS_PREFIX, price_key
 from utils.pb import database_pb2 as db
 
 
@@ -30,7 +30,9 @@ def composed(cluster: Cluster) -> Iterator[FlaskClient]:
 def test_two_orchestrators_in_one_process_do_not_share_titles(cluster: Cluster) -> None:
     async def with_one_more_book(request: db.ReadAllRequest) -> db.ReadAllResponse:
         details = db.Entry(key=f"{DETAILS_PREFIX}Zebra Atlas", value=db.Value(text=encode(BookDetails())), version=1)
-        return db.ReadAllResponse(entries=[details] if request.prefix == DETAILS_PREFIX else [])
+        price = db.Entry(key=price_key("Zebra Atlas"), value=db.Value(integer=900), version=1)
+        entries = [entry for entry in (details, price) if entry.key.startswith(request.prefix)]
+        return db.ReadAllResponse(entries=entries, stale_ms=3, revision=1)
 
     with contextlib.closing(Cluster()) as other_cluster:
         other_cluster.hooks["ReadAll"] = with_one_more_book

@@ -1,24 +1,29 @@
 """In-memory fakes of the services that the orchestrator calls."""
 
 import threading
-from collections.abc import Callable, Collection, Sequence
+import time
+from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import Future
 from typing import Any
 
 import msgspec
 
 from orchestrator.clients.book_guide import BookGuideClient, FoundBooks, RecommendedBooks
-from orchestrator.clients.database import BlockingDatabase, Snapshot, Stock
+from orchestrator.clients.database import BlockingDatabase, Stock
 from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.verification import Finding, Service, ServiceResult, VerificationClient, VerificationRun
+from orchestrator.model.catalogue import Entry
 from orchestrator.model.history import OrderHistory
 from orchestrator.model.problems import OrderNotFound
-from orchestrator.model.schemas import PricedCheckout
+from orchestrator.model.schemas import PricedCheckout, RequestedItem
 from tests.support.waiting import TIMEOUT_S
-from utils.catalogue.details import BookDetails
+from utils.catalogue.details import BookDetails, encode
 from utils.clocks.history import EventHistory
 from utils.clocks.vector_clock import VectorClock
+from utils.db_client.client import DatabaseEntry
+from utils.db_client.keys import DETAILS_CHANGED, details_key, price_key, stock_key
+from utils.db_client.watch import Changes
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, QueuedOrder, Reason
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.rpc.errors import NotFound, ServiceError
@@ -240,8 +245,8 @@ class FakeGuide(BookGuideClient):
         self._respond(query, limit)
         return FoundBooks((BOOK,), "semantic")
 
-    def recommend(self, titles: Sequence[str], limit: int) -> RecommendedBooks:
-        self._respond(list(titles), limit)
+    def recommend(self, keys: Sequence[str], limit: int) -> RecommendedBooks:
+        self._respond(list(keys), limit)
         return RecommendedBooks((BOOK,), "vectors")
 
     def _respond(self, query: object, limit: int) -> None:
@@ -255,12 +260,16 @@ class FakePrices:
     def __init__(self, **prices_cents: int) -> None:
         self._prices_cents = prices_cents or {"Book A": 1000, "Book B": 250}
 
-    def price_cents(self, title: str) -> int | None:
-        return self._prices_cents.get(title)
+    def find(self, items: Sequence[RequestedItem]) -> list[Entry | None]:
+        prices = self._prices_cents
+        return [Entry(item.name, price_cents=prices[item.name]) if item.name in prices else None for item in items]
+
+    def has_namesake(self, entry: Entry) -> bool:
+        return False
 
 
 class FakeDatabase(BlockingDatabase):
-    """Holds prices and stock. If `failure` is set, every call raises it."""
+    """Holds details, prices and stock by book key. If `failure` is set, every call raises it."""
 
     def __init__(self, prices_cents: dict[str, int], stock: dict[str, Stock], stale_ms: int | None = 5) -> None:
         self.prices_cents = prices_cents
@@ -269,18 +278,55 @@ class FakeDatabase(BlockingDatabase):
         self.details: dict[str, BookDetails] = {}
         self.failure: ServiceError | None = None
         self.reads: list[str] = []
+        self._delivered: dict[str, DatabaseEntry] = {}
+        self._versioned_details: dict[str, BookDetails] = {}
+        self._details_version = 0
+        self._starts_over = False
 
-    def snapshot(self) -> Snapshot:
-        self._respond("snapshot")
-        return Snapshot(dict(self.prices_cents), dict(self.stocks), self.stale_ms, self.details)
+    def add(self, key: str, price_cents: int = 500, stock: int = 1, **details: Any) -> None:
+        """Adds or replaces a book."""
+        self.prices_cents[key], self.stocks[key] = price_cents, Stock(stock, 1, 0)
+        self.details[key] = BookDetails(**details)
 
-    def price_cents(self, title: str) -> int | None:
-        self._respond(f"price {title}")
-        return self.prices_cents.get(title)
+    def start_over(self) -> None:
+        """Simulates a database that was emptied and restarted."""
+        self.prices_cents, self.stocks, self.details, self._delivered, self._starts_over = {}, {}, {}, {}, True
 
-    def stock(self, title: str) -> Stock | None:
-        self._respond(f"stock {title}")
-        return self.stocks.get(title)
+    @property
+    def fresh_at(self) -> float | None:
+        return None if self.stale_ms is None else time.monotonic() - self.stale_ms / 1_000
+
+    def changes(self) -> Iterator[Changes]:
+        if self._starts_over:
+            self._starts_over = False
+            yield Changes((), starts_over=True)
+        self._respond("changes")
+        entries = [
+            DatabaseEntry(DETAILS_CHANGED, 0, self._version()),
+            *(DatabaseEntry(details_key(key), encode(details), 1) for key, details in self.details.copy().items()),
+            *(DatabaseEntry(price_key(key), price, 1) for key, price in self.prices_cents.copy().items()),
+            *(DatabaseEntry(stock_key(key), held.stock, held.version) for key, held in self.stocks.copy().items()),
+        ]
+        yield Changes([entry for entry in entries if self._delivered.get(entry.key) != entry])
+        self._delivered = {entry.key: entry for entry in entries}
+
+    def details_version(self) -> int:
+        self._respond("details version")
+        return self._version()
+
+    def price_cents(self, key: str) -> int | None:
+        self._respond(f"price {key}")
+        return self.prices_cents.get(key)
+
+    def stock(self, key: str) -> Stock | None:
+        self._respond(f"stock {key}")
+        return self.stocks.get(key)
+
+    def _version(self) -> int:
+        if self.details != self._versioned_details:
+            self._versioned_details = dict(self.details)
+            self._details_version += 1
+        return self._details_version
 
     def _respond(self, what: str) -> None:
         self.reads.append(what)

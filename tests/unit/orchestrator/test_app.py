@@ -7,13 +7,14 @@ from flask import Flask, Response
 from flask.testing import FlaskClient
 
 from orchestrator.app import create_app
+from orchestrator.book_finder import BookFinder
 from orchestrator.catalogue_cache import CatalogueCache
+from orchestrator.catalogue_follower import CatalogueFollower
 from orchestrator.checkout import Checkout, CheckoutLimits
 from orchestrator.clients.database import Stock
 from orchestrator.discovery import Discovery
 from orchestrator.identity import Identities
 from orchestrator.model.readiness import Component
-from orchestrator.model.titles import Titles
 from orchestrator.routes import Routes
 from orchestrator.verification import Verdict
 from tests.unit.orchestrator.api import FILE, check_response
@@ -42,20 +43,23 @@ class Shop:
         self.histories = FakeHistories()
         self.components = {"payment": Component(ready=True, detail="serving")}
         book = CatalogueBook("book-a", "Book A", "An Author", 1999, 1, 1, ("fiction",), "words " * 10)
-        titles = Titles((book,))
-        self.catalogue = CatalogueCache(self.database, (book,), titles)
-        self.catalogue.refresh()
+        self.follower = CatalogueFollower(self.database, (book,))
+        self.follower.refresh()
+        self.catalogue = CatalogueCache(self.follower)
+        self.finder = BookFinder(self.database, self.follower)
         self.guide = FakeGuide()
         checkout = Checkout(
             identities=Identities("a secret of some length"),
-            titles=titles,
-            prices=self.catalogue,
+            books=self.finder,
             verifier=self.verifier,
             queue=self.queue,
             sealer=SEALER,
             limits=CheckoutLimits(**limits),
         )
-        routes = Routes(checkout, self.catalogue, Discovery(self.guide), self.histories, lambda: self.components)
+        discovery = Discovery(self.guide, self.finder)
+        routes = Routes(
+            checkout, self.catalogue, discovery, self.histories, lambda: self.components, finder=self.finder
+        )
         self.app: Flask = create_app(routes, cors_origins=[PAGE])
         self.client: FlaskClient = self.app.test_client()
 

@@ -1,199 +1,217 @@
-import threading
-from collections.abc import Iterator
+"""Tests the listing, single books and readiness, as they follow the database."""
+
+import json
+from typing import Any
 
 import pytest
 
 from orchestrator.catalogue_cache import CatalogueCache
-from orchestrator.clients.database import Snapshot, Stock
+from orchestrator.catalogue_follower import CatalogueFollower
+from orchestrator.clients.database import Stock
+from orchestrator.model.catalogue import EDITIONS_MAX
 from orchestrator.model.problems import BookNotFound, ComponentUnavailable, QueryInvalid
-from orchestrator.model.titles import Titles
-from orchestrator.part import part_of
-from tests.support.waiting import TIMEOUT_S
+from orchestrator.part import LIMIT_MAX, Part, part_of
 from tests.unit.orchestrator.fakes import FakeDatabase
 from utils.catalogue import CatalogueBook
-from utils.catalogue.details import BookDetails
+from utils.catalogue.details import BookDetails, own_book_id
 from utils.rpc.errors import Unavailable
 
-CATALOGUE = tuple(
+SAMPLES = tuple(
     CatalogueBook(f"book-{letter.lower()}", f"Book {letter}", "An Author", 1999, 1, 1, ("fiction",), "words " * 10)
     for letter in "ABC"
 )
-UNAVAILABLE = Unavailable("gone")
+
+
+class Shop:
+    """A cache whose third sample book has no price yet."""
+
+    def __init__(self) -> None:
+        self.database = FakeDatabase(
+            {"Book A": 1000, "Book B": 250, "Not in the catalogue": 1},
+            {"Book A": Stock(9, 3, 2), "Book B": Stock(0, 1, 0), "Not in the catalogue": Stock(1, 1, 0)},
+        )
+        self.follower = CatalogueFollower(self.database, SAMPLES)
+        self.cache = CatalogueCache(self.follower)
+
+    def listing(self, part: Part | None = None) -> Any:
+        """Refreshes the cache, and returns the body of GET /books."""
+        self.follower.refresh()
+        return self.cache.books(part) if part else json.loads(b"".join(self.cache.all_books()))
+
+    def titles(self, part: Part | None = None) -> list[str]:
+        return [book["title"] for book in self.listing(part)["books"]]
+
+    def editions(self, key: str) -> list[str]:
+        self.follower.refresh()
+        return [book["bookId"] for book in self.cache.book(own_book_id(key))["editions"]]
 
 
 @pytest.fixture
-def database() -> FakeDatabase:
-    return FakeDatabase(
-        {"Book A": 1000, "Book B": 250, "Not in the catalogue": 1},
-        {"Book A": Stock(9, 3, 2), "Book B": Stock(0, 1, 0), "Not in the catalogue": Stock(1, 1, 0)},
-    )
+def shop() -> Shop:
+    return Shop()
 
 
-@pytest.fixture
-def cache(database: FakeDatabase) -> CatalogueCache:
-    return CatalogueCache(database, CATALOGUE, Titles(CATALOGUE))
+def test_the_cache_is_ready_once_it_has_every_book(shop: Shop) -> None:
+    assert not shop.cache.component().ready
+    shop.follower.refresh()
+    assert shop.cache.component().detail.startswith("2 of 3")
+    assert not shop.cache.component().ready
+    shop.database.prices_cents["Book C"], shop.database.stocks["Book C"] = 1, Stock(0, 1, 0)
+    shop.follower.refresh()
+    assert shop.cache.component().ready
 
 
-def test_a_cached_price_needs_no_database_read(cache: CatalogueCache, database: FakeDatabase) -> None:
-    cache.refresh()
-    assert [cache.price_cents("Book A"), cache.price_cents("Book B")] == [1000, 250]
-    assert database.reads == ["snapshot"]
-
-
-def test_a_cache_miss_is_read_from_the_primary(cache: CatalogueCache, database: FakeDatabase) -> None:
-    cache.refresh()
-    database.prices_cents["Book C"] = 700
-    assert cache.price_cents("Book C") == 700
-    assert cache.price_cents("Nobody wrote this") is None
-    assert database.reads == ["snapshot", "price Book C", "price Nobody wrote this"]
-
-
-def test_a_sample_book_without_a_price_is_unavailable_and_not_unknown(cache: CatalogueCache) -> None:
-    with pytest.raises(ComponentUnavailable):
-        cache.price_cents("Book C")
-
-
-def test_the_cache_is_ready_once_it_has_every_book(cache: CatalogueCache, database: FakeDatabase) -> None:
-    assert not cache.component().ready
-    cache.refresh()
-    assert cache.component().detail.startswith("2 of 3")
-    assert not cache.component().ready
-    database.prices_cents["Book C"], database.stocks["Book C"] = 1, Stock(0, 1, 0)
-    cache.refresh()
-    assert cache.component().ready
-
-
-def test_a_price_that_cannot_be_read_is_unavailable_and_not_unknown(
-    cache: CatalogueCache, database: FakeDatabase
-) -> None:
-    cache.refresh()
-    database.failure = UNAVAILABLE
-    assert cache.price_cents("Book A") == 1000
-    with pytest.raises(ComponentUnavailable):
-        cache.price_cents("Book C")
-
-
-def test_books_are_the_catalogue_with_prices_and_stock(cache: CatalogueCache) -> None:
-    cache.refresh()
-    response = cache.books()
+def test_books_are_the_catalogue_with_prices_and_stock(shop: Shop) -> None:
+    response = shop.listing()
     assert [book["title"] for book in response["books"]] == ["Book A", "Book B"]
     first = response["books"][0]
     assert (first["bookId"], first["priceCents"], first["stock"], first["version"]) == ("book-a", 1000, 9, 3)
     assert response["staleMs"] >= 5
+    assert "total" not in response
 
 
-def test_an_unknown_age_stays_unknown(cache: CatalogueCache, database: FakeDatabase) -> None:
-    database.stale_ms = None
-    cache.refresh()
-    assert cache.books()["staleMs"] is None
+def test_a_listed_book_shows_its_attributes_but_not_its_key_sku_or_location(shop: Shop) -> None:
+    shown = {"isbn": "9780340960196", "format": "Paperback", "condition": "Good", "publisher": "Ace", "language": "en"}
+    shop.database.add("Dnue", 750, 2, title="Dune", sku="S-1", location="Attic", cover="c0ffee", **shown)
+    assert shop.listing()["books"][0] == {
+        "bookId": own_book_id("Dnue"), "title": "Dune", "author": "", "year": 0, "subjects": [], "description": "",
+        "cover": "/covers/c0ffee.webp", "priceCents": 750, "stock": 2, "version": 1, **shown,
+    }  # fmt: skip
 
 
-def test_books_are_unavailable_before_the_first_refresh(cache: CatalogueCache) -> None:
+def test_books_of_an_unknown_age_are_listed_but_the_cache_is_not_ready(shop: Shop) -> None:
+    shop.database.stale_ms = None
+    shop.database.add("Book C")
+    assert shop.listing()["staleMs"] is None
+    assert not shop.cache.component().ready
+
+
+def test_books_are_unavailable_before_the_first_refresh(shop: Shop) -> None:
     with pytest.raises(ComponentUnavailable):
-        cache.books()
-
-
-def test_stock_is_read_from_the_primary_each_time(cache: CatalogueCache, database: FakeDatabase) -> None:
-    assert cache.stock("Book A") == Stock(9, 3, 2)
-    database.stocks["Book A"] = Stock(8, 4, 0)
-    assert cache.stock("Book A").version == 4
-    with pytest.raises(BookNotFound):
-        cache.stock("Nobody wrote this")
-    database.failure = UNAVAILABLE
+        shop.cache.all_books()
     with pytest.raises(ComponentUnavailable):
-        cache.stock("Book A")
+        shop.cache.book("book-a")
 
 
-@pytest.mark.parametrize("title", ["", "a" * 201, "a\nb", "a\0b"])
-def test_an_invalid_title_never_reaches_the_database(cache: CatalogueCache, database: FakeDatabase, title: str) -> None:
-    with pytest.raises(BookNotFound):
-        cache.stock(title)
-    assert database.reads == []
+def test_an_emptied_database_empties_the_cache(shop: Shop) -> None:
+    shop.database.add("Solaris")
+    shop.follower.refresh()
+    shop.database.start_over()
+    shop.database.failure = Unavailable("gone")
+    with pytest.raises(Unavailable):
+        shop.follower.refresh()
+    with pytest.raises(ComponentUnavailable):
+        shop.cache.all_books()
+    shop.database.failure = None
+    assert shop.titles() == []
 
 
-@pytest.fixture
-def monitored(
-    database: FakeDatabase, monkeypatch: pytest.MonkeyPatch
-) -> Iterator[tuple[CatalogueCache, threading.Semaphore]]:
-    """Yields a cache that refreshes continuously, and a semaphore that counts its refresh attempts."""
-    monkeypatch.setattr("orchestrator.catalogue_cache.REFRESH_INTERVAL_S", 0.001)
-    tried = threading.Semaphore(0)
-    read = database.snapshot
-
-    def snapshot() -> Snapshot:
-        try:
-            return read()
-        finally:
-            tried.release()
-
-    monkeypatch.setattr(database, "snapshot", snapshot)
-    cache = CatalogueCache(database, CATALOGUE, Titles(CATALOGUE))
-    cache.start()
-    yield cache, tried
-    cache.close()
+def test_the_cache_picks_up_added_renamed_and_removed_books(shop: Shop) -> None:
+    shop.follower.refresh()
+    shop.database.add("Solaris")
+    shop.database.add("Emma")
+    shop.database.details |= dict.fromkeys(("Book A", "Book C"), BookDetails(removed=True))
+    assert shop.titles() == ["Emma", "Solaris", "Book B"]
+    assert shop.cache.component().ready
+    shop.database.add("Emma", title="Ulysses")
+    assert shop.titles() == ["Solaris", "Ulysses", "Book B"]
+    assert shop.titles(Part(titles=("Emma", "Ulysses"))) == ["Ulysses"]
+    assert shop.cache.book(own_book_id("Emma"))["title"] == "Ulysses"
 
 
-def test_the_cache_serves_during_a_database_outage_and_catches_up_afterwards(
-    database: FakeDatabase, monitored: tuple[CatalogueCache, threading.Semaphore]
+def test_a_book_with_unreadable_details_is_not_listed(shop: Shop) -> None:
+    shop.database.add("Solaris")
+    shop.follower.refresh()
+    shop.database.add("Solaris", year="unknown")
+    assert shop.titles() == ["Book A", "Book B"]
+
+
+@pytest.mark.parametrize(
+    ("parameters", "titles"),
+    [
+        ((["2"], [], [], []), ["Book B"]),
+        (([], ["2"], [], []), ["Solaris", "Book A"]),
+        ((["1"], ["1"], [], []), ["Book A"]),
+        ((["7"], ["1"], [], []), []),
+        (([], [], ["Book B", "Nobody wrote this", "Book C", "Not in the catalogue"], []), ["Book B"]),
+        (([], [], [], ["book-b", "nothing", "book-c", own_book_id("Solaris"), "book-b"]), ["Book B", "Solaris"]),
+    ],
+)
+def test_a_partial_listing_includes_the_total_number_of_books(
+    shop: Shop, parameters: tuple[list[str], ...], titles: list[str]
 ) -> None:
-    cache, tried = monitored
-    assert tried.acquire(timeout=TIMEOUT_S)
-    database.failure = UNAVAILABLE
-    _tries(tried, 3)
-    assert cache.price_cents("Book A") == 1000
-    database.prices_cents["Book A"] = 1100
-    database.failure = None
-    # Wait for three more refresh attempts. By then the cache holds data that was read after the price changed.
-    _tries(tried, 3)
-    assert cache.price_cents("Book A") == 1100
+    shop.database.add("Solaris")
+    assert shop.titles(part_of(*parameters)) == titles
+    assert shop.listing(part_of(*parameters))["total"] == 3
 
 
-def _tries(tried: threading.Semaphore, count: int) -> None:
-    while tried.acquire(blocking=False):
-        pass
-    for _ in range(count):
-        assert tried.acquire(timeout=TIMEOUT_S)
+def test_ids_are_listed_by_range(shop: Shop) -> None:
+    shop.database.add("Solaris")
+    shop.follower.refresh()
+    assert shop.cache.book_ids(0, 2) == ([own_book_id("Solaris"), "book-a"], 3)
 
 
-def test_the_cache_picks_up_added_and_removed_books(database: FakeDatabase) -> None:
-    titles = Titles(CATALOGUE)
-    cache = CatalogueCache(database, CATALOGUE, titles)
-    database.prices_cents["Solaris"], database.stocks["Solaris"] = 1_250, Stock(5, 1, 0)
-    removed = BookDetails(removed=True)
-    database.details = {"Solaris": BookDetails("Stanisław Lem"), "Book A": removed, "Book C": removed}
-    cache.refresh()
-    assert [book["title"] for book in cache.books()["books"]] == ["Solaris", "Book B"]
-    assert cache.component().ready
-    assert cache.price_cents("Solaris") == 1_250
-    assert cache.price_cents("Book A") is None
-    assert titles.resolve("the solaris") == "Solaris"
+def test_a_title_with_many_copies_leaves_room_for_the_other_titles(shop: Shop) -> None:
+    for number in range(LIMIT_MAX):
+        shop.database.add(f"Poems [{number}]", title="Poems")
+    assert shop.titles(Part(titles=("Poems", "Book A"))) == ["Poems"] * (LIMIT_MAX // 2) + ["Book A"]
 
 
-def test_a_partial_listing_includes_the_total_number_of_books(cache: CatalogueCache) -> None:
-    cache.refresh()
-    for parameters, titles in (
-        ((["1"], [], []), ["Book B"]),
-        (([], ["1"], []), ["Book A"]),
-        ((["7"], ["1"], []), []),
-        (([], [], ["Book B", "Nobody wrote this"]), ["Book B"]),
-    ):
-        response = cache.books(part_of(*parameters))
-        assert [book["title"] for book in response["books"]] == titles
-        assert response["total"] == 2
-    assert "total" not in cache.books(part_of([], [], []))
+def test_a_book_added_during_a_download_neither_repeats_nor_hides_another(shop: Shop) -> None:
+    titles = [f"Volume {number:03}" for number in range(2 * LIMIT_MAX + 1)]
+    for title in titles:
+        shop.database.add(title)
+    shop.follower.refresh()
+    pieces = shop.cache.all_books()
+    beginning = next(pieces) + next(pieces)
+    shop.database.add("Atlas")
+    shop.follower.refresh()
+    books = json.loads(beginning + b"".join(pieces))["books"]
+    assert [book["title"] for book in books] == [*titles, "Book A", "Book B"]
+
+
+@pytest.mark.parametrize("key", ["Removed", "Not in the catalogue", "Nobody wrote this"])
+def test_a_book_that_is_not_listed_is_not_found_by_its_id(shop: Shop, key: str) -> None:
+    shop.database.add("Removed", removed=True)
+    shop.follower.refresh()
+    with pytest.raises(BookNotFound):
+        shop.cache.book(own_book_id(key))
+
+
+def test_editions_share_an_isbn_or_a_title_and_author_and_the_cheapest_in_stock_leads(shop: Shop) -> None:
+    add = shop.database.add
+    add("Dune", author="Frank Herbert", isbn="9780340960196")
+    add("sold out", 100, 0, title="Dune", author="Frank Herbert", isbn="9780340960196")
+    add("same ISBN", 900, title="Dune: 50th Anniversary", isbn="9780340960196")
+    add("same work", 300, title="DUNE", author="Herbert, Frank")
+    add("removed", title="Dune", author="Frank Herbert", removed=True)
+    add("namesake", title="Dune", author="A Geologist")
+    assert shop.editions("Dune") == [own_book_id(key) for key in ("same work", "same ISBN", "sold out")]
+    add("same ISBN", title="Dune: 50th Anniversary")
+    assert shop.editions("same ISBN") == []
+    assert own_book_id("same ISBN") not in shop.editions("Dune")
+
+
+def test_the_number_of_editions_is_limited(shop: Shop) -> None:
+    for number in range(EDITIONS_MAX + 5):
+        shop.database.add(f"Copy {number}", isbn="9780340960196")
+    assert len(shop.editions("Copy 0")) == EDITIONS_MAX
 
 
 @pytest.mark.parametrize(
     "parameters",
     [
-        (["-1"], [], []),
-        (["1", "2"], [], []),
-        ([], ["0"], []),
-        ([], ["201"], []),
-        ([], ["1"], ["Book A"]),
-        ([], [], [""]),
+        (["-1"], [], [], []),
+        (["1", "2"], [], [], []),
+        ([], ["0"], [], []),
+        ([], ["201"], [], []),
+        ([], ["1"], ["Book A"], []),
+        ([], [], [""], []),
+        (["1"], [], [], ["book-a"]),
+        ([], [], ["Book A"], ["book-a"]),
+        ([], [], [], ["book-a"] * 101),
     ],
 )
-def test_a_part_beyond_the_limits_is_refused(parameters: tuple[list[str], list[str], list[str]]) -> None:
+def test_a_part_beyond_the_limits_is_refused(parameters: tuple[list[str], ...]) -> None:
     with pytest.raises(QueryInvalid):
         part_of(*parameters)

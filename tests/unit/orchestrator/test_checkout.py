@@ -19,7 +19,6 @@ from orchestrator.model.problems import (
     TotalRaised,
 )
 from orchestrator.model.schemas import PricedCheckout
-from orchestrator.model.titles import Titles
 from orchestrator.verification import Verdict
 from tests.support.waiting import TIMEOUT_S
 from tests.unit.orchestrator.fakes import (
@@ -71,8 +70,7 @@ class Shop:
         self.pauses: list[float] = []
         self.checkout = Checkout(
             identities=Identities("a secret of some length"),
-            titles=Titles(()),
-            prices=FakePrices(),
+            books=FakePrices(),
             verifier=self.verifier,
             queue=self.queue,
             sealer=SEALER,
@@ -133,12 +131,12 @@ def test_a_book_that_is_not_for_sale_is_left_to_verification() -> None:
     (priced,) = shop.verifier.orders
     assert priced.unknown_titles == ("Nobody wrote this",)
     assert priced.items == (PricedItem("Book A", 1, 1000),)
-    assert priced.request.items[1] == OrderItem("Nobody wrote this", 1)
+    assert priced.requested[1] == OrderItem("Nobody wrote this", 1)
 
 
 def test_an_order_above_the_payment_limit_is_refused() -> None:
     shop = Shop()
-    shop.checkout._prices = FakePrices(**{"Book A": 10**9, "Book B": 1})
+    shop.checkout._books = FakePrices(**{"Book A": 10**9, "Book B": 1})
     with pytest.raises(RequestInvalid, match="limit for a single payment"):
         shop.order(items=[{"name": "Book A", "quantity": 10_000}])
     assert shop.verifier.orders == []
@@ -270,7 +268,7 @@ def test_a_retry_of_an_accepted_order_never_reports_that_nothing_was_ordered() -
     shop = Shop()
     first = shop.order("key", shownTotalCents=1999)
     shop.queue.is_behind = True
-    shop.checkout._prices = FakePrices(**{"Book A": 9000, "Book B": 9000})
+    shop.checkout._books = FakePrices(**{"Book A": 9000, "Book B": 9000})
     assert shop.order("key", shownTotalCents=1999) == first
 
 

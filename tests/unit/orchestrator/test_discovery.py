@@ -85,7 +85,7 @@ def test_a_query_that_suggestions_finds_invalid_is_an_internal_error(shop: Shop)
 def test_queries_beyond_the_concurrency_limit_are_refused_immediately(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "CONCURRENT_QUERIES_MAX", 2)
     guide = FakeGuide()
-    discovery = Discovery(guide)
+    discovery = Discovery(guide, Shop().finder)
     refusals: list[str] = []
 
     def query_again() -> None:

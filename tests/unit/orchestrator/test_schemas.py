@@ -4,11 +4,9 @@ from typing import Any
 import pytest
 
 from orchestrator.model.problems import RequestInvalid
-from orchestrator.model.schemas import CheckoutRequest, parse_checkout
-from orchestrator.model.titles import Titles
+from orchestrator.model.schemas import CheckoutRequest, RequestedItem, parse_checkout
 from tests.unit.orchestrator.fakes import CARD_NUMBER, CVV, body
-from utils.catalogue import load_catalogue
-from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, OrderItem, PaymentMethod
+from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, PaymentMethod
 
 
 def item(**changes: Any) -> dict[str, Any]:
@@ -29,7 +27,7 @@ NO_ORDERS: dict[str, tuple[dict[str, Any], str]] = {
     "a line feed in a title": ({"items": [item(name="Book\nABC")]}, "/items/0/name"),
     "a number as title": ({"items": [item(name=1984)]}, "/items/0/name"),
     "too many items": ({"items": [item()] * (ITEMS_MAX + 1)}, "/items"),
-    "too many copies in two items": ({"items": [item(quantity=QUANTITY_MAX), item()]}, "/items/1/quantity"),
+    "a number as id": ({"items": [item(bookId=7)]}, "/items/0/bookId"),
     "items as object": ({"items": {"name": "Book A"}}, "/items"),
     "an item as text": ({"items": ["Book A"]}, "/items/0"),
     "user as text": ({"user": "Ada"}, "/user"),
@@ -81,7 +79,7 @@ def test_an_error_quotes_no_value(changes: dict[str, Any]) -> None:
 
 def test_the_page_s_order_is_understood() -> None:
     request = parse_checkout(body(unknownField={"a": [1]}, user={"name": " Ada ", "contact": "ada@example.com "}))
-    assert request.items == (OrderItem("Book A", 1), OrderItem("Book B", 2))
+    assert request.items == (RequestedItem("Book A", 1), RequestedItem("Book B", 2))
     assert (request.customer.name, request.customer.contact) == ("Ada", "ada@example.com")
     assert (request.card.number, request.card.expiration_date, request.card.cvv) == (CARD_NUMBER, "12/34", CVV)
     assert request.billing_address.zip == "SW1"
@@ -139,21 +137,7 @@ NORMALIZED: dict[str, tuple[dict[str, Any], Callable[[CheckoutRequest], object],
             "BANK_TRANSFER": PaymentMethod.BANK_TRANSFER,
         }.items()
     },
-    **{
-        f"the book {written!r}": ({"items": [item(name=written)]}, lambda it: it.items[0].title, expected)
-        for written, expected in {
-            "  book a\n": "Book A",
-            "les miserables": "Les Misérables",
-            "The Pragmatic Programmer": "Pragmatic Programmer",
-            "Lord of the Rings": "The Lord of the Rings",
-            "Don’t make me think": "Don't Make Me Think",
-            "Guns, Germs & Steel": "Guns, Germs, and Steel",
-            "Domain-Driven Design: Tackling Complexity in the Heart of Software": "Domain-Driven Design",
-            "Design Patterns: Elements of Reusable Object-Oriented Software": "Design Patterns",
-            "Dune Messiah": "Dune Messiah",
-            "!": "!",
-        }.items()
-    },
+    "a padded title": ({"items": [item(name="  Book A\n")]}, lambda it: it.items[0].name, "Book A"),
 }  # fmt: skip
 
 
@@ -161,7 +145,7 @@ NORMALIZED: dict[str, tuple[dict[str, Any], Callable[[CheckoutRequest], object],
 def test_typed_and_pasted_text_is_normalized(
     changes: dict[str, Any], read: Callable[[CheckoutRequest], object], expected: object
 ) -> None:
-    value = read(parse_checkout(body(**changes), Titles(load_catalogue())))
+    value = read(parse_checkout(body(**changes)))
     assert value == expected
     # The value is forwarded and stored, so it must have exactly the plain type, not a subclass.
     assert type(value) is type(expected)
@@ -182,12 +166,12 @@ def test_a_refusal_names_what_is_allowed(changes: dict[str, Any], allowed: str) 
 
 def test_a_price_sent_by_the_client_is_ignored() -> None:
     request = parse_checkout(body(items=[item(price=1, priceCents=1)], amountCents=1))
-    assert request.items == (OrderItem("Book A", 1),)
+    assert request.items == (RequestedItem("Book A", 1),)
 
 
-def test_duplicate_titles_are_merged() -> None:
-    request = parse_checkout(body(items=[item(quantity=2), item(name="Book B"), item(name=" Book A ", quantity=3)]))
-    assert request.items == (OrderItem("Book A", 5), OrderItem("Book B", 1))
+def test_an_item_with_an_id_needs_no_name_and_its_name_is_ignored() -> None:
+    request = parse_checkout(body(items=[{"bookId": "dune", "quantity": 2}, item(bookId="emma", name=7)]))
+    assert request.items == (RequestedItem("", 2, "dune"), RequestedItem("", 1, "emma"))
 
 
 def test_what_is_missing_is_left_to_verification() -> None:

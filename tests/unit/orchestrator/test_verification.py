@@ -9,7 +9,6 @@ from orchestrator.clients.verification import Service
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.schemas import PricedCheckout, parse_checkout
-from orchestrator.model.titles import Titles
 from orchestrator.verification import COLLECT_S, SUGGESTIONS_S, Verdict, Verification
 from tests.unit.orchestrator.fakes import (
     BOOK,
@@ -24,13 +23,14 @@ from tests.unit.orchestrator.fakes import (
 )
 from utils.clocks.history import HistoryEvent, pack
 from utils.clocks.vector_clock import VectorClock
-from utils.domain.order import PricedItem
+from utils.domain.order import OrderItem, PricedItem
 from utils.rpc.errors import DeadlineExceeded, Internal, Unavailable
 
 UNAVAILABLE = Unavailable("gone")
 ORDER = PricedCheckout(
     order_id="0" * 32,
     request=parse_checkout(body()),
+    requested=(OrderItem("Book A", 1),),
     items=(PricedItem("Book A", 1, 1000),),
     unknown_titles=(),
     shipping_cents=0,
@@ -182,8 +182,7 @@ def test_orders_in_parallel_do_not_mix(closing: list[Verification]) -> None:
     closing.append(verification)
     checkout = Checkout(
         identities=Identities("s" * 16),
-        titles=Titles(()),
-        prices=FakePrices(),
+        books=FakePrices(),
         verifier=verification,
         queue=FakeQueue(),
         sealer=SEALER,

@@ -1,0 +1,138 @@
+"""Finds the book that a request means by an id or a name. docs/catalogue_api.md states the rules."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from orchestrator.catalogue_follower import CatalogueFollower
+from orchestrator.clients.database import BlockingDatabase, Stock
+from orchestrator.model.catalogue import Catalogue, Entry
+from orchestrator.model.problems import BookAmbiguous, BookNotFound, ComponentUnavailable
+from orchestrator.model.schemas import RequestedItem
+from utils.domain.order import TITLE_LENGTH_MAX
+from utils.observe.logging import get_logger
+from utils.rpc.errors import ServiceError
+
+log = get_logger()
+
+CANDIDATES_MAX: Final = 10
+# How long a request waits for the cache to load or to catch up.
+WAIT_S: Final = 3.0
+
+
+class BookFinder:
+    """Thread-safe. An exact match comes from the cache. Any other result is first checked against the primary."""
+
+    def __init__(self, database: BlockingDatabase, follower: CatalogueFollower) -> None:
+        self._database = database
+        self._follower = follower
+
+    def find(self, items: Sequence[RequestedItem]) -> list[Entry | None]:
+        """Returns each item's book, which is either removed or priced, or None if there is no such book.
+
+        Raises BookAmbiguous, ComponentUnavailable.
+        """
+        catalogue = self._catalogue(0)
+        matches = [_exact(catalogue, item) for item in items]
+        try:
+            if not all(matches):
+                matches = self._match_on_primary(catalogue, items)
+            return [self._priced(_only(found, f"/items/{position}/name")) for position, found in enumerate(matches)]
+        except ServiceError as error:
+            log.warning("a book could not be looked up", error=error.message)
+            raise ComponentUnavailable(
+                "The database is not available; nothing was ordered. Please try again."
+            ) from error
+
+    def has_namesake(self, entry: Entry) -> bool:
+        """Whether another book that is still sold has the same title."""
+        loaded = self._follower.loaded
+        others = loaded.catalogue.with_title(entry.title, 2) if loaded else []
+        return any(other.key != entry.key and not other.removed for other in others)
+
+    def stock(self, name: str) -> Stock:
+        """Reads linearizably by id, title or key. Raises BookNotFound, BookAmbiguous, ComponentUnavailable."""
+        if not name.isprintable() or not 0 < len(name) <= TITLE_LENGTH_MAX:
+            raise BookNotFound("This is not a valid title.")
+        loaded = self._follower.loaded
+        matches = _with_id_or_title(loaded.catalogue, name) if loaded else []
+        try:
+            stock = self._database.stock(matches[0].key if len(matches) == 1 else name)
+            if stock is None:
+                catalogue = self._catalogue(self._database.details_version())
+                if entry := _only(_with_id_or_title(catalogue, name), ""):
+                    stock = self._database.stock(entry.key)
+        except ServiceError as error:
+            raise ComponentUnavailable("The database is not available. Please try again.") from error
+        if stock is None:
+            raise BookNotFound("There is no book with this title or id.")
+        return stock
+
+    def keys(self, book_ids: Sequence[str], titles: Sequence[str]) -> list[str]:
+        """Returns a key for each book, from the cache alone. An unknown id or title is returned unchanged."""
+        if (loaded := self._follower.loaded) is None:
+            if book_ids:
+                raise ComponentUnavailable("The catalogue is still loading. Please try again.")
+            return list(titles)
+        catalogue = loaded.catalogue
+        found = [(book_id, catalogue.with_id(book_id)) for book_id in book_ids]
+        items = [RequestedItem(title, 1) for title in titles]
+        found += [(item.name, _exact(catalogue, item) or _loose(catalogue, item)) for item in items]
+        return [entries[0].key if entries else given for given, entries in found]
+
+    def _catalogue(self, details_version: int) -> Catalogue:
+        catalogue = self._follower.wait_for(details_version, timeout_s=WAIT_S)
+        if catalogue is None:
+            raise ComponentUnavailable("The catalogue is still loading. Please try again.")
+        return catalogue
+
+    def _match_on_primary(self, catalogue: Catalogue, items: Sequence[RequestedItem]) -> list[list[Entry]]:
+        """Includes the books that were added a moment ago. Raises ServiceError, ComponentUnavailable."""
+        try:
+            catalogue = self._catalogue(self._database.details_version())
+            return [_exact(catalogue, item) or self._uncached_key(item) or _loose(catalogue, item) for item in items]
+        except ServiceError:
+            # The shop accepts orders for cached books while the database has no primary.
+            cached = [_exact(catalogue, item) or _loose(catalogue, item) for item in items]
+            if all(cached):
+                return cached
+            raise
+
+    def _uncached_key(self, item: RequestedItem) -> list[Entry]:
+        """A key without details does not change DETAILS_CHANGED, so only its price shows that it exists."""
+        price_cents = None if item.book_id else self._database.price_cents(item.name)
+        return [] if price_cents is None else [Entry(item.name, price_cents=price_cents)]
+
+    def _priced(self, entry: Entry | None) -> Entry | None:
+        if entry is None or entry.removed or entry.price_cents is not None:
+            return entry
+        if (price_cents := self._database.price_cents(entry.key)) is not None:
+            return replace(entry, price_cents=price_cents)
+        if entry.sample:
+            # The database has not been seeded yet.
+            raise ComponentUnavailable("The shop is not open yet; nothing was ordered. Please try again.")
+        return None
+
+
+def _exact(catalogue: Catalogue, item: RequestedItem) -> list[Entry]:
+    if item.book_id:
+        return catalogue.with_id(item.book_id)
+    return catalogue.with_title(item.name, CANDIDATES_MAX + 1) or catalogue.with_key(item.name)
+
+
+def _loose(catalogue: Catalogue, item: RequestedItem) -> list[Entry]:
+    return [] if item.book_id else catalogue.with_spelling(item.name, CANDIDATES_MAX + 1)
+
+
+def _with_id_or_title(catalogue: Catalogue, name: str) -> list[Entry]:
+    return catalogue.with_id(name) or catalogue.with_title(name, CANDIDATES_MAX + 1)
+
+
+def _only(matches: Sequence[Entry], field: str) -> Entry | None:
+    """Raises BookAmbiguous for several matches, unless all of them are removed."""
+    candidates = [entry for entry in matches if not entry.removed]
+    if len(matches) > 1 and candidates:
+        books = [entry.book() for entry in candidates[:CANDIDATES_MAX]]
+        raise BookAmbiguous(books, has_more=len(candidates) > len(books), field=field)
+    return matches[0] if matches else None

@@ -1,0 +1,199 @@
+"""A copy of the catalogue in memory. The cost of a lookup or an update does not grow with the number of books."""
+
+import re
+import threading
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+from sortedcontainers import SortedList
+
+from orchestrator.model.name_index import NameIndex
+from utils.catalogue import CatalogueBook
+from utils.catalogue.details import BookDetails, book_of, decode, own_book_id
+from utils.db_client.client import DatabaseEntry
+from utils.db_client.keys import DETAILS_PREFIX, PRICE_PREFIX, STOCK_PREFIX
+from utils.domain import spelling
+
+EDITIONS_MAX: Final = 20
+# The best editions are chosen among this many books with the same ISBN, and as many with the same title and author.
+_EDITIONS_COMPARED: Final = 100
+_ARTICLE: Final = re.compile(r"\A\s*(the|an?)\s+", re.IGNORECASE)
+_DETAILS: Final = msgspec.json.Decoder(BookDetails)
+
+
+class Entry(msgspec.Struct, frozen=True, gc=False):
+    """Everything that the database has under one book key."""
+
+    key: str
+    sample: CatalogueBook | None = None
+    # Valid BookDetails as JSON, which takes half the memory of the decoded form. Empty if the key has no details.
+    details: bytes = b""
+    # Empty if the key has only a price or stock, as the lab's keys do.
+    title: str = ""
+    removed: bool = False
+    price_cents: int | None = None
+    stock: int = 0
+    # 0 if the key has no stock entry.
+    stock_version: int = 0
+
+    @property
+    def book_id(self) -> str:
+        return self.sample.book_id if self.sample else own_book_id(self.key)
+
+    @property
+    def is_listed(self) -> bool:
+        return bool(self.title) and not self.removed and self.price_cents is not None and self.stock_version > 0
+
+    def book(self) -> CatalogueBook:
+        """Decodes the book's attributes. The price and stock of the result are not the current ones."""
+        if self.details:
+            return book_of(self.key, _DETAILS.decode(self.details), self.sample)
+        return self.sample or book_of(self.key, BookDetails())
+
+
+class Catalogue:
+    """Thread-safe. The listing has the shop's own books by title, followed by the samples in their given order."""
+
+    def __init__(self, samples: Sequence[CatalogueBook]) -> None:
+        self._lock = threading.Lock()
+        # The samples are the first rows. A row is never deleted, because a database key is never deleted.
+        self._entries: list[Entry] = []
+        self._rows: dict[str, int] = {}
+        self._sample_count = len(samples)
+        self._names = NameIndex()
+        # The title and key of each listed book that is not a sample.
+        self._own = SortedList()
+        self._listed_samples = SortedList()
+        for sample in samples:
+            self._put(self._row(sample.key), Entry(sample.key, sample, title=sample.title))
+
+    def apply(self, change: DatabaseEntry) -> None:
+        """Stores a book's details, price or stock."""
+        kind, colon, key = change.key.partition(":")
+        with self._lock:
+            row = self._row(key)
+            entry = self._entries[row]
+            if kind + colon == DETAILS_PREFIX:
+                entry = _with_details(entry, str(change.value))
+            elif kind + colon == PRICE_PREFIX:
+                entry = replace(entry, price_cents=int(change.value))
+            else:
+                assert kind + colon == STOCK_PREFIX, change.key
+                entry = replace(entry, stock=int(change.value), stock_version=change.version)
+            self._put(row, entry)
+
+    def samples(self) -> list[Entry]:
+        with self._lock:
+            return self._entries[: self._sample_count]
+
+    def with_key(self, key: str) -> list[Entry]:
+        """Returns the book or the priced key with this key, if there is one."""
+        with self._lock:
+            entries = [self._entries[self._rows[key]]] if key in self._rows else []
+        return [entry for entry in entries if entry.title or entry.price_cents is not None]
+
+    def with_id(self, book_id: str) -> list[Entry]:
+        """Returns the book with this id, if there is one. The book may have been removed."""
+        return self._find(1, f"id {book_id}")
+
+    def with_title(self, title: str, limit: int) -> list[Entry]:
+        """Returns up to `limit` books with exactly this title, followed by up to `limit` removed ones."""
+        return self._find(limit, f"title {title}", f"removed title {title}")
+
+    def with_spelling(self, name: str, limit: int) -> list[Entry]:
+        """Works like `with_title`, but includes other titles of samples, and tolerates differences in spelling."""
+        loose = _loose(name)
+        return self._find(limit, f"spelling {loose}", f"removed spelling {loose}")
+
+    def editions(self, entry: Entry) -> list[Entry]:
+        """Returns other listed books with the same ISBN, or the same title and author. The cheapest in stock lead."""
+        found = self._find(_EDITIONS_COMPARED, *_edition_names(entry.book()))
+        others = {other.key: other for other in found if other.is_listed and other.key != entry.key}
+        return sorted(others.values(), key=lambda other: (not other.stock, other.price_cents, other.key))[:EDITIONS_MAX]
+
+    def count(self) -> int:
+        """Returns the number of listed books."""
+        with self._lock:
+            return len(self._own) + len(self._listed_samples)
+
+    def page(self, offset: int, limit: int) -> list[Entry]:
+        with self._lock:
+            rows = [self._rows[key] for _, key in self._own[offset : offset + limit]]
+            start = max(0, offset - len(self._own))
+            rows += self._listed_samples[start : start + limit - len(rows)]
+            return [self._entries[row] for row in rows]
+
+    def pages(self, limit: int) -> Iterator[list[Entry]]:
+        """Yields the whole listing. A concurrent change to one book never skips or repeats another book."""
+        last = None
+        while True:
+            with self._lock:
+                places = list(islice(self._own.irange(last, inclusive=(False, True)), limit))
+                page = [self._entries[self._rows[key]] for _, key in places]
+            if not page:
+                break
+            last = places[-1]
+            yield page
+        if samples := [entry for entry in self.samples() if entry.is_listed]:
+            yield samples
+
+    def _find(self, limit: int, *names: str) -> list[Entry]:
+        with self._lock:
+            return [self._entries[row] for name in names for row in self._names.rows(name, limit)]
+
+    def _row(self, key: str) -> int:
+        row = self._rows.setdefault(key, len(self._entries))
+        if row == len(self._entries):
+            self._entries.append(Entry(key))
+        return row
+
+    def _put(self, row: int, entry: Entry) -> None:
+        old, self._entries[row] = self._entries[row], entry
+        if (old.title, old.details) != (entry.title, entry.details):
+            old_names, names = _names(old), _names(entry)
+            for name in old_names - names:
+                self._names.remove(name, row)
+            for name in names - old_names:
+                self._names.add(name, row)
+        if (old.title, old.is_listed) != (entry.title, entry.is_listed):
+            listing = self._listed_samples if entry.sample else self._own
+            if old.is_listed:
+                listing.remove(row if entry.sample else (old.title, old.key))
+            if entry.is_listed:
+                listing.add(row if entry.sample else (entry.title, entry.key))
+
+
+def _with_details(entry: Entry, text: str) -> Entry:
+    """Unreadable details count as absent."""
+    details = decode(entry.key, text)
+    if details is None:
+        return replace(entry, details=b"", title=entry.sample.title if entry.sample else "", removed=False)
+    return replace(entry, details=text.encode(), title=details.title or entry.key, removed=details.removed)
+
+
+def _names(entry: Entry) -> set[str]:
+    """Returns the names under which the index has this entry. Each name begins with its kind."""
+    if not entry.title:
+        return set()
+    book = entry.book()
+    spellings = filter(None, map(_loose, (book.title, *book.also_called)))
+    titles = [f"title {book.title}", *(f"spelling {loose}" for loose in spellings)]
+    if entry.removed:
+        return {f"id {book.book_id}", *(f"removed {title}" for title in titles)}
+    return {f"id {book.book_id}", *titles, *_edition_names(book)}
+
+
+def _edition_names(book: CatalogueBook) -> Iterator[str]:
+    if book.isbn:
+        yield f"isbn {book.isbn}"
+    # Sorting the words makes "Herbert, Frank" equal to "Frank Herbert".
+    if author := "".join(sorted(map(spelling.key, book.author.replace(".", " ").split()))):
+        yield f"work {author} {_loose(book.title) or book.title}"
+
+
+def _loose(title: str) -> str:
+    """Drops case, accents, punctuation and a leading article."""
+    return spelling.key(_ARTICLE.sub("", title).replace("&", " and "))

@@ -1,0 +1,82 @@
+"""Turns the items of a request into the priced items of an order."""
+
+from collections.abc import Sequence
+from typing import Protocol
+
+import msgspec
+
+from orchestrator.model.catalogue import Entry
+from orchestrator.model.schemas import RequestedItem, field_invalid
+from utils.domain.order import (
+    ATTRIBUTE_LENGTH_MAX,
+    LABEL_LENGTH_MAX,
+    QUANTITY_MAX,
+    TITLE_LENGTH_MAX,
+    OrderItem,
+    PricedItem,
+)
+
+
+class Books(Protocol):
+    """BookFinder describes the methods."""
+
+    def find(self, items: Sequence[RequestedItem]) -> Sequence[Entry | None]: ...
+
+    def has_namesake(self, entry: Entry) -> bool: ...
+
+
+class PricedItems(msgspec.Struct, frozen=True):
+    """PricedCheckout describes the fields."""
+
+    requested: tuple[OrderItem, ...]
+    items: tuple[PricedItem, ...]
+    unknown_titles: tuple[str, ...]
+
+
+def price_items(items: Sequence[RequestedItem], books: Books) -> PricedItems:
+    """Merges the items that mean the same book. Raises RequestInvalid, BookAmbiguous, ComponentUnavailable."""
+    entries = books.find(items)
+    sold = {entry.key: entry for entry in entries if entry and not entry.removed}
+    quantities: dict[str, int] = {}
+    unknown: dict[str, None] = {}
+    for position, (item, entry) in enumerate(zip(items, entries, strict=True)):
+        if entry and entry.key in sold:
+            name = entry.key
+        else:
+            # The rejection quotes this name. Verification would also blame a book whose key equals the name.
+            name = item.name or (entry.title[:TITLE_LENGTH_MAX] if entry else item.book_id)
+            if entry and name in sold:
+                name = entry.book_id
+            unknown[name] = None
+        quantities[name] = quantities.get(name, 0) + item.quantity
+        if quantities[name] > QUANTITY_MAX:
+            raise field_invalid(
+                f"/items/{position}/quantity", f"should add up to at most {QUANTITY_MAX} copies of one title"
+            )
+    priced = tuple(_priced(entry, quantities[key], books) for key, entry in sold.items())
+    labels = {item.title: item.label for item in priced}
+    requested = tuple(OrderItem(name, quantity, labels.get(name, "")) for name, quantity in quantities.items())
+    return PricedItems(requested, priced, tuple(unknown))
+
+
+def _priced(entry: Entry, quantity: int, books: Books) -> PricedItem:
+    assert entry.price_cents is not None, "a book that is for sale has no price"
+    book = entry.book()
+    attributes = [book.format, book.condition]
+    if not book.sku and books.has_namesake(entry):
+        # The person who packs the order has nothing else to tell the two books apart.
+        attributes += [book.author, book.isbn]
+    label = f"{book.title} ({', '.join(filter(None, attributes))})" if any(attributes) else book.title
+    return PricedItem(
+        entry.key,
+        quantity,
+        entry.price_cents,
+        label="" if label == entry.key else _storable(label, LABEL_LENGTH_MAX),
+        sku=_storable(book.sku, ATTRIBUTE_LENGTH_MAX),
+        location=_storable(book.location, ATTRIBUTE_LENGTH_MAX),
+    )
+
+
+def _storable(text: str, length_max: int) -> str:
+    """The queue refuses an order with a longer text or with NUL."""
+    return text.replace("\0", "")[:length_max]
