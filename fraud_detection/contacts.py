@@ -1,4 +1,4 @@
-"""Heuristics that detect machine-generated names and email addresses. Does no I/O."""
+"""Detects machine-generated names and email addresses by heuristics. This module does no I/O."""
 
 import re
 from typing import Final
@@ -6,7 +6,7 @@ from typing import Final
 from fraud_detection.domains import domain_of
 from utils.domain.spelling import without_accents
 
-# Free mail providers, where users pick their own address, so a random one suggests a bot. Other domains, such as
+# Users of these free mail providers pick their own address, so a random address suggests a bot. Other domains, such as
 # universities and the relays of Apple and Firefox, assign random addresses to legitimate users.
 _FREE_MAIL: Final = re.compile(
     r"(aol|gmail|gmx|googlemail|hotmail|live|mail|outlook|proton|protonmail|web|yahoo|yandex|zoho)\.[a-z]{2,3}(\.[a-z]{2})?"
@@ -20,12 +20,12 @@ _VOWELLESS: Final = re.compile(r"[b-df-hj-np-tv-xz]+")
 _DIGITS_INSIDE: Final = re.compile(r"[0-9]+(?=[a-z])")
 # Matches 2 and 4 used as the words "to" and "for", as in "web4you" and "4kids".
 _TO_AND_FOR: Final = re.compile(r"([a-z]{3}|\b)[24](?=[a-z]{3})")
-# Letter pairs that occur neither in English words nor in country names in 20 Latin-script languages.
+# These letter pairs occur neither in English words nor in country names in 20 Latin-script languages.
 _NO_PAIR: Final = re.compile(
     "b[cdfgkpqxz]|c[fgmpqx]|d[fpqx]|f[bcdhjmnpqvwxz]|g[cjpqxz]|h[cgpqxz]|j[bfghjpqxy]|k[bfgjpqxz]|[lrs]x|lq|m[dgkqvwx]"
     "|n[wx]|oq|p[bcdfgknxz]|q[^aru.]|t[fgqx]|u[fq]|v[bcdfghkmpqtvwx]|w[bdfgjmpqtvwxz]|x[bdfghjkmnqrsvwxz]|y[fqwx]|z[fmqx]"
 )
-# Shorter addresses are treated as nicknames. Bots generate long ones, because the short ones are taken.
+# Shorter addresses are treated as nicknames. Bots generate long addresses, because short addresses are taken.
 _RANDOM_LENGTH_MIN: Final = 7
 
 
@@ -53,7 +53,9 @@ def looks_random(contact: str, name: str) -> bool:
 
 
 def unlike_name(contact: str, name: str) -> bool:
-    """Returns whether the email address is unrelated to the name: it has neither the initials nor any word's start.
+    """Returns whether the email address is unrelated to the name.
+
+    An unrelated address contains neither the initials nor the start of any word of the name.
 
     Always returns False for a name without Latin letters.
     """

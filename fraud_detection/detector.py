@@ -1,4 +1,7 @@
-"""Compares an order with recent ones and applies the fraud rules. Does no I/O: the caller passes the time."""
+"""Compares an order with recent ones and applies the fraud rules.
+
+This module does no I/O: the caller passes the time.
+"""
 
 from collections.abc import Mapping
 

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-# Top-level domains that RFC 2606 reserves. They cannot receive mail.
+# RFC 2606 reserves these top-level domains, so they cannot receive mail.
 _RESERVED: Final = ("test", "invalid", "localhost")
 
 _SUSPICIOUS: Final = frozenset({"suspicious.ru"})

@@ -4,20 +4,23 @@ from collections import OrderedDict
 
 
 class LinkWindow:
-    """Records which fingerprints occur together. Keeps 64 bits of each, as a rare collision only changes a count."""
+    """Records which fingerprints occur together.
+
+    Only 64 bits of each fingerprint are kept, because a rare collision only changes a count.
+    """
 
     def __init__(self, window_s: float, keys_max: int, links_max: int) -> None:
         self._window_s = window_s
         self._keys_max = keys_max
         self._links_max = links_max
-        # Maps each key to {link: time last seen}. The inner maps are plain dicts, as an OrderedDict is three times as
-        # big.
+        # Maps each key to {link: time last seen}. The inner maps are plain dicts, because an OrderedDict is three times
+        # as big.
         self._links: OrderedDict[int, dict[int, float]] = OrderedDict()
 
     def observe(self, key: bytes, other: bytes, now_s: float) -> int:
         """Links `other` to `key`. `now_s` must be monotonic.
 
-        Returns the key's number of links in the window, including this one, or 0 if this link was already there.
+        Returns the key's number of links in the window, including the new link, or 0 if the link already existed.
         """
         number = _short(key)
         links = self._links.pop(number, {})

@@ -1,11 +1,13 @@
-"""The fraud rules of events D (user) and E (card or account). They compute a risk score from 0 to 100, with reasons.
+"""The fraud rules of events D (user) and E (card or account).
+
+The rules compute a risk score from 0 to 100, with reasons.
 
 A *decisive* signal rejects an order by itself. The other signals fall into six kinds, and each kind's contribution to
 the score is capped. A rejection therefore normally takes several kinds, and always a *strong* signal (marked *).
 Signals that honest customers also trigger, such as a company address, a large order or a foreign browser, cause at most
 a manual review.
 
-LINKS counts only cards and accounts that are new to the contact: card testers use a new one each time, while frequent
+LINKS counts only cards and accounts that are new to the contact: card testers use a new card each time, while frequent
 customers do not.
 
 | kind (cap) | signal | weight | event |
@@ -53,7 +55,7 @@ _CUSTOMER_LINK_WEIGHTS: Final = ((6, 65), (5, 40))
 # Honest customers try another card after a decline, so two or three cards add risk only if the email looks random.
 _RANDOM_CONTACT_LINK_WEIGHTS: Final = (*_CUSTOMER_LINK_WEIGHTS, (3, 30), (2, 15))
 _ADDRESS_LINK_WEIGHTS: Final = ((7, 30), (4, 10))
-# The codes that the European Union uses in place of those of ISO 3166.
+# The European Union uses these codes in place of those of ISO 3166.
 _ISO_CODES: Final = {"UK": "GB", "EL": "GR"}
 # The detector stops counting cards per contact or address at this value, because no rule needs a higher count.
 LINKS_MAX: Final = 16
@@ -83,13 +85,14 @@ CAPS: Final = {
 
 
 _STRONG_KINDS: Final = frozenset({SignalKind.DECISIVE, SignalKind.MODEL})
-# A signal is strong from the weight given here. For an address that takes seven new cards, more than a family uses.
+# A signal is strong from the weight given here. An address reaches that weight with seven new cards, which is more than
+# a family uses.
 _STRONG_WEIGHTS: Final = {"random_contact": 1, "random_name": 1, "many_cards": 1, "many_cards_at_address": 30}
 
 
 @dataclass(frozen=True)
 class Signal:
-    """A finding that raises the risk score. Its message must not accuse the customer."""
+    """A finding that raises the risk score. A signal's message must not accuse the customer."""
 
     kind: SignalKind
     reason: Reason
@@ -123,12 +126,12 @@ class OrderFacts:
 class Suspect(OrderFacts):
     """An order together with the counts that `Detector` has collected for it."""
 
-    # The country of the card or account, ISO 3166 alpha-2. Empty if it is not known.
+    # The country of the card or account is an ISO 3166 alpha-2 code, or empty if the country is not known.
     instrument_country: str
-    # Order counts in the velocity window, including this order.
+    # These fields count the orders in the velocity window, including this order.
     customer_orders: int
     instrument_orders: int
-    # The time since the customer's previous order, or None for the first.
+    # The time since the customer's previous order, or None for the customer's first order.
     interval_s: float | None
     # The number of distinct cards and accounts that the contact and the address each used in the link window. A count
     # is 0 if that contact or address has already used this order's card or account.
@@ -270,7 +273,7 @@ def _score(signals: Sequence[Signal], reject_score: int) -> int:
 
 
 def _reasons(signals: Sequence[Signal], reject_score: int) -> tuple[Reason, ...]:
-    """Returns the rejection reasons to show the customer: the decisive signals, or else the strong ones."""
+    """Returns the rejection reasons to show the customer: the decisive signals, or else the strong signals."""
     if _score(signals, reject_score) < reject_score:
         return ()
     decisive = [signal for signal in signals if signal.kind is SignalKind.DECISIVE]
@@ -287,6 +290,9 @@ def _region(language: str) -> str:
 
 
 def _differ(code: str, country: str) -> bool:
-    """Returns whether both are country codes and differ. Returns False if `country` is a name, such as 中国."""
+    """Returns whether the arguments are two different country codes.
+
+    Returns False if `country` is a name, such as 中国.
+    """
     written = country.strip().upper()
     return bool(code) and len(written) == 2 and written.isascii() and code != _ISO_CODES.get(written, written)

@@ -24,7 +24,8 @@ from utils.verification.wire import outcome_to_proto
 
 log = get_logger()
 
-# The AI model may use this fraction of the time until the order's deadline. The rest is kept for book suggestions.
+# The AI model may use this fraction of the time until the order's deadline. The remaining time is kept for book
+# suggestions.
 AI_SHARE: Final = 0.5
 
 

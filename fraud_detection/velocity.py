@@ -1,7 +1,7 @@
-"""Counts recent orders per customer or card, in bounded memory. Does no I/O: the caller passes the time.
+"""Counts recent orders per customer or card, in bounded memory. This module does no I/O: the caller passes the time.
 
-This is a sliding window counter: the current fixed window's count, plus the previous window's count weighted by its
-overlap with the sliding window. Each key needs only four numbers.
+The algorithm is a sliding window counter. The estimate is the current fixed window's count, plus the previous window's
+count weighted by its overlap with the sliding window. Each key needs only four numbers.
 """
 
 from collections import OrderedDict
@@ -13,7 +13,7 @@ class Pace:
     """`orders` is the approximate number of orders in the window, including the current one."""
 
     orders: int
-    # The time since the previous order, or None for the first.
+    # The time since the previous order, or None for the first order.
     interval_s: float | None
 
 

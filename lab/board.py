@@ -11,7 +11,10 @@ GATHER_S: Final = 0.05
 
 
 class Audience:
-    """Counts the viewers inside `with audience:`. The event `some` is set while the count is above 0, `none` at 0."""
+    """Counts the viewers inside `with audience:`.
+
+    The event `some` is set while there are viewers, and `none` is set otherwise.
+    """
 
     def __init__(self) -> None:
         self._count = 0
@@ -33,7 +36,7 @@ class Audience:
 
 class Board:
     def __init__(self) -> None:
-        # The open pages. The lab polls the bookstore only while there is at least one.
+        # The lab polls the bookstore only while at least one page is open.
         self.pages = Audience()
         self._parts: dict[str, tuple[int, Any]] = {}
         self._version = 0

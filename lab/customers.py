@@ -1,4 +1,4 @@
-"""Simulated customers. Each one places an order and retries until it knows the outcome."""
+"""Simulates customers. Each customer places an order and retries until it knows the outcome."""
 
 import asyncio
 import secrets
@@ -59,9 +59,9 @@ class Customers:
         self.open: list[Purchase] = []
         # Completed purchases whose charge has not been checked yet. `Promises` removes each purchase after checking it.
         self.unchecked: list[Purchase] = []
-        # Copies in approved orders, by title.
+        # Maps each title to the number of copies in approved orders.
         self.sold: Counter[str] = Counter()
-        # Initial stock, by title.
+        # Maps each title to its initial stock.
         self.stocked: dict[str, int] = {}
         self.is_streaming = False
         self.count = 0

@@ -1,4 +1,4 @@
-"""Eight experiments that inject a fault at a chosen moment. Their explanations are in page/js/experiments.js."""
+"""Runs eight experiments that inject a fault at a chosen moment. The explanations are in page/js/experiments.js."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping
@@ -13,7 +13,7 @@ from lab.timing import now_ms, until
 from utils.rpc.errors import ServiceError
 from utils.topology import PAYMENT
 
-# The time limit of an experiment. No fault that an experiment injects lasts longer than this limit.
+# No experiment, and no fault that an experiment injects, lasts longer than this limit.
 _TIMEOUT_S: Final = 60.0
 _PROMISES: Final = ("lost", "stock", "charges")
 
@@ -175,7 +175,8 @@ class Experiments:
 
     async def _order_until(self, kind: FaultKind, point: str, process: str) -> Purchase:
         """Places an order, and returns when `process` has crashed or paused at `point` while handling it."""
-        # The first order writes the title's stock. Place it before arming the fault, which that write could trigger.
+        # The first order writes the title's stock. Place that order before arming the fault, which that write could
+        # trigger.
         await self._until_completed(await self._customers.order())
         self._add_step(f"{process} is restarted with a crash point for the next order.")
         self._inject(kind, process, _TIMEOUT_S, point)

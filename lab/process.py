@@ -10,7 +10,7 @@ import msgspec
 
 
 class Process(Protocol):
-    # None while the process is not running.
+    # The process id is None while the process is not running.
     pid: int | None
     healthy: bool
     restarts: int

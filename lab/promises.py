@@ -24,7 +24,10 @@ _CHECK_BATCH: Final = 100
 
 
 class Promise(msgspec.Struct, frozen=True):
-    """The result of a check. `broken` lists the violating orders or titles. `unknown` says why it could not run."""
+    """The result of a check.
+
+    `broken` lists the violating orders or titles. `unknown` says why the check could not run.
+    """
 
     figures: str
     broken: str = ""
@@ -68,7 +71,7 @@ class Promises:
         customers = self._customers
         if not customers.stocked:
             return Promise("nothing sold yet")
-        # The stock must reflect every order approved before this read. It may or may not reflect other orders.
+        # The stock must reflect every order approved before this read. The stock may or may not reflect other orders.
         approved, stocked = customers.sold.copy(), customers.stocked.copy()
         try:
             entries = await self._database.read_all(STOCK_PREFIX + customers.edition, timeout_s=_TIMEOUT_S)

@@ -22,7 +22,7 @@ _PAUSE_AFTER_ERROR_S: Final = 1.0
 
 
 class Lab:
-    """The lab's server. Its socket listens at `link` as soon as the object is created."""
+    """The lab's server. The socket listens at `link` as soon as the object is created."""
 
     def __init__(self, processes: Mapping[str, Process], *, on_free_port: bool) -> None:
         self._processes = processes
@@ -33,7 +33,10 @@ class Lab:
         self.link = f"http://localhost:{self._listening.getsockname()[1]}/{self._token}/"
 
     def changed(self) -> None:
-        """Publishes the current processes and faults. Call it when a process starts, exits or changes health."""
+        """Publishes the current processes and faults.
+
+        Call this method when a process starts, exits or changes health.
+        """
         views = msgspec.convert(tuple(self._processes.values()), tuple[ProcessView, ...], from_attributes=True)
         self._board.put("processes", views)
         self._board.put("faults", tuple(self._faults.active.values()))
@@ -49,7 +52,7 @@ class Lab:
             await asyncio.sleep(_PAUSE_AFTER_ERROR_S)
 
     async def _serve(self) -> None:
-        # Imported lazily, so that the web libraries use no memory until somebody opens the lab.
+        # The module is imported lazily, so that the web libraries use no memory until somebody opens the lab.
         from lab import session  # noqa: PLC0415
 
         addresses = {name: f"{HOST}:{process.port}" for name, process in self._processes.items()}
@@ -59,7 +62,8 @@ class Lab:
         }
         services = session.Addresses(nodes, addresses[ORCHESTRATOR], addresses[PAYMENT])
         try:
-            # Give uvicorn a duplicate socket, because it closes its socket on exit. The original keeps the port.
+            # Give uvicorn a duplicate socket, because uvicorn closes its socket on exit. The original socket keeps the
+            # port.
             with self._listening.dup() as listening:
                 await session.run(self._board, services, self._faults, listening, self._token)
         finally:

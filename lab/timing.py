@@ -3,7 +3,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-# No experiment or fault lasts longer.
+# No experiment or fault lasts longer than this limit.
 _WAIT_S_MAX: Final = 60.0
 _POLL_INTERVAL_S: Final = 0.01
 

@@ -14,7 +14,7 @@ log = get_logger()
 
 class Executor:
     def __init__(self, election: Election, new_epoch: Callable[[int], LeaderEpoch]) -> None:
-        # None while this node is not the leader.
+        # This attribute is None while the node is not the leader.
         self.leading: LeaderEpoch | None = None
         self._election = election
         self._new_epoch = new_epoch
@@ -32,8 +32,8 @@ class Executor:
             if status.ready and not self._is_retiring:
                 if status.epoch <= self._epoch_ended:
                     # A briefly full disk can make this node lead the same epoch again. The node has forgotten that
-                    # epoch's attempt numbers, and reusing one would break fencing. So crash: a restart leads to a
-                    # higher epoch.
+                    # epoch's attempt numbers, and reusing a number would break fencing. The node therefore crashes,
+                    # because a restart leads to a higher epoch.
                     raise RuntimeError(f"epoch {status.epoch} had already ended on this node, and cannot be led again")
                 await self._lead(status.epoch)
                 self._epoch_ended = status.epoch
@@ -49,7 +49,7 @@ class Executor:
     def resolve(self, attempt: Attempt) -> Resolution:
         """Responds to a participant that is in doubt about an order.
 
-        Call it only while this node is the ready leader.
+        Call this method only while this node is the ready leader.
         """
         was_abandoned = self.leading is not None and self.leading.has_abandoned(attempt)
         epoch, decisions = self._election.status.epoch, self._election.decisions
@@ -74,7 +74,7 @@ class Executor:
     async def _until_deposed(self, leading: LeaderEpoch) -> None:
         """Waits until this node loses the epoch.
 
-        Being unready during a handover does not count: the handover may fail.
+        A node that is not ready during a handover still holds the epoch, because the handover may fail.
         """
         while True:
             status = self._election.status

@@ -46,8 +46,8 @@ from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, 
 
 log = get_logger()
 
-# The leader stops taking new orders once it holds this multiple of `in_flight_max`, because more would only make an
-# outage worse. Below that limit, decided orders that wait for an unavailable participant do not block new orders.
+# The leader stops taking new orders once it holds this multiple of `in_flight_max`, because more orders would only make
+# an outage worse. Below that limit, decided orders that wait for an unavailable participant do not block new orders.
 HELD_FACTOR = 16
 # Decisions are garbage-collected in batches of this many queue positions. One order uses up to three positions.
 PUBLISH_POSITIONS = 256
@@ -57,7 +57,8 @@ PUBLISH_POSITIONS = 256
 class _Order:
     coordinator: Coordinator
     position: int
-    # None if an earlier leader has already decided the order, because a decided order is not prepared again.
+    # This field is None if an earlier leader has already decided the order, because a decided order is not prepared
+    # again.
     order: QueuedOrder | None
     clock: OrderClock
 

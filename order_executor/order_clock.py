@@ -20,9 +20,10 @@ from utils.clocks.vector_clock import VectorClock
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.messages import Attempt
 
-# Larger than the number of events that one leader can create for one order.
+# This step exceeds the number of events that one leader can create for one order.
 COUNTS_PER_EPOCH = 1 << 20
-# The most events in an order's history. The queue never accepts a result with a longer history (utils.rpc.convert).
+# An order's history has at most this many events. The queue never accepts a result with a longer history
+# (utils.rpc.convert).
 RESULT_EVENTS_MAX = 64
 
 

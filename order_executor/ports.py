@@ -92,10 +92,10 @@ class Election(Protocol):
         """This node's read-only copy of the decision log, which is complete while the node is ready."""
 
     def changed(self) -> Coroutine[Any, Any, object]:
-        """Waits until the epoch, the leader or this node's readiness differs from its value when this was called."""
+        """Waits until the epoch, the leader or this node's readiness changes after the start of the call."""
 
     async def record(self, commands: Sequence[Command], *, epoch: int) -> Sequence[OrderDecision | None]:
-        """Applies the commands, and returns for each one the first decision recorded for its order.
+        """Applies the commands, and returns the first recorded decision for each command's order.
 
         After a ServiceError the commands may or may not have been recorded, and it is safe to retry them.
         """

@@ -2,8 +2,8 @@
 
 The payment is refunded first, then the other participants compensate, and finally the queue marks the refund as
 complete. There is no vote: the request is durable in the queue's log, so each step is retried until it succeeds. If the
-leader crashes, the next leader gets the refund from the queue and repeats the steps, which are idempotent. For the same
-reason a deposed leader does no harm, so refunds need no fencing.
+leader crashes, the next leader gets the refund from the queue and repeats the steps. Because the steps are idempotent,
+a deposed leader does no harm, so refunds need no fencing.
 """
 
 import asyncio
@@ -21,7 +21,7 @@ from utils.two_phase_commit.io.participant_service import Participant
 
 log = get_logger()
 
-# The limit on concurrent refunds. It is high so that stuck refunds, which keep their slots, do not block others.
+# The limit on concurrent refunds is high, so that stuck refunds, which keep their slots, do not block others.
 REFUNDS_MAX = 1_000
 
 

@@ -19,12 +19,12 @@ OPERATION_TIMEOUT_S = 5.0
 # How long a long poll waits at the queue when there is no work. Refunds are rare, so the refund poll waits longer.
 POLL_WAIT_S = 1.0
 REFUND_POLL_WAIT_S = 5.0
-# How long a leader waits for its orders in flight before a handover. A healthy order takes less. The wait delays both
-# new orders and shutdown.
+# How long a leader waits for its orders in flight before a handover. A healthy order takes less time. The wait delays
+# both new orders and shutdown.
 DRAIN_TIMEOUT_S = 2.0
 # How often a leader elected by Bully checks that it still holds the epoch.
 EPOCH_CHECK_S = 0.5
-# The maximum backoff between retries. It is short because an order must complete within 3 s of a recovery.
+# The maximum backoff between retries is short, because an order must complete within 3 s of a recovery.
 PAUSE_S_MAX = 1.0
 
 _Response = TypeVar("_Response")

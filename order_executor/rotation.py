@@ -1,4 +1,4 @@
-"""Decides when the leadership rotates to another node: after a set number of orders, unless some are slow."""
+"""Rotates the leadership to another node after a set number of orders, unless an order in flight is slow."""
 
 from collections.abc import Iterable
 

@@ -5,10 +5,11 @@ Claims exist only on the queue's leader, and are not replicated. A new leader re
 - Only the executor with the highest epoch holds claims. A poll with a lower epoch is refused.
 - Each poll lists the orders that its executor holds, and this list replaces all earlier claims, also those of an
   earlier epoch. The orders that the poll hands out are then claimed too. If the response is lost, the next poll does
-  not list them, which releases them.
+  not list those orders, so their claims are released.
 - Only the latest poll hands out orders. An earlier poll that is still waiting returns an empty response.
-- A delayed duplicate of an earlier poll also becomes the latest, and can release orders that the executor holds. This
-  is harmless: nobody reads its response, the waiting poll returns immediately, and the next poll restores the claims.
+- A delayed duplicate of an earlier poll also becomes the latest, and can release orders that the executor holds. Such a
+  duplicate is harmless: nobody reads its response, the waiting poll returns immediately, and the next poll restores the
+  claims.
 """
 
 from collections.abc import Collection, Iterable
@@ -62,6 +63,9 @@ class Claims:
         self._held.update(order_ids)
 
     def release_all(self) -> None:
-        """Releases all claims and invalidates waiting polls. Call it when this node is not the queue's leader."""
+        """Releases all claims and invalidates waiting polls.
+
+        Call this method when the node is not the queue's leader.
+        """
         self._held = set()
         self._poll += 1

@@ -120,12 +120,12 @@ Change = RequestRefund | MarkSent | TakeBackSent | ErasePersonalData
 Command = Enqueue | RecordRejection | CompleteOrders | MarkRecorded | Evict | CompleteRefund | Change
 
 COMMAND: Format[Command] = Format("a command of the order queue", Command, version=QUEUE_VERSION)
-# The last version whose items had no label, SKU or location.
+# Items in this version have no label, SKU or location.
 _VERSION_WITHOUT_LABELS: Final = 6
 
 
 def encode(command: Command) -> bytes:
-    """Uses the previous version if possible, so that nodes that are not upgraded yet can follow an upgraded leader."""
+    """Writes version 6 if the command needs nothing newer, so that older nodes can follow an upgraded leader."""
     order = _order_in(command)
     needs_labels = order is not None and any(item.label or item.sku or item.location for item in order.items)
     return COMMAND.encode(command, version=None if needs_labels else _VERSION_WITHOUT_LABELS)

@@ -11,22 +11,26 @@ from utils.etcd.config import EtcdConfig
 class QueueConfig(EtcdConfig):
     cluster_id: str = variable("CLUSTER_ID", default="order_queue")
     engine: str = variable("QUEUE", default=RAFT, choices=ENGINES)
-    # PostgreSQL, which stores completed orders. If unset, new orders are refused once QUEUE_UNRECORDED_MAX is reached.
+    # Completed orders are stored in this PostgreSQL database. Without a database, new orders are refused once
+    # QUEUE_UNRECORDED_MAX is reached.
     database_url: str = variable("DATABASE_URL", default="", secret=True)
-    # The limit on pending orders. Each takes about 3 KB, so the default is 30 MB.
+    # A pending order takes about 3 KB of memory, so the default limit allows 30 MB.
     pending_max: int = variable("QUEUE_WAITING_MAX", default=10_000, minimum=1)
-    # The limit on completed orders not yet in PostgreSQL. At 60 orders/s, the default covers a half-hour outage.
+    # At most this many completed orders may wait for PostgreSQL. The default covers a half-hour outage at 60 orders/s.
     unrecorded_max: int = variable("QUEUE_UNRECORDED_MAX", default=100_000, minimum=1)
     # How long the recorder collects completed orders before it writes them as one batch.
     record_interval_ms: int = variable("QUEUE_RECORD_INTERVAL_MS", default=500, minimum=1, maximum=60_000)
-    # How long a completed order stays in memory to answer retries of its Idempotency-Key. Later ones query PostgreSQL.
+    # How long a completed order stays in memory to answer retries of its Idempotency-Key. Later retries are answered
+    # from PostgreSQL.
     keys_remembered_s: float = variable("IDEMPOTENCY_WINDOW_S", default=86_400.0, minimum=1, maximum=31_536_000)
-    # The limit on completed orders cached in memory. Each takes 1.6 KB, and three times that during a snapshot.
+    # At most this many completed orders stay in memory. An order takes 1.6 KB, or three times as much during a
+    # snapshot.
     remembered_max: int = variable("QUEUE_REMEMBERED_MAX", default=50_000, minimum=1)
-    # Prevents starvation of small orders: waiting for this many log positions adds as much priority as one more book.
-    # With 0, larger orders always come first.
+    # Ageing prevents starvation of small orders: waiting for this many log positions adds as much priority as one more
+    # book. With 0, larger orders always come first.
     ageing: int = variable("QUEUE_AGEING", default=0, minimum=0, maximum=1_000_000)
-    # Days from an order's completion and shipping until its personal data is erased. 0 disables automatic erasure.
+    # An order's personal data is erased this many days after its completion and shipping. The value 0 disables
+    # automatic erasure.
     personal_data_days: float = variable("PERSONAL_DATA_DAYS", default=0.0, minimum=0, maximum=36_500)
     # The longest backoff before the recorder retries PostgreSQL.
     record_backoff_ms_max: int = variable("QUEUE_RECORD_BACKOFF_MS_MAX", default=10_000, minimum=1, maximum=600_000)

@@ -1,4 +1,4 @@
-"""Erases the personal data of old orders. Only the queue's leader does this.
+"""Erases the personal data of old orders. The eraser works only on the queue's leader.
 
 An order's age is measured by PostgreSQL's clock, from the time when the completed order was written there.
 """
@@ -18,7 +18,8 @@ log = get_logger()
 
 _DAY_S: Final = 86_400.0
 _INTERVAL_S: Final = 60.0
-# The most orders erased per interval. Each erasure temporarily loads the order back into the queue's memory.
+# At most this many orders are erased per interval. Each erasure temporarily loads the order back into the queue's
+# memory.
 _ORDERS_MAX: Final = 500
 
 

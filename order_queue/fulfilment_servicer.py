@@ -1,6 +1,6 @@
 """FulfilmentService: operators list orders, mark them as shipped, and erase personal data.
 
-These changes are commands in the queue's log, so they stay idempotent across a change of leader.
+Each change is a command in the queue's log, so the change stays idempotent across a change of leader.
 """
 
 import time
@@ -23,7 +23,8 @@ log = get_logger()
 
 # This limit keeps a response below the message size limit. See validation.ORDER_BYTES_MAX.
 _LISTED_MAX: Final = 100
-# Listing is refused if more orders than this await PostgreSQL. Each page decodes them all, blocking the event loop.
+# Listing is refused if more orders than this await PostgreSQL. Each page decodes all such orders, which blocks the
+# event loop.
 _UNRECORDED_MAX: Final = 2_000
 
 
@@ -31,8 +32,8 @@ class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
     async def ListOrders(self, request: pb.ListOrdersRequest, context: Any) -> pb.ListOrdersResponse:
         """Merges the orders that only the queue has with the records in PostgreSQL.
 
-        The queue is read first, so an order that is written to PostgreSQL in between is not missed. If both have an
-        order, the queue's record wins.
+        The queue is read first, so an order that is written to PostgreSQL in between is not missed. If an order is in
+        both places, the queue's record wins.
         """
         wanted = OrderFilter(request.after, request.to_be_sent, request.packing_list)
         await self._confirm_leadership(context)

@@ -10,7 +10,7 @@ from utils.rpc.errors import NotFound
 
 class HistoryServicer(NodeServicer, story_pb2_grpc.StoryServiceServicer):
     async def GetStory(self, request: pb.GetStoryRequest, context: Any) -> pb.GetStoryResponse:
-        """Reads are linearizable. The exception is which executor claimed the order, as claims are not replicated."""
+        """The history is read linearizably. The executor's name may be stale, because claims are not replicated."""
         order_id = order_id_from_proto(request.order_id)
         await self._confirm_leadership(context)
         record = self._machine.record(order_id)

@@ -47,7 +47,8 @@ class QueueNode:
         self._config = config
         self._server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
         self.consensus.add_to(self._server)
-        # This PostgreSQL connection is for reads. The recorder has its own, so long writes do not delay reads.
+        # This PostgreSQL connection is for reads. The recorder has a separate connection, so long writes do not delay
+        # reads.
         self._archive = RecordStore(config.database_url) if config.database_url else None
         bounds = Bounds(config.pending_max, config.unrecorded_max)
         shared = (self.consensus, self.machine, self.claims, self.wakeups, bounds)

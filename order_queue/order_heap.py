@@ -19,7 +19,8 @@ class OrderHeap:
     All orders age at the same rate, so the relative priority of two orders never changes.
 
     Deletion is lazy: an entry stays in the heap until it reaches the top or the heap is rebuilt, so removal takes
-    amortised O(log n) steps. A sorted list beside the heap makes `ahead_of` fast, which every waiting customer calls.
+    amortised O(log n) steps. A sorted list beside the heap speeds up `ahead_of`, which is called for every waiting
+    customer.
     """
 
     def __init__(self, *, ageing: int = 0) -> None:
@@ -46,7 +47,7 @@ class OrderHeap:
                 self._heap = self._sorted.copy()
 
     def first(self, count: int, *, excluding: Collection[str] = ()) -> list[str]:
-        """Returns up to `count` order ids by priority, skipping those in `excluding`. Does not remove them."""
+        """Returns up to `count` order ids by priority, without removing any. Skips the ids in `excluding`."""
         chosen: list[str] = []
         with self._lock:
             popped: list[_HeapEntry] = []

@@ -1,6 +1,6 @@
 """The queue's replicated state machine. Every node applies the same commands in the same order.
 
-- For each order id, the first Enqueue or RecordRejection wins, and so does the first result. Both are final.
+- For each order id, the first Enqueue or RecordRejection wins, and so does the first result. The winners are final.
 - An order's position is the log index of its Enqueue. Orders with the most books come first, then the lowest position.
 - Handing out an order does not change the state. The order stays pending until its result is committed (claims.py).
 - An approved order can be refunded once. The first request wins, and is handed out until the refund is complete.
@@ -33,7 +33,7 @@ class _QueueState(msgspec.Struct, frozen=True):
     pending: list[OrderRecord]
     # The encoded records of completed orders, in order of completion or of reloading from PostgreSQL.
     ended: list[bytes]
-    # Log index and order id of each change that PostgreSQL may not have yet.
+    # Each entry has the log index and the order id of a change that PostgreSQL may not have yet.
     unrecorded: list[tuple[int, str]]
     # The ids of evicted orders, from OrderIds.dump.
     forgotten: bytes = b""
@@ -89,7 +89,7 @@ class QueueMachine:
         self._pending = {record.order_id: record for record in state.pending}
         self._completed = {}
         requested: list[tuple[int, str]] = []
-        # Convert one record at a time. Decoding them all together would take several times the memory.
+        # Convert one record at a time. Decoding all records together would take several times the memory.
         state.ended.reverse()
         while state.ended:
             record = self._decoder.decode(state.ended.pop())
@@ -124,7 +124,7 @@ class QueueMachine:
         return [self._pending[order_id] for order_id in self._heap.first(count, excluding=excluding)]
 
     def ahead_of(self, order_id: str, *, excluding: Collection[str] = ()) -> int:
-        """Counts the pending orders that come before this one. Raises KeyError if it is not pending."""
+        """Counts the pending orders that come before the given order. Raises KeyError if that order is not pending."""
         return self._heap.ahead_of(order_id, excluding=excluding)
 
     def first_pending_position(self) -> int | None:
@@ -134,7 +134,8 @@ class QueueMachine:
     def first_unrecorded(self, count: int) -> list[OrderRecord]:
         """Returns `count` completed orders whose latest change PostgreSQL may not have, earliest change first.
 
-        Returns more if several orders changed at the last log index, because MarkRecorded marks all of them.
+        The result is longer if several orders changed at its last log index, because MarkRecorded marks all those
+        orders.
         """
         chosen: list[OrderRecord] = []
         for index, order_id in self._unrecorded:
@@ -302,7 +303,8 @@ class QueueMachine:
         self._heap.push(record.order_id, quantity=record.order.quantity, position=record.position)
 
     def _update_completed(self, record: OrderRecord) -> None:
-        # Remove the order's earlier change from those awaiting PostgreSQL. Only the latest must be written.
+        # Remove the order's earlier change from the unrecorded changes, because PostgreSQL needs only the latest
+        # change.
         self._unrecorded = deque(entry for entry in self._unrecorded if entry[1] != record.order_id)
         self._store_completed(record)
 

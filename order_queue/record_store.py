@@ -1,4 +1,4 @@
-"""The PostgreSQL table of completed orders. It serves reports, and lookups of orders that the queue has evicted."""
+"""The PostgreSQL table of completed orders. The table serves reports, and lookups of evicted orders."""
 
 import asyncio
 import contextlib
@@ -77,7 +77,8 @@ CREATE INDEX order_records_with_customer ON order_records (recorded_at) WHERE cu
 """,
 )
 
-# The SQL form of OrderRecord.is_to_be_sent. The index order_records_to_be_sent has the same condition.
+# This condition is the SQL form of OrderRecord.is_to_be_sent. The index order_records_to_be_sent has the same
+# condition.
 _TO_BE_SENT: Final = SQL("state = 'approved' AND refund IS NULL AND sent IS NULL AND delivery <> ''")
 
 # Each string or integer field of an order is stored in the column of the same name.
@@ -87,7 +88,7 @@ _COLUMNS: Final = (
     "suggested_books", "discount_code", "clock", "customer_hash", "accepted_at", "story", "refund", "changed_index",
     "delivery", "sent", "erased_index",
 )  # fmt: skip
-# The only columns that change after an order is completed.
+# Only these columns change after an order is completed.
 _CHANGING: Final = ("refund", "story", "changed_index", "delivery", "customer_hash", "sent", "erased_index")
 
 # The `changed_index` check stops a deposed leader from overwriting a newer record.
@@ -126,7 +127,7 @@ ORDER BY recorded_at DESC, ended_index DESC LIMIT 1
 
 
 class OrderFilter(msgspec.Struct, frozen=True):
-    """A filter for listing orders. It matches orders after position `after` that meet every condition that is set."""
+    """Matches the orders after position `after` that meet every condition that is set."""
 
     after: int = 0
     to_be_sent: bool = False
@@ -152,7 +153,7 @@ class RecordStore:
         self._lock = asyncio.Lock()
 
     async def write(self, records: Sequence[OrderRecord]) -> None:
-        """Writes all records in one transaction. Idempotent."""
+        """Writes all records in one transaction. The write is idempotent."""
         async with self._cursor() as cursor, cursor.connection.transaction():
             await cursor.executemany(_INSERT, [_row(record) for record in records])
 

@@ -1,8 +1,10 @@
-"""Writes completed orders to PostgreSQL, and evicts old ones from the queue. Only the queue's leader does this.
+"""Writes completed orders to PostgreSQL, and evicts old ones from the queue.
 
-This is the outbox pattern. The state machine keeps a result until a MarkRecorded command covers it, and the recorder
-proposes that command only after PostgreSQL has the result. If the leader crashes in between, the next leader writes the
-same rows again, which is idempotent.
+The recorder works only on the queue's leader.
+
+The recorder follows the outbox pattern. The state machine keeps a result until a MarkRecorded command covers it, and
+the recorder proposes that command only after PostgreSQL has the result. If the leader crashes in between, the next
+leader writes the same rows again, which is idempotent.
 
 An order is evicted once it has been in PostgreSQL for `keys_remembered_s`, or earlier if the queue holds more than
 `remembered_max` completed orders. Age is measured by PostgreSQL's clock, because leaders change. A wrong clock only
@@ -26,7 +28,7 @@ log = get_logger()
 
 BATCH_MAX: Final = 500
 PROPOSE_TIMEOUT_S: Final = 5.0
-# The maximum number of orders per Evict command. It is limited because applying the command blocks the event loop.
+# An Evict command covers at most this many orders, because applying the command blocks the event loop.
 EVICT_BATCH_MAX: Final = 500
 # The minimum interval between two searches for orders that are old enough to evict.
 _EVICT_INTERVAL_S: Final = 60.0
@@ -87,7 +89,7 @@ class OrderRecorder:
             await self._store.close()
 
     async def _record(self) -> bool:
-        """Writes and marks one batch. Returns whether that succeeded."""
+        """Writes and marks one batch, and returns whether both steps succeeded."""
         records = self._machine.first_unrecorded(BATCH_MAX)
         try:
             await self._store.write(records)

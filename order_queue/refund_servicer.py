@@ -1,8 +1,8 @@
 """RefundService: an operator requests a refund of an approved order, and the executors carry it out.
 
-A refund stays in the queue, and polls keep returning it, until it is complete. It therefore survives a change of leader
-in the queue or among the executors. Refunds need no claims or epochs, because the participants are idempotent: if two
-executors carry out the same refund, each participant still acts once.
+A refund stays in the queue, and polls keep returning it, until it is complete. A refund therefore survives a change of
+leader in the queue or among the executors. Refunds need no claims or epochs, because the participants are idempotent:
+if two executors carry out the same refund, each participant still acts once.
 """
 
 import time
@@ -31,7 +31,7 @@ class RefundServicer(NodeServicer, refund_pb2_grpc.RefundServiceServicer):
             self._leading_term()
             await self._wakeups.wait(refund_of(record.order_id), left_s)
             # If the order was evicted meanwhile, its refund is complete. This response then has the older record, and a
-            # retry gets the current one from PostgreSQL.
+            # retry gets the current record from PostgreSQL.
             record = self._machine.record(record.order_id) or record
         return pb.RequestRefundResponse(record=order_record_to_proto(record))
 

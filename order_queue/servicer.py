@@ -73,7 +73,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         return response
 
     async def Dequeue(self, request: pb.DequeueRequest, context: Any) -> pb.DequeueResponse:
-        """A long poll for orders. claims.py explains how they are claimed."""
+        """Serves a long poll for orders. claims.py explains how orders are claimed."""
         executor_id = validation.required_text("executor_id", request.executor_id)
         epoch = validation.epoch(request.epoch)
         held = validation.held_order_ids(request.held_order_ids)
@@ -175,7 +175,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
     def _poll_response(self, records: Sequence[OrderRecord]) -> pb.DequeueResponse:
         """Builds the response to a poll, in which `ended_below` is the position below which all orders are completed.
 
-        That value is correct even on a deposed leader: completion is final, and new orders get higher positions.
+        `ended_below` is correct even on a deposed leader: completion is final, and new orders get higher positions.
         """
         first_pending = self._machine.first_pending_position()
         ended_below = first_pending if first_pending is not None else self._node.status.last_applied + 1
@@ -187,7 +187,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
     def _hand_out(self, poll: int, orders_max: int) -> list[OrderRecord]:
         """Claims and returns the next orders, or none if they were all completed in the meantime.
 
-        There is no await between choosing and claiming the orders, so no other poll can get the same ones.
+        There is no await between choosing and claiming the orders, so no other poll can get the same orders.
         """
         records = self._machine.first_pending(orders_max, excluding=self._claims.held)
         if records:

@@ -18,7 +18,7 @@ from utils.two_phase_commit.io.journal import RECORDS, Function, Journal
 from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, Transaction, VoteKind
 from utils.two_phase_commit.participant import HoldResult, Phase, Record
 
-# The schema migrations, applied in order. A released migration must never change.
+# The schema migrations are applied in order. A released migration must never change.
 SCHEMA = (
     """
     CREATE TABLE orders (order_id TEXT PRIMARY KEY, entry BLOB NOT NULL) WITHOUT ROWID;
@@ -34,7 +34,7 @@ SCHEMA = (
     """,
     # This version adds the REFUNDED state. The empty migration stops older programs from opening the file.
     "",
-    # This migration splits the `orders` table in two. Each of its rows held both a journal record and a payment.
+    # This migration splits the `orders` table in two. Each row of that table held both a journal record and a payment.
     f"""
     ALTER TABLE finished RENAME TO finished_before;
     {RECORDS}

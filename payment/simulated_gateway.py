@@ -1,4 +1,4 @@
-"""A simulated payment gateway. For a given seed, it always authorises and declines the same orders."""
+"""Simulates a payment gateway. A given seed always authorises and declines the same orders."""
 
 import hashlib
 from base64 import b32encode
@@ -25,7 +25,8 @@ _TEST_CARD_DECLINED = Reason(
 class SimulatedGateway(msgspec.Struct, frozen=True):
     """Authorises payments at the given success rates, which range from 0 to 1.
 
-    If `card_success_rate` is None, the test cards have fixed outcomes. Otherwise the rate applies to them too.
+    If `card_success_rate` is None, the test cards have fixed outcomes. Otherwise the rate applies to the test cards
+    too.
     """
 
     seed: str

@@ -1,4 +1,4 @@
-"""Per-country address requirements, from Google's address data. Only definite errors are rejected."""
+"""Derives each country's address requirements from Google's address data. Only definite errors are rejected."""
 
 import re
 from dataclasses import dataclass
@@ -11,21 +11,21 @@ from utils.domain.spelling import key
 
 # Google's data requires a city for Monaco and the Vatican, but customers there need not enter one.
 _CITY_STATES = frozenset({"MC", "VA"})
-# The country prefix that some people write before a postal code, as in D-10115 and LT01103.
+# Some people write a country prefix before a postal code, as in D-10115 and LT01103.
 _COUNTRY_LETTERS = re.compile(r"\A[A-Z]{1,3}(-| *(?=[0-9]))")
-# Old postal code formats that are still used but missing from Google's data. Portugal added three digits in 1998.
+# These old postal code formats are still used, but are missing from Google's data. Portugal added three digits in 1998.
 _ALSO_IN_USE = {"PT": r"\d{4}"}
 
 
 @dataclass(frozen=True)
 class AddressRules:
-    # ISO 3166 alpha-2.
+    # The country is an ISO 3166 alpha-2 code.
     country: str
     needs_city: bool
     needs_postal_code: bool
-    # The postal code format. None if the country does not require a postal code, in which case any text is accepted.
+    # The postal code format is None if the country does not require a postal code, in which case any text is accepted.
     form: re.Pattern[str] | None
-    # A valid postal code, shown in error messages.
+    # Error messages show this valid postal code.
     example: str
 
     def fits(self, postal_code: str) -> bool:

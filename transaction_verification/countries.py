@@ -11,7 +11,7 @@ import pycountry
 
 from utils.domain.spelling import key
 
-# Common names that pycountry lacks, normalised with `key`.
+# pycountry lacks these common names. The names are normalised with `key`.
 _ALIASES: Final = {
     "uk": "GB", "britain": "GB", "greatbritain": "GB", "england": "GB", "scotland": "GB", "wales": "GB",
     "northernireland": "GB", "holland": "NL", "uae": "AE", "russia": "RU", "россия": "RU", "turkey": "TR",
@@ -37,7 +37,10 @@ def country_code(text: str) -> str:
 
 @cache
 def _in_other_languages() -> dict[str, str]:
-    """Loads about 30,000 translated country names. Call it only if the input is not an English name or a code."""
+    """Loads about 30,000 translated country names.
+
+    Call this function only if the input is not an English name or a code.
+    """
     names: set[tuple[str, str]] = set()
     for file in Path(pycountry.LOCALES_DIR).glob("*/LC_MESSAGES/iso3166-1.mo"):
         with file.open("rb") as opened:
@@ -58,7 +61,7 @@ def _unambiguous(names: Iterable[tuple[str, str]]) -> dict[str, str]:
     return {name: next(iter(meant)) for name, meant in codes.items() if name and len(meant) == 1}
 
 
-# The usual, the short and the official English name of each country, by its code.
+# Maps each country's code to its usual, short and official English names.
 _NAMES: Final = {
     country.alpha_2: [
         name for field in ("name", "common_name", "official_name") if (name := getattr(country, field, None))

@@ -1,4 +1,7 @@
-"""Event C: validates the format of a card or bank account. Messages never include the number. Does no I/O."""
+"""Event C: validates the format of a card or bank account.
+
+Messages never include the number. This module does no I/O.
+"""
 
 import re
 from collections.abc import Iterator
@@ -18,7 +21,7 @@ from utils.domain.order import (
 )
 from utils.domain.spelling import compact
 
-# Uses [0-9] because int() and \d also accept non-ASCII digits.
+# The pattern uses [0-9] because int() and \d also accept non-ASCII digits.
 _CARD_NUMBER = re.compile(r"[0-9]{12,19}")
 # Accepts the month first, as printed on cards and autofilled by browsers, with or without a separator. Also accepts a
 # four-digit year first.
@@ -28,7 +31,7 @@ _EXPIRY = (
     re.compile(r"20(?P<year>[0-9]{2})\s*[/.\s-]?\s*(?P<month>0[1-9]|1[0-2])"),
 )
 _COUNTING_UP: Final = "0123456789" * 3
-# UTC-12, the last time zone in which a day ends.
+# UTC-12 is the last time zone in which a day ends.
 _LAST_TIME_ZONE: Final = timezone(timedelta(hours=-12))
 
 # The ISO/IEC 7812 number ranges of common card brands. The first match wins.
@@ -43,7 +46,7 @@ _BRANDS: Final = {
     "maestro": re.compile(r"(50|5[6-8]|6[0-9])[0-9]{10,17}"),
 }
 
-# Numbers that payment providers publish for tests. No real card has them.
+# Payment providers publish these numbers for tests. No real card has such a number.
 _TEST_CARDS: Final = {
     "4111111111111111": BRAND_TEST_APPROVED,
     "4242424242424242": BRAND_TEST_APPROVED,

@@ -9,7 +9,8 @@ from transaction_verification.address_rules import address_rules
 from transaction_verification.countries import may_be_country
 from utils.domain.order import Address, Customer, OrderItem, Reason
 
-# Only the format of an email address or phone number is checked. Proving that it exists would take a message.
+# Only the format of an email address or phone number is checked. Proving that the contact exists would require sending
+# a message.
 _EMAIL = re.compile(r"[^@\s]+@[^@\s.]+(\.[^@\s.]+)*\.[^@\s.]{2,}")
 _PHONE = re.compile(r"\(?\+?[0-9 ().\-/]{6,30}")
 _PHONE_DIGITS = range(6, 16)  # E.164 allows at most 15 digits in a phone number.

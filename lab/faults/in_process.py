@@ -20,7 +20,10 @@ from utils.topology import PAYMENT, cluster_of
 
 
 class Point(NamedTuple):
-    """A crash point: before or after one call (`moment`), in the calling executor or the called service (`victim`)."""
+    """A crash point in one call.
+
+    `moment` is before or after the call. `victim` is the calling executor or the called service.
+    """
 
     service: str
     call: str
@@ -56,7 +59,7 @@ SLOW_SYNC_S: Final = 0.2
 
 _ARMED, _TRIGGERED = "armed", "triggered"
 _SERVICES = {"queue": "order_queue", "database": "db_node", "payment": PAYMENT}
-# For each polling call, the response field that holds the work items.
+# Maps each polling call to the response field that holds the work items.
 _POLLS = {"dequeue": "orders", "poll_refunds": "refunds"}
 _ADDRESSES = {"queue": "ORDER_QUEUE", "database": "DB_NODES", "payment": "PAYMENT_SERVICE"}
 

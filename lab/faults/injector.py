@@ -53,9 +53,9 @@ class Fault(msgspec.Struct, frozen=True):
     process: str
     duration_s: Annotated[float, msgspec.Meta(gt=0, le=DURATION_S_MAX)]
     effect: str = ""
-    # Unix time, for display only.
+    # This Unix time is only for display.
     ends_at_ms: int = 0
-    # For DIE_AT and PAUSE_AT: the label of a crash point in lab/faults/in_process.py.
+    # A DIE_AT or PAUSE_AT fault has the label of a crash point in lab/faults/in_process.py.
     point: str = ""
 
 
@@ -77,7 +77,10 @@ def check(fault: Fault) -> None:
 
 
 class Faults:
-    """Runs at most one fault per process: a new one replaces the old. Calls `on_change` when `active` changes."""
+    """Runs at most one fault per process: a new fault replaces the old fault.
+
+    Calls `on_change` when `active` changes.
+    """
 
     def __init__(self, processes: Mapping[str, Process], on_change: Callable[[], None], *, limits: str = "") -> None:
         """`limits` explains why fault injection is disabled, and is empty if it is enabled."""
@@ -216,7 +219,7 @@ def _end_at(point: str, end: signal.Signals) -> _Injection:
 async def _restarted_with_hooks(process: Process) -> AsyncIterator[Path]:
     """Restarts the process with the hooks of lab/faults/in_process.py, and yields the folder for arming faults.
 
-    Deleting the folder disarms them. Later restarts of the process run without the hooks.
+    Deleting the folder disarms the faults. Later restarts of the process run without the hooks.
     """
     with tempfile.TemporaryDirectory(prefix="bookstore-fault-") as folder:
         try:

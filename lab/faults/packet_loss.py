@@ -1,7 +1,7 @@
 """Simulates a bad network by making the kernel drop packets of a supervised process.
 
 Linux lets an unprivileged process filter a socket's incoming packets (SO_ATTACH_FILTER in socket(7)). The supervisor
-attaches filters to duplicates of its children's sockets (pidfd_getfd(2)), so the children need no support for it. TCP
+attaches filters to duplicates of its children's sockets (pidfd_getfd(2)), so the children need no special code. TCP
 retransmits lost packets, so data in flight arrives after the fault ends.
 """
 
@@ -20,7 +20,7 @@ from utils import portability
 
 _PIDFD_GETFD: Final = 438
 _SO_ATTACH_FILTER, _SO_DETACH_FILTER = 26, 27
-# Classic BPF opcodes (linux/filter.h): load a word, jump if greater, return.
+# These classic BPF opcodes (linux/filter.h) load a word, jump if greater, and return.
 _LOAD, _SKIP_IF_GREATER, _RETURN = 0x20, 0x25, 0x06
 _RANDOM_NUMBER: Final = 0xFFFFF000 + 56
 _ALL: Final = 0xFFFFFFFF
@@ -37,7 +37,7 @@ class PacketLoss:
         self._sockets: list[socket.socket] = []
 
     def __enter__(self) -> Self:
-        """Starts dropping packets. Raises OSError if the system does not allow it."""
+        """Starts dropping packets. Raises OSError if the system forbids packet filters."""
         if reason := portability.why_no_packet_loss():
             raise OSError(reason)
         try:

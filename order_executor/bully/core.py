@@ -2,16 +2,18 @@
 
 The highest-ranked reachable node becomes the leader:
 
-- A node that starts, or whose leader times out, sends ELECTION to all higher nodes. If none sends ANSWER, the node
-  becomes the leader and broadcasts COORDINATOR. If one answers but does not take over, the election restarts.
+- A node that starts, or whose leader times out, sends ELECTION to all higher nodes. If no higher node sends ANSWER, the
+  node becomes the leader and broadcasts COORDINATOR. If a higher node answers but does not take over, the election
+  restarts.
 - A node that receives ELECTION sends ANSWER and starts its own election. A leader resends COORDINATOR instead.
-- A node follows and pings a higher node that announces itself. If a lower node does so, it starts an election.
+- A node follows and pings a higher node that announces itself. A node starts an election if a lower node announces
+  itself.
 - A leader repeats COORDINATOR periodically, so when a partition heals, the lower of its two leaders steps down.
 
 While messages are lost, two nodes may both believe that they are the leader. Each period of leadership is a *reign*.
 Before a node acts in a reign, it raises a fencing epoch in the database (utils.two_phase_commit.fenced_log).
 
-This module does no I/O: it takes messages and ticks, and returns messages.
+This module does no I/O: the core takes messages and ticks, and returns messages.
 """
 
 import enum
@@ -33,13 +35,13 @@ class Message:
     sender: str
     recipient: str
     kind: Kind
-    # Whether the sender is the leader. Set only in a PONG.
+    # Only a PONG sets this field, which says whether the sender is the leader.
     leads: bool = False
 
 
 @dataclass(frozen=True)
 class Timing:
-    """Timeouts, in ticks. A follower pings its leader on every tick."""
+    """All timeouts are in ticks. A follower pings its leader on every tick."""
 
     # A follower starts an election after its leader has been silent for this long.
     leader_silence: int
@@ -48,8 +50,8 @@ class Timing:
     takeover: int
     # How often a leader repeats COORDINATOR.
     repeat: int
-    # How long a leader backs off after another node has raised the epoch. Without it, the two leaders of a partition
-    # would take the epoch from each other faster than either could use it.
+    # How long a leader backs off after another node has raised the epoch. Without this backoff, the two leaders of a
+    # partition would take the epoch from each other faster than either could use it.
     fenced: int
 
 
@@ -73,7 +75,10 @@ def rank(node_id: str) -> tuple[int, str]:
 
 
 class BullyCore:
-    """Call `start` first, then `step` for each message and `tick` for each tick. Each returns messages to send."""
+    """Call `start` first, then `step` for each message and `tick` for each tick.
+
+    Each method returns the messages to send.
+    """
 
     def __init__(self, node_id: str, peers: Iterable[str], timing: Timing) -> None:
         self.node_id = node_id

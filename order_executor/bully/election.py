@@ -42,7 +42,7 @@ class BullyElection:
         self._servicer = BullyServicer(config.node_id, config.peers, self._receive)
         self._messenger = Messenger(config.node_id, config.peers, config.election_timeout_ms / 1_000)
         self._ticker = Ticker(config.heartbeat_interval_ms / 1_000, self._tick)
-        # The epoch that this node holds. It is set only after the node has read all earlier decisions.
+        # The epoch that this node holds is set only after the node has read all earlier decisions.
         self._epoch: Epoch | None = None
         self._epoch_seen = 0
         self._reign = 0
@@ -60,7 +60,7 @@ class BullyElection:
         self._after_step(self._core.start())
 
     async def stop(self) -> None:
-        """Stops without a handover. If this node is the leader, its followers detect that by timeout."""
+        """Stops without a handover. If this node is the leader, its followers detect the stop by timeout."""
         self._ticker.stop()
         self._after_step(self._core.resign())
         await self._messenger.close()
@@ -156,7 +156,7 @@ class BullyElection:
     async def _begin(self, incarnation: str) -> Epoch | None:
         """Raises the epoch and reads all decisions. Returns None if another node raises the epoch meanwhile."""
         epoch = await self._fenced_log.epoch()
-        # An earlier try may have raised the epoch and lost the response. In that case, do not raise it again.
+        # An earlier try may have raised the epoch and lost the response. In that case, do not raise the epoch again.
         if epoch.incarnation != incarnation:
             epoch = await self._fenced_log.raise_epoch(epoch.number, self._core.node_id, incarnation)
         if epoch.incarnation == incarnation:

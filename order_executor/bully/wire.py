@@ -11,7 +11,8 @@ from utils.rpc.channel import Channel
 from utils.rpc.errors import InvalidArgument, ServiceError
 from utils.rpc.gate import check_sender
 
-# The limit on concurrent calls to one peer. Further messages are dropped, because a frozen peer never responds.
+# At most this many calls to one peer run concurrently. Further messages are dropped, because a frozen peer never
+# responds.
 CALLS_MAX = 8
 
 _KINDS_TO_PROTO = {kind: pb.BullyMessage.Kind.Value(f"KIND_{kind.name}") for kind in Kind}

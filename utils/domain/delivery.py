@@ -6,7 +6,7 @@ from utils.domain.order import Address, Confidential, Customer
 
 
 class Delivery(Confidential, frozen=True):
-    """Encrypt it (utils/sealing.py) before it leaves the process.
+    """Encrypt a Delivery (utils/sealing.py) before it leaves the process.
 
     A new field needs a default, because stored orders do not have it.
     """

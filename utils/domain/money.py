@@ -4,7 +4,7 @@ from typing import Final
 
 SHIPPING_CENTS: Final = {"Standard": 0, "Express": 499, "Next-Day": 999}
 
-# The largest amount of one order. It is far below the largest signed 64-bit integer.
+# The largest amount of one order is far below the largest signed 64-bit integer.
 AMOUNT_CENTS_MAX: Final = 10**12
 
 

@@ -1,6 +1,7 @@
 """The parts of an order, shared by all services.
 
-They are immutable msgspec structs, because they are stored in logs and on disk. Protobuf messages are only for RPCs.
+The parts are immutable msgspec structs, because they are stored in logs and on disk. Protobuf messages are only for
+RPCs.
 """
 
 import enum
@@ -11,18 +12,19 @@ import msgspec
 
 ORDER_ID: Final = re.compile(r"[0-9a-f]{32}")
 
-# These limits apply to each order. Exceeding one causes an error (INVALID_ARGUMENT or 400), not a rejection.
+# These limits apply to each order. Exceeding a limit causes an error (INVALID_ARGUMENT or 400), not a rejection.
 ITEMS_MAX: Final = 100
 QUANTITY_MAX: Final = 10_000
 TITLE_LENGTH_MAX: Final = 200
 LABEL_LENGTH_MAX: Final = 400
-# The limit for an item's SKU, and for its shelf location.
+# An item's SKU and its shelf location each have at most this many characters.
 ATTRIBUTE_LENGTH_MAX: Final = 100
 TEXT_LENGTH_MAX: Final = 500
 # The maximum number of reasons for one rejection.
 REASONS_MAX: Final = 50
 
-# The format version of the queue's commands and snapshots, which contain orders. Increment it for every new field.
+# The format version of the queue's commands and snapshots, which contain orders. Increment the version for every new
+# field.
 QUEUE_VERSION: Final = 7
 
 
@@ -53,10 +55,11 @@ class PricedItem(msgspec.Struct, frozen=True, omit_defaults=True):
     title: str
     quantity: int
     unit_price_cents: int
-    # The book's title, with its format and condition if they are set. Empty if that text equals the key.
+    # The label is the book's title, with its format and condition if they are set. The label is empty if it would equal
+    # the key.
     label: str = ""
     sku: str = ""
-    # The shelf location. Customers must never see it.
+    # Customers must never see the shelf location.
     location: str = ""
 
     @property
@@ -85,7 +88,7 @@ class Address(Confidential, frozen=True):
 
 
 class PaymentCard(Confidential, frozen=True):
-    """Card details. They must never be stored."""
+    """Card details must never be stored."""
 
     number: str
     expiration_date: str
@@ -93,12 +96,12 @@ class PaymentCard(Confidential, frozen=True):
 
 
 class BankAccount(Confidential, frozen=True):
-    """Bank account details. They must never be stored."""
+    """Bank account details must never be stored."""
 
     iban: str
 
 
-# The brands given to the published test cards, which the simulated gateway always approves or always declines. The
+# These brands mark the published test cards, which the simulated gateway always approves or always declines. The
 # payment service never sees card numbers, so it recognizes these cards by brand.
 BRAND_TEST_APPROVED: Final = "test-approved"
 BRAND_TEST_DECLINED: Final = "test-declined"
@@ -127,7 +130,7 @@ class Reason(msgspec.Struct, frozen=True):
 
 
 class QueuedOrder(msgspec.Struct, frozen=True):
-    """An accepted order. It is executed exactly as it was priced and verified."""
+    """An accepted order, which is executed exactly as it was priced and verified."""
 
     order_id: str
     items: tuple[PricedItem, ...]
@@ -143,5 +146,5 @@ class QueuedOrder(msgspec.Struct, frozen=True):
 
     @property
     def quantity(self) -> int:
-        """The number of books. It is also the priority of the order."""
+        """The number of books, which is also the priority of the order."""
         return sum(item.quantity for item in self.items)

@@ -22,13 +22,13 @@ class Refund(msgspec.Struct, frozen=True, omit_defaults=True):
 
     operator: str
     reason: str
-    # Whether the copies are returned to the inventory.
+    # This flag says whether the copies are returned to the inventory.
     restock: bool
-    # Wall-clock time, for display only.
+    # This wall-clock time is only for display.
     requested_at_ms: int
     # The log index of the request.
     requested_index: int = 0
-    # The payment service's code for the refund. Empty until the refund is complete.
+    # The payment service's code for the refund is empty until the refund is complete.
     refund_code: str = ""
     # The log index at which the refund was completed, or 0.
     done_index: int = 0
@@ -40,16 +40,17 @@ class Sent(msgspec.Struct, frozen=True, omit_defaults=True):
     operator: str
     # The id of the packing list that includes this order.
     packing_list: str
-    # Wall-clock time, for display only.
+    # This wall-clock time is only for display.
     sent_at_ms: int
     # The log index at which the order was marked as shipped, or unmarked.
     sent_index: int = 0
-    # True if an operator undid the mark. Only the queue keeps such a record, because it needs `sent_index`.
+    # The flag is True if an operator undid the mark. Only the queue keeps an undone mark, because the queue needs
+    # `sent_index`.
     taken_back: bool = False
 
 
 class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
-    """An order is completed exactly once. Afterwards it may be refunded, shipped, or have its personal data erased.
+    """An order is completed exactly once. A completed order may be refunded, shipped, or have its personal data erased.
 
     `position` is the log index at which the order arrived. `ended_index` is the index at which it was completed, or 0.
     An order that verification rejected was never enqueued, so its `order` is None and both indexes are equal.
@@ -67,13 +68,15 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     # The events from verification and the queue. Completing the order adds the events of the other services.
     story: EventHistory = ()
     refund: Refund | None = None
-    # A `utils.domain.delivery.Delivery`, encrypted and bound to the order id. Empty if the order was rejected, was
-    # accepted by an orchestrator version that stored no addresses, or had its personal data erased.
+    # This field holds a `utils.domain.delivery.Delivery`, encrypted and bound to the order id. The field is empty if
+    # the order was rejected, was accepted by an orchestrator version that stored no addresses, or had its personal data
+    # erased.
     delivery: bytes = b""
     sent: Sent | None = None
     # The log index at which the customer's data was erased, or 0.
     erased_index: int = 0
-    # How many orders will run before this pending order. It is set only in responses, and never stored.
+    # This field counts the orders that will run before a pending order. The count appears only in responses, and is
+    # never stored.
     orders_ahead: int | None = None
 
     @property

@@ -8,12 +8,13 @@ import re
 import unicodedata
 from typing import Final
 
-# Direction marks, soft hyphens, byte order marks and the like. Joiners are excluded, because some scripts need them.
+# The pattern matches direction marks, soft hyphens, byte order marks and the like. Joiners are excluded, because some
+# scripts need them.
 _INVISIBLE: Final = re.compile("[\u00ad\u061c\u180e\u200b\u200e\u200f\u202a-\u202e\u2060-\u206f\ufeff]")
 _JOINERS: Final = re.compile("[\u200c\u200d]")
 # These characters look like ASCII characters, but their Unicode category does not identify them.
 _SIGNS: Final = str.maketrans({"−": "-", "ー": "-", "⁄": "/", "∕": "/", "‘": "'", "’": "'", "ʼ": "'"})
-# Letters that Unicode does not decompose, with their usual ASCII spellings.
+# Maps letters that Unicode does not decompose to their usual ASCII spellings.
 _PLAIN: Final = str.maketrans({
     "ł": "l", "Ł": "L", "ø": "o", "Ø": "O", "đ": "d", "Đ": "D", "ð": "d", "Ð": "D", "þ": "th", "Þ": "Th", "ß": "ss",
     "æ": "ae", "Æ": "Ae", "œ": "oe", "Œ": "Oe", "ı": "i", "ħ": "h", "Ħ": "H", "ŧ": "t", "Ŧ": "T", "ŋ": "n", "Ŋ": "N",

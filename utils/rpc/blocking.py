@@ -20,11 +20,11 @@ class BlockingRuntime:
         self._thread.start()
 
     def submit(self, coroutine: Coroutine[Any, Any, _T]) -> Future[_T]:
-        """Starts a coroutine. To cancel it, cancel the future."""
+        """Starts a coroutine. Cancelling the returned future cancels the coroutine."""
         return asyncio.run_coroutine_threadsafe(coroutine, self._loop)
 
     def run(self, coroutine: Coroutine[Any, Any, _T]) -> _T:
-        """Blocks until the coroutine returns, with no timeout. Calling this on the loop's own thread deadlocks."""
+        """Blocks until the coroutine returns, with no timeout. A call on the loop's own thread deadlocks."""
         return self.submit(coroutine).result()
 
     def close(self) -> None:

@@ -41,7 +41,10 @@ class StubChannel:
 
 
 class Channel(StubChannel):
-    """A channel to one peer at host:port, for use on a single event loop. It connects lazily and reconnects."""
+    """A channel to one peer at host:port, for use on a single event loop.
+
+    The channel connects lazily and reconnects.
+    """
 
     def __init__(self, address: str, credentials: Credentials | None = None) -> None:
         self.address = address
@@ -51,7 +54,7 @@ class Channel(StubChannel):
         self._open()
 
     def stream_stream(self, *arguments: Any, **options: Any) -> Any:
-        """Called by generated stubs. Streaming calls are not multiplexed: each has its own gRPC stream."""
+        """Generated stubs call this method. Streaming calls are not multiplexed: each has its own gRPC stream."""
         return self._grpc_channel.stream_stream(*arguments, **options)
 
     stream_unary = unary_stream = stream_stream
@@ -90,8 +93,8 @@ class Channel(StubChannel):
     def _replace(self) -> None:
         """Opens a new connection for new calls, and lets calls in flight finish on the old one.
 
-        This is needed when the credentials are renewed or the peer stops responding. If the peer's address has changed,
-        TCP would take about 15 minutes to detect the dead connection.
+        A new connection is needed when the credentials are renewed or the peer stops responding. If the peer's address
+        has changed, TCP would take about 15 minutes to detect the dead connection.
         """
         task = asyncio.create_task(_drain_and_close(self._stream, self._grpc_channel))
         self._draining.add(task)
@@ -111,7 +114,7 @@ async def _drain_and_close(stream: "_Stream | None", grpc_channel: grpc.aio.Chan
 
 
 class _Stream:
-    """A multiplexed stream to a peer. The first failure closes it permanently and fails all its calls."""
+    """A multiplexed stream to a peer. The first failure closes the stream permanently and fails all its calls."""
 
     def __init__(self, address: str, exchange: Any) -> None:
         self._address = address
@@ -120,7 +123,7 @@ class _Stream:
         self._pending: dict[int, asyncio.Future[bytes]] = {}
         self._outbox: Outbox[multiplex_pb2.CallBatch] = Outbox()
         self._last_response_at = asyncio.get_running_loop().time()
-        # True once the peer has responded. It is not reset when the stream closes.
+        # The flag becomes True when the peer first responds, and stays True after the stream closes.
         self._is_open = False
         self.closed = False
         self.fell_silent = False

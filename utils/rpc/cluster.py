@@ -1,4 +1,4 @@
-"""A channel to a replicated service. It finds the leader, follows redirects, and retries until the timeout."""
+"""A channel to a replicated service, which finds the leader, follows redirects, and retries until the timeout."""
 
 import asyncio
 from collections.abc import Sequence
@@ -11,8 +11,8 @@ from utils.rpc.transport import Credentials, backoff_s
 class ClusterChannel(StubChannel):
     """A channel to a cluster's leader. A call may be delivered more than once, so its method must be idempotent.
 
-    A call is retried only if another node might succeed: after NotLeader, Unavailable or Unauthenticated. The last is
-    included because a node with a wrong clock rejects every certificate.
+    A call is retried only if another node might succeed: after NotLeader, Unavailable or Unauthenticated.
+    Unauthenticated is included because a node with a wrong clock rejects every certificate.
     """
 
     def __init__(self, addresses: Sequence[str], credentials: Credentials | None = None) -> None:

@@ -1,7 +1,7 @@
 """The exceptions of RPCs, one per kind of failure.
 
-Servicers raise them. `utils.rpc` sends them as a google.rpc.Status with an ErrorInfo (AIP-193), so the caller catches
-the same exception that the callee raised.
+Servicers raise these exceptions. `utils.rpc` sends each exception as a google.rpc.Status with an ErrorInfo (AIP-193),
+so the caller catches the same exception that the callee raised.
 """
 
 from typing import ClassVar
@@ -72,7 +72,7 @@ class NotLeader(Unavailable):
 
     @property
     def leader_address(self) -> str:
-        """host:port of the leader, or empty if the callee does not know it."""
+        """The leader's address as host:port, or empty if the callee does not know the leader."""
         return self.metadata.get("leader_address", "")
 
 
@@ -85,7 +85,7 @@ class Unimplemented(ServiceError):
 
 
 class Internal(ServiceError):
-    """The callee failed with an unexpected exception. Its log has the details."""
+    """The callee failed with an unexpected exception. The callee's log has the details."""
 
 
 _NOT_LEADER = "NOT_LEADER"

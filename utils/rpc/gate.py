@@ -16,8 +16,8 @@ log = get_logger()
 def certificate_of(context: Any) -> Certificate | None:
     """Returns the caller's certificate from a call's gRPC context, or None without TLS.
 
-    gRPC verified its chain and validity period during the handshake. Raises Unauthenticated if the certificate has no
-    identity in this trust domain.
+    gRPC verified the certificate's chain and validity period during the handshake. Raises Unauthenticated if the
+    certificate has no identity in this trust domain.
     """
     presented = context.auth_context().get("x509_pem_cert")
     if not presented:

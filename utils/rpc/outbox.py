@@ -5,7 +5,7 @@ from typing import Generic, TypeVar
 
 _T = TypeVar("_T")
 
-# The size limit of a batch, far below gRPC's message limit. A larger message is sent in a batch of its own.
+# The size limit of a batch is far below gRPC's message limit. A larger message is sent in a batch of its own.
 BATCH_BYTES_MAX = 1024 * 1024
 
 
@@ -22,7 +22,7 @@ class Outbox(Generic[_T]):
         return len(self._messages)
 
     def put(self, message: _T, size_bytes: int = 0) -> None:
-        """`size_bytes` is the approximate size of the message. Leave it out for small messages."""
+        """`size_bytes` is the approximate size of the message. Small messages need no size."""
         self._messages.append((message, size_bytes))
         self._filled.set()
 

@@ -1,4 +1,4 @@
-"""The RPC server. It serves each unary method both over plain gRPC and on a multiplexed stream."""
+"""The RPC server, which serves each unary method both over plain gRPC and on a multiplexed stream."""
 
 import asyncio
 import contextlib
@@ -26,7 +26,7 @@ log = get_logger()
 
 # The timeout of a call that has no deadline.
 TIMEOUT_S_DEFAULT = 30.0
-# The limit on concurrent calls per multiplexed stream. It is far above what any service needs.
+# The limit on concurrent calls per multiplexed stream is far above what any service needs.
 CALLS_RUNNING_MAX = 4_096
 # The attributes of a gRPC method handler that hold a streaming method.
 _STREAMS = ("unary_stream", "stream_unary", "stream_stream")
@@ -62,7 +62,7 @@ class RpcServer:
         """Does nothing, because generated code also passes the same methods to `add_registered_method_handlers`."""
 
     def add_registered_method_handlers(self, service: str, handlers: dict[str, Any]) -> None:
-        """Called by generated code for each servicer."""
+        """Generated code calls this method for each servicer."""
         self._services.append(service)
         wrapped: dict[str, Any] = {}
         for name, handler in handlers.items():
@@ -78,7 +78,7 @@ class RpcServer:
 
     async def start(self) -> None:
         """Starts accepting calls. The health service reports NOT_SERVING until `set_serving(True)`."""
-        # The reflection servicer copies the list of services, so create it after all are registered.
+        # The reflection servicer copies the list of services, so create it after all services are registered.
         reflection_servicer = reflection.aio.ReflectionServicer([*self._services, reflection.SERVICE_NAME])
         reflection_pb2_grpc.add_ServerReflectionServicer_to_server(reflection_servicer, self)
         await self.set_serving(False)
@@ -86,7 +86,10 @@ class RpcServer:
         log.info("serving", address=self._bind_address, port=self.port)
 
     async def set_serving(self, serving: bool, part: str = "") -> None:
-        """Sets the grpc.health.v1 status of `part`. Without `part`, sets it for the process and all its services."""
+        """Sets the grpc.health.v1 status of `part`.
+
+        Without `part`, sets the status of the process and all its services.
+        """
         status = health_pb2.HealthCheckResponse.SERVING if serving else health_pb2.HealthCheckResponse.NOT_SERVING
         for name in [part] if part else ["", *self._services]:
             await self._health.set(name, status)
@@ -194,7 +197,7 @@ class _Multiplex(multiplex_pb2_grpc.MultiplexServiceServicer):
 
 
 class _StreamCalls:
-    """The calls running on one stream. Closing the stream cancels them, because their responses cannot be sent."""
+    """The calls running on one stream. Closing the stream cancels the calls, because their responses cannot be sent."""
 
     def __init__(self, respond: _Respond, stopping: asyncio.Event, caller: Certificate | None) -> None:
         self._respond = respond

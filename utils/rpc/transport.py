@@ -35,7 +35,7 @@ CHANNEL_OPTIONS = [
     ("grpc.use_local_subchannel_pool", 1),
     ("grpc.enable_retries", 0),
 ]
-# Internal calls ignore the environment's HTTP proxy. Only calls to an external etcd may use it.
+# Internal calls ignore the environment's HTTP proxy. Only calls to an external etcd may use the proxy.
 PROXY_OPTIONS = [("grpc.enable_http_proxy", 0)]
 
 
@@ -43,7 +43,7 @@ class Credentials:
     """The credentials of this process. This base class means no TLS and no authentication."""
 
     identity: Identity | None = None
-    # Channel options in addition to CHANNEL_OPTIONS.
+    # These channel options apply in addition to CHANNEL_OPTIONS.
     options: Sequence[tuple[str, str]] = ()
 
     @property
@@ -66,7 +66,7 @@ class MutualTls(Credentials):
     """Client and server both present a certificate. gRPC supports TLS 1.2 and 1.3."""
 
     def __init__(self, files: TlsFiles, *, host: str = "") -> None:
-        """`host` is the name expected in the server's certificate. Pass it if the address has a different name."""
+        """`host` is the name expected in the server's certificate. Pass `host` if the address has a different name."""
         self._files = files
         if host:
             self.options = [("grpc.ssl_target_name_override", host)]

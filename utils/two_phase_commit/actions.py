@@ -12,11 +12,11 @@ from utils.two_phase_commit.messages import Attempt, Decision
 class OrderDecision(msgspec.Struct, frozen=True):
     """An order's only decision, as stored in the decision log. A rejection has at least one reason.
 
-    A commit applies to exactly `attempt`; a rejection applies to all attempts up to it. `position` is the order's index
-    in the queue's log. `story` is the executors' event history, which ends with this decision.
+    A commit applies to exactly `attempt`; a rejection applies to all attempts up to `attempt`. `position` is the
+    order's index in the queue's log. `story` is the executors' event history, which ends with this decision.
 
     The decision goes only to `participants`, which were asked to prepare: a participant added later has no record of
-    the order. The default is for decisions that were stored before this field existed.
+    the order. The default of `participants` is for decisions that were stored before the field existed.
     """
 
     attempt: Attempt
@@ -95,6 +95,6 @@ class Alarm:
     what: str
 
 
-# The actions that can fail, in which case the runtime calls `Coordinator.failed`.
+# These actions can fail, in which case the runtime calls `Coordinator.failed`.
 Request = SendPrepare | Propose | SendDecision | Complete | RecordAsFinished | ConfirmFinished
 Action = Request | TryAgain | Alarm

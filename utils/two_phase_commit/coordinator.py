@@ -3,15 +3,17 @@
 The protocol is presumed abort, fenced by attempt:
 
 1. Prepare goes to all participants in parallel. If all vote commit, the coordinator proposes COMMIT to the decision
-   log. If one votes abort for a business reason, it proposes REJECT. Any other response, or a timeout, is a system
-   fault and never rejects an order: the coordinator abandons the attempt and starts one with a higher number.
-2. No decision is sent before the log has recorded it. A proposal is retried until the log responds. Until then its
-   outcome is unknown, so the attempt cannot be abandoned.
-3. The log's response is the decision, whichever leader proposed it. The coordinator resends it until every participant
-   has acknowledged it, sends the result to the queue, and records the order as fully acknowledged ("finished").
+   log. If a participant votes abort for a business reason, the coordinator proposes REJECT. Any other response, or a
+   timeout, is a system fault and never rejects an order: the coordinator abandons the attempt and starts an attempt
+   with a higher number.
+2. No decision is sent before the log has recorded it. A proposal is retried until the log responds. Until then the
+   proposal's outcome is unknown, so the attempt cannot be abandoned.
+3. The log's response is the decision, whichever leader proposed it. The coordinator resends the decision until every
+   participant has acknowledged it, sends the result to the queue, and records the order as fully acknowledged
+   ("finished").
 4. At most one attempt is active. Responses for any other attempt are stale and are ignored.
-5. If a participant reports that the order is already fully acknowledged, this leader may have been deposed. It checks
-   with the log, which responds only to the current leader.
+5. If a participant reports that the order is already fully acknowledged, this leader may have been deposed. The leader
+   checks with the log, which responds only to the current leader.
 
         STARTED ──▶ PREPARING ──▶ COMMITTING ──▶ COMMITTED
            ▲            │
@@ -19,7 +21,7 @@ The protocol is presumed abort, fenced by attempt:
         ABORTED ◀── ABORTING          (abandoned: back to STARTED with number + 1; rejected: final)
 
 This module does no I/O. The runtime calls a method for each response and executes the returned actions in any order.
-It calls `failed` for an action that got no response.
+The runtime calls `failed` for an action that got no response.
 """
 
 import enum
@@ -70,7 +72,8 @@ class Coordinator:
         """`recorded_decision` looks up an order's decision among the log entries that this leader has applied."""
         self.attempt = Attempt(order_id, epoch, 1)
         self.state = AttemptState.STARTED
-        # Holds the proposed decision, then the recorded one. It is None while the attempt can still be abandoned.
+        # This attribute holds the proposed decision, and later the recorded decision. The value is None while the
+        # attempt can still be abandoned.
         self.decision: OrderDecision | None = None
         self.is_recorded = False
         self.is_finished = False

@@ -2,7 +2,7 @@
 
 Under Bully, two nodes may both believe that they are the leader. A new leader therefore first raises the epoch by
 compare-and-set, and every write checks the writer's epoch atomically. After a raise, no decision from an older epoch
-can be recorded, so the new leader can read all of them.
+can be recorded, so the new leader can read all earlier decisions.
 """
 
 from collections.abc import Sequence
@@ -35,7 +35,7 @@ class FencedLog:
             self.decisions.restore(decisions)
 
     def raise_epoch(self, expected_number: int, node_id: str, incarnation: str, *, above: int) -> Epoch:
-        """Compare-and-set: if the epoch has `expected_number`, raises it past both that number and `above`.
+        """Raises the epoch past both `expected_number` and `above`, if the epoch still has `expected_number`.
 
         Returns the current epoch. The caller holds that epoch if it carries the caller's incarnation.
         """

@@ -29,7 +29,7 @@ class Attempt(msgspec.Struct, frozen=True, order=True):
 
 
 class Transaction(msgspec.Struct, frozen=True):
-    """The payload of a Prepare. All participants get the same one, and each reads the fields that it needs."""
+    """The payload of a Prepare. All participants get the same payload, and each reads the fields that it needs."""
 
     attempt: Attempt
     # The order's index in the queue's log.
@@ -61,8 +61,8 @@ class Vote(msgspec.Struct, frozen=True):
     kind: VoteKind
     # An ABORT vote has at least one reason; other kinds have none.
     reasons: tuple[Reason, ...] = ()
-    # For REFUSED, the highest attempt that the participant has seen, or None if the order is fully acknowledged. For
-    # ALREADY_COMMITTED, the committed attempt.
+    # For REFUSED, this field is the highest attempt that the participant has seen, or None if the order is fully
+    # acknowledged. For ALREADY_COMMITTED, the field is the committed attempt.
     other_attempt: Attempt | None = None
     clock: PackedClock = b""
 
@@ -83,13 +83,13 @@ class Acknowledgement(msgspec.Struct, frozen=True):
     """A participant's response to a decision.
 
     `done` is False if the participant was told to commit an attempt that it has not prepared, or to abort the attempt
-    that it has committed; both raise an alarm. `finished` means that the order was already fully acknowledged, so the
-    participant may have garbage-collected its record.
+    that it has committed; both cases raise an alarm. `finished` means that the order was already fully acknowledged, so
+    the participant may have garbage-collected its record.
     """
 
     attempt: Attempt
     done: bool
-    # Set only after a commit. The customer gets the code that the payment service returns.
+    # The code is set only after a commit. The customer gets the code that the payment service returns.
     confirmation_code: str = ""
     finished: bool = False
     story: EventHistory = ()

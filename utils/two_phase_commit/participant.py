@@ -9,7 +9,8 @@ A participant keeps one record per order, which describes the highest attempt th
 
 - A Prepare is refused if its attempt is lower, was aborted, or was prepared with a different payload. A duplicate
   Prepare gets the same vote.
-- Abort(a) aborts every attempt up to `a`, even one whose Prepare has not arrived. It never changes a committed order.
+- Abort(a) aborts every attempt up to `a`, even one whose Prepare has not arrived. An abort never changes a committed
+  order.
 - Commit(a) commits exactly `a`.
 
 Each Prepare carries a position in the queue's log below which all orders are fully acknowledged (`finished_below`).
@@ -49,7 +50,7 @@ class HoldResult(msgspec.Struct, frozen=True):
 
 
 class ResourceManager(Protocol[Work_contra]):
-    """The application logic behind a participant. The participant never passes it a duplicate message."""
+    """The application logic behind a participant. A resource manager never receives a duplicate message."""
 
     def hold(self, attempt: Attempt, work: Work_contra) -> HoldResult:
         """Atomically reserves everything that the order needs, or nothing."""
@@ -61,7 +62,7 @@ class ResourceManager(Protocol[Work_contra]):
         """Releases the resources that `hold` reserved."""
 
 
-# This alias is the released name of ResourceManager. It is kept for compatibility.
+# This alias keeps the released name of ResourceManager working.
 Business = ResourceManager
 
 
@@ -90,7 +91,7 @@ class Record(msgspec.Struct, Generic[Work], frozen=True):
     reasons: tuple[Reason, ...] = ()
     # `confirmation_code` is set only in the COMMITTED phase.
     confirmation_code: str = ""
-    # The event history. It is empty if no message about the order carried a vector clock.
+    # The event history is empty if no message about the order carried a vector clock.
     story: EventHistory = ()
 
 
@@ -215,8 +216,8 @@ class MemoryRecords(Generic[Work]):
     def finish_below(self, position: int) -> None:
         """Evicts the records below this position of the queue's log, whose orders are fully acknowledged.
 
-        A prepared record below the position contradicts the coordinator. It is kept, so that the participant asks for
-        its decision.
+        A prepared record below the position contradicts the coordinator. Such a record is kept, so that the participant
+        asks for its decision.
         """
         if position > self.finished_below:
             self.finished_below = position

@@ -1,4 +1,4 @@
-"""The six events of a verification. They happen in the order A -> B -> D -> C -> E -> F."""
+"""The six events of a verification happen in the order A -> B -> D -> C -> E -> F."""
 
 import enum
 from typing import Final
@@ -12,7 +12,8 @@ SERVICES: Final = (TRANSACTION_VERIFICATION, FRAUD_DETECTION, SUGGESTIONS)
 class Event(enum.StrEnum):
     """The verification steps. A checks the items, B the user data, and C the card or bank account.
 
-    D is the fraud check of the user, and E that of the card or bank account. F selects the suggested books.
+    D is the fraud check of the user, and E is the fraud check of the card or bank account. F selects the suggested
+    books.
     """
 
     A = "A"

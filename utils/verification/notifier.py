@@ -34,7 +34,7 @@ _WAITING = {prerequisite: OWNER[event] for event, prerequisite in PREREQUISITE.i
 
 
 class Notifier:
-    """Sends notifications to peers. It keeps one sender for each peer address that a verification run has used."""
+    """Sends notifications to peers. There is one sender for each peer address that a verification run has used."""
 
     def __init__(self) -> None:
         self._senders: OrderedDict[str, _Sender] = OrderedDict()
@@ -87,7 +87,8 @@ class _Sender:
         return self._batcher.idle
 
     def submit(self, run: LocalRun) -> None:
-        # Notifications are not traced. They would add no information, yet make up a third of an order's spans.
+        # Notifications are not traced. Their spans would add no information, yet would make up a third of an order's
+        # spans.
         with tracing.apart():
             self._batcher.submit(run)
 

@@ -41,7 +41,7 @@ class Check:
 
 
 class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
-    """One service's side of the causal protocol. Use it from a single event loop."""
+    """One service's side of the causal protocol. Use the peer from a single event loop."""
 
     def __init__(self, service: str, *, limits: RunLimits | None = None) -> None:
         self.service = service
@@ -137,9 +137,9 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
                 await self._take_steps(run, checks)
         except BaseException as error:
             if isinstance(error, asyncio.CancelledError):
-                run.stop("cancelled")  # the orchestrator cancelled the call and notifies the peers itself
+                run.stop("cancelled")  # The orchestrator cancelled the call and notifies the peers itself.
             elif isinstance(error, TimeoutError) and scope.expired():
-                run.stop("unavailable")  # the peers reach the same deadline, so they need no notification
+                run.stop("unavailable")  # The peers reach the same deadline, so they need no notification.
                 raise _unavailable(run, checks) from None
             elif run.stop("failed"):
                 self._notifier.notify_stop(run)

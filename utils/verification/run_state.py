@@ -1,6 +1,7 @@
-"""One service's state for one verification run. It enforces the rules of the causal protocol and does no I/O.
+"""One service's state for one verification run. This module enforces the causal protocol and does no I/O.
 
-1. Each event happens once, in its own service, after its prerequisite. It ticks the service's entry of the clock.
+1. Each event happens once, in its own service, after its prerequisite. The event ticks the service's entry of the
+   clock.
 2. A notification carries all of the sender's events and its clock. The receiver merges both, so lost, duplicated and
    late notifications are harmless.
 3. After a service has stopped a run, no event of the run happens there.
@@ -51,7 +52,10 @@ class RunState:
         self.clock = self.clock.merge(clock)
 
     def merge_notification(self, sender: str, events: Sequence[Event], clock: VectorClock) -> None:
-        """Merges a peer's events and clock. If they are impossible, only raises ImpossibleNotificationError."""
+        """Merges a peer's events and clock.
+
+        An impossible notification raises ImpossibleNotificationError and changes nothing.
+        """
         if sender not in SERVICES or sender == self.service:
             raise ImpossibleNotificationError(f"{sender} is not a peer of {self.service}")
         if tuple(events) != events_of(sender)[: len(events)]:

@@ -1,8 +1,8 @@
 """One service's table of verification runs, in bounded memory. A run is pending, then started, then evicted.
 
-A run is pending if a notification or stop arrives before the order does. It is evicted when the final clock arrives or,
-if the orchestrator crashed, some time after its deadline. A tombstone with its id and clock is then kept for a while,
-so that late messages do not restart it.
+A run is pending if a notification or stop arrives before the order does. A run is evicted when the final clock arrives
+or, if the orchestrator crashed, some time after its deadline. A tombstone with its id and clock is then kept for a
+while, so that late messages do not restart the run.
 """
 
 import asyncio
@@ -53,7 +53,7 @@ class LocalRun(RunState):
         self.peers: Mapping[str, str] = {}
         self.active = False
         self.stopped = asyncio.Event()
-        # True if this service stopped the run itself. False if a peer or the orchestrator stopped it.
+        # The flag is True if this service stopped the run, and False if a peer or the orchestrator stopped the run.
         self.has_failed = False
         self.evicted = False
         self._changed = asyncio.Event()
@@ -75,7 +75,7 @@ class LocalRun(RunState):
 
 
 class RunTable:
-    """All runs of one service. Use it from a single event loop; all times are that loop's."""
+    """All runs of one service. Use the table from a single event loop. All times are on that loop's clock."""
 
     def __init__(self, service: str, limits: RunLimits) -> None:
         self._service = service
@@ -128,7 +128,10 @@ class RunTable:
         return run
 
     def evict(self, run_id: RunId) -> VectorClock:
-        """Replaces the run with a tombstone, idempotently. Returns the run's last clock, or an empty one if unknown."""
+        """Replaces the run with a tombstone, idempotently.
+
+        Returns the run's last clock, or an empty clock if the run is unknown.
+        """
         if run_id in self._tombstones:
             return self._tombstones[run_id][1]
         run = self._started.pop(run_id, None) or self._pending.pop(run_id, None)

@@ -1,4 +1,4 @@
-// The three clusters: each node with its role, term, vote and log.
+// Shows each node of the three clusters with its role, term, vote and log.
 
 import { announce, byId, make, setRows, setText } from "./page.js";
 import { processButton } from "./processes.js";

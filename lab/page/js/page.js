@@ -21,7 +21,7 @@ function fill(element, attributes, children) {
   return element;
 }
 
-/** Sets an element's text, without touching the DOM if it is unchanged. */
+/** Sets an element's text, without touching the DOM if the text is unchanged. */
 export function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }

@@ -1,4 +1,4 @@
-// The crash points at which a process can die or pause. Their labels match lab/faults/in_process.py.
+// The crash points at which a process can die or pause. The labels match lab/faults/in_process.py.
 
 const CALLS = {
   order_executor: {
@@ -15,7 +15,7 @@ const CALLS = {
   "payment-service": { "payment-prepare": "it votes", "payment-decide": "it charges the customer" },
 };
 
-/** Returns a process's crash points as [label, description] pairs. Only cluster nodes and payment have any. */
+/** Returns a process's crash points as [label, description] pairs. Only cluster nodes and payment have crash points. */
 export function pointsOf(process) {
   const cluster = Object.keys(CALLS).find((name) => process.startsWith(name));
   const victim = cluster === "order_executor" ? "executor" : "service";

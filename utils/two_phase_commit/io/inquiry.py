@@ -19,13 +19,17 @@ ATTEMPTS_MAX = 256
 
 
 class InDoubtInquiry:
-    """Asks the coordinator about each in-doubt attempt every `in_doubt_s` seconds. A timeout never decides one."""
+    """Asks the coordinator about each in-doubt attempt every `in_doubt_s` seconds.
+
+    A timeout never decides an attempt.
+    """
 
     def __init__(self, executors: ClusterChannel, participant: LocalParticipant, *, in_doubt_s: float) -> None:
         self._stub = two_phase_commit_pb2_grpc.CoordinatorServiceStub(executors)  # type: ignore[arg-type]
         self._participant = participant
         self._in_doubt_s = in_doubt_s
-        # For each in-doubt attempt, the time when this process last asked about it, or else first saw it.
+        # Maps each in-doubt attempt to the time of the last inquiry, or else to the time when the attempt was first
+        # seen.
         self._since: dict[Attempt, float] = {}
         metrics.watch("bookstore.orders.held", lambda: len(self._since))
 

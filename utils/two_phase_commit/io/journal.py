@@ -32,7 +32,7 @@ _T = TypeVar("_T")
 # An SQL function that a schema migration can call.
 Function = Callable[[bytes], bytes | int | None]
 
-# This first migration creates the participant's tables. Do not edit it, because released versions have run it.
+# This first migration creates the participant's tables. Do not edit the migration, which released versions have run.
 RECORDS = """
 CREATE TABLE records (order_id TEXT PRIMARY KEY, record BLOB NOT NULL, prepared INTEGER NOT NULL) WITHOUT ROWID;
 CREATE INDEX prepared_records ON records (order_id) WHERE prepared;
@@ -54,7 +54,9 @@ class Journal:
     def __init__(
         self, path: Path, schema: Sequence[str], functions: Mapping[str, Function] = MappingProxyType({})
     ) -> None:
-        """`schema` has one migration script per format version. `functions` are the SQL functions that they call.
+        """`schema` has one migration script per format version.
+
+        `functions` are the SQL functions that the scripts call.
 
         Raises JournalDamagedError, FormatTooNewError, or sqlite3.OperationalError if the file is locked.
         """
@@ -137,7 +139,7 @@ class StoredRecords(Generic[Work]):
 
 
 class StoredResourceManager(ResourceManager[Work], Protocol[Work]):
-    """A resource manager with tables in the journal. Its methods run inside a transaction and must not issue COMMIT."""
+    """A resource manager with tables in the journal. The methods run inside a transaction and must not issue COMMIT."""
 
     def work(self, transaction: Transaction) -> Work:
         """Extracts the data that this resource manager needs from a Prepare."""
@@ -146,7 +148,7 @@ class StoredResourceManager(ResourceManager[Work], Protocol[Work]):
         """Undoes the order's commit, idempotently. Raises FailedPrecondition, and writes nothing, if it cannot."""
 
 
-# This alias is the released name of StoredResourceManager. It is kept for compatibility.
+# This alias keeps the released name of StoredResourceManager working.
 StoredBusiness = StoredResourceManager
 
 

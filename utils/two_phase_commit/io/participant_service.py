@@ -26,7 +26,7 @@ log = get_logger()
 
 _Response = TypeVar("_Response", Vote, Acknowledgement)
 
-# The batch limit. It is far above what an executor sends, and small enough for a batch to fit in one log entry.
+# The batch limit is far above what an executor sends, and small enough for a batch to fit in one log entry.
 ORDERS_MAX = 1_024
 
 
@@ -117,7 +117,10 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
 
 
 async def carry_out(participant: Participant, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:
-    """Applies the decisions and logs the results. Raises an alarm if one contradicts the participant's record."""
+    """Applies the decisions and logs the results.
+
+    Raises an alarm if a decision contradicts the participant's record.
+    """
     acknowledgements = await participant.decide(decisions)
     for decision, acknowledgement in zip(decisions, acknowledgements, strict=True):
         fields = decision.attempt.log_fields | {"commit": decision.commit}

@@ -19,7 +19,7 @@ class ParticipantConfig:
     port: int = variable("PORT", default=50053, minimum=0, maximum=65535)
     # The directory of the journal.
     data_dir: str = variable("DATA_DIR")
-    # host:port of every executor.
+    # Each executor's address has the form host:port.
     order_executor: tuple[str, ...] = variable("ORDER_EXECUTOR")
     # How long a prepared order waits for its decision before the participant asks the coordinator.
     in_doubt_s: float = variable("IN_DOUBT_S", default=5.0, minimum=0.05, maximum=3_600)
