@@ -4,7 +4,8 @@ python -m benchmarks.checkout [--seconds N] [--cluster-nodes N ...]
 
 Runs 1, 8 and 32 clients against a plain shop (benchmarks/plain_shop.py), then against bookstores with clusters of 1, 3
 and 5 nodes. Each client waits for its order's final status. Prints throughput and latency; the RPCs, log entries,
-fsyncs and CPU time per order; and the comparison. The last line is a JSON object. Run it on an otherwise idle machine.
+fsyncs and CPU time per order; and the comparison. The last line is a JSON object. Run the benchmark on an otherwise
+idle machine.
 """
 
 import argparse

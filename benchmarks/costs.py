@@ -14,7 +14,7 @@ from bookstore.testing.shop_client import CLUSTERS, runtime
 from utils.pb import introspection_pb2, introspection_pb2_grpc
 from utils.rpc.channel import Channel
 
-# A process counts as idle if it uses less CPU time per second than this. The limit allows for pings and timers.
+# A process counts as idle below this much CPU time per second. The limit allows for pings and timers.
 _IDLE_CPU_MS: Final = 60
 _IDLE_TIMEOUT_S: Final = 120
 _NUMBER: Final = re.compile(r"[-_]?(node)?\d+$")

@@ -60,7 +60,7 @@ class LoadPhase:
 
 
 def drive(port: int, clients: int, seconds: float, host: str = HOST) -> LoadPhase:
-    """Runs `clients` concurrent clients for `seconds`. Each waits for a response before it orders again."""
+    """Runs `clients` concurrent clients for `seconds`. Each client waits for a response before it orders again."""
     phase = LoadPhase()
     started_at = time.monotonic()
     numbers = itertools.count()

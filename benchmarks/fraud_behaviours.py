@@ -1,4 +1,4 @@
-"""Generates two weeks of synthetic orders, honest and fraudulent. It must stay independent of the fraud rules."""
+"""Generates two weeks of honest and fraudulent orders. This module must stay independent of the fraud rules."""
 
 import random
 from collections.abc import Callable, Iterator, Sequence
@@ -88,7 +88,7 @@ class Behaviours:
     # Honest customers.
 
     def _readers(self) -> Iterator[tuple[float, OrderFacts]]:
-        """Ordinary customers. Some buy many presents, and some pay from a bank account in another country."""
+        """Some ordinary customers buy many presents, and some pay from a bank account in another country."""
         for _ in range(READERS):
             person = self._people.person()
             instrument = None
@@ -141,7 +141,7 @@ class Behaviours:
                 at_s += self._rng.expovariate(1 / 1_800)
 
     def _impatient(self) -> Iterator[tuple[float, OrderFacts]]:
-        """Customers who press the order button several times."""
+        """Impatient customers press the order button several times."""
         for _ in range(40):
             person = self._people.person()
             basket = self._few_books()
@@ -149,7 +149,7 @@ class Behaviours:
                 yield at_s, self._order(person, basket)
 
     def _declined(self) -> Iterator[tuple[float, OrderFacts]]:
-        """Customers whose card is declined, and who then try one or two other cards."""
+        """A customer whose card is declined tries one or two other cards."""
         for _ in range(60):
             person = self._people.person()
             basket = self._few_books()
@@ -157,7 +157,7 @@ class Behaviours:
                 yield at_s, self._order(replace(person, card=self._people.card()), basket)
 
     def _load_client(self) -> Iterator[tuple[float, OrderFacts]]:
-        """A load test that places hundreds of orders a minute, with a few customers and test cards."""
+        """A load test places hundreds of orders a minute, with a few customers and test cards."""
         customers = [
             replace(self._people.person(), customer=Customer(name, contact), language="en-US")
             for name, contact in (
@@ -173,14 +173,14 @@ class Behaviours:
             at_s += self._rng.expovariate(6)
 
     def _shared_addresses(self) -> Iterator[tuple[float, OrderFacts]]:
-        """Customers who place a large order from a family or company email address."""
+        """Some customers place a large order from a family or company email address."""
         for _ in range(120):
             person = self._people.person()
             person = person.with_contact(self._people.shared_mail())
             yield self._moment(), self._order(person, self._large())
 
     def _movers(self) -> Iterator[tuple[float, OrderFacts]]:
-        """Customers who have just moved, and whose bank account and browser language are from their former country."""
+        """Customers who have just moved still have the bank account and browser language of their former country."""
         for _ in range(60):
             person = self._people.person()
             country, language, _ = self._rng.choice([each for each in COUNTRIES if each[0] != person.home.country])
@@ -190,26 +190,26 @@ class Behaviours:
             yield self._moment(), self._order(person, self._large(), Instrument("iban", self._people.account(country)))
 
     def _large(self) -> list[tuple[CatalogueBook, int]]:
-        """Returns ten expensive books, few copies of each."""
+        """Returns a basket with a few copies of each of ten expensive books."""
         return [(book, self._rng.randint(1, 3)) for book in self._rng.sample(self._dear, 10)]
 
     # Fraudsters.
 
     def _throw_away(self) -> Iterator[tuple[float, OrderFacts]]:
-        """Fraudsters who use disposable email addresses."""
+        """Some fraudsters use disposable email addresses."""
         for _ in range(90):
             person = self._people.person()
             person = person.with_contact(f"{self._people.random_word(8)}@{self._rng.choice(DISPOSABLE_MAIL)}")
             yield self._moment(), self._order(person, self._few_books(10))
 
     def _hoarders(self) -> Iterator[tuple[float, OrderFacts]]:
-        """Fraudsters who order 100 or more copies of one book."""
+        """Some fraudsters order 100 or more copies of one book."""
         for _ in range(25):
             copies = self._rng.choice((100, 120, 150, 200, 250, 500, 1_000))
             yield self._moment(), self._order(self._people.person(), [(self._rng.choice(self._catalogue), copies)])
 
     def _card_testers(self) -> Iterator[tuple[float, OrderFacts]]:
-        """Programs that try stolen cards with the cheapest books."""
+        """Programs try stolen cards with the cheapest books."""
         cheap = sorted(self._catalogue, key=lambda book: book.price_cents)[:20]
         for _ in range(7):
             person = self._bot()
@@ -219,7 +219,7 @@ class Behaviours:
                 yield at_s, self._order(replace(person, card=self._people.card()), [(self._rng.choice(cheap), 1)])
 
     def _rings(self) -> Iterator[tuple[float, OrderFacts]]:
-        """Fraud rings that ship to one drop address over two days, using many names and stolen cards or accounts."""
+        """A fraud ring ships to one drop address over two days, using many names and stolen cards or accounts."""
         for _ in range(8):
             country, _, form = self._rng.choice(COUNTRIES)
             flat = self._people.address(country, form)
@@ -229,14 +229,14 @@ class Behaviours:
                 yield at_s, self._order(person, self._resold(), self._stolen(country))
 
     def _single_hits(self) -> Iterator[tuple[float, OrderFacts]]:
-        """Fraudsters who place one large order with a stolen card or account."""
+        """Some fraudsters place one large order with a stolen card or account."""
         for _ in range(70):
             country, _, form = self._rng.choice(COUNTRIES)
             person = replace(self._bot(), home=self._people.address(country, form), language=self._abroad(country))
             yield self._moment(), self._order(person, self._resold(), self._stolen(country))
 
     def _imitators(self) -> Iterator[tuple[float, OrderFacts]]:
-        """Fraudsters who use a stolen card but otherwise order normally, so that no rule can detect them."""
+        """Some fraudsters use a stolen card but otherwise order normally, so no rule can detect them."""
         for _ in range(15):
             yield self._moment(), self._order(self._people.person(), self._few_books(8))
 

@@ -1,4 +1,4 @@
-"""Generates names, addresses and cards for fraud_behaviours.py. It must stay independent of the fraud rules."""
+"""Generates names, addresses and cards for fraud_behaviours.py, independently of the fraud rules."""
 
 import random
 import string

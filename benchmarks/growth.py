@@ -3,9 +3,9 @@
 python -m benchmarks.growth [--seconds N] [--clients N ...] [--cells N ...]
 
 A cell is an orchestrator with its own three verification services. Clients are spread evenly over the cells. For each
-number of cells and clients, this prints orders/s and the CPU use of the busiest processes, in cores. In parentheses is
-the throughput at which the process would saturate one core, the most that a Python process can use. The last line is a
-JSON object. Run it on an otherwise idle machine.
+number of cells and clients, the benchmark prints orders/s and the CPU use of the busiest processes, in cores. The
+figure in parentheses is the throughput at which the process would saturate one core, which is the most that a Python
+process can use. The last line is a JSON object. Run the benchmark on an otherwise idle machine.
 """
 
 import argparse

@@ -4,7 +4,7 @@ python -m benchmarks.lab [--turns N] [--seconds N]
 
 32 clients order from one bookstore, alternately with and without an open page. The page is simulated by a client that
 reads the lab's event stream, since rendering costs the bookstore nothing. Prints orders/s for each turn, then the
-medians and their ratio. The last line is a JSON object. Run it on an otherwise idle machine.
+medians and their ratio. The last line is a JSON object. Run the benchmark on an otherwise idle machine.
 """
 
 import argparse
@@ -23,8 +23,8 @@ from bookstore.testing.running import RunningSystem
 
 CLIENTS: Final = 32
 WARM_UP_S: Final = 5.0
-# Says for each turn whether the lab's page is open. The turns follow an ABBA pattern, so that a gradual slowdown of the
-# bookstore affects both cases equally.
+# Each value says whether the lab's page is open in that turn. The turns follow an ABBA pattern, so that a gradual
+# slowdown of the bookstore affects both cases equally.
 ORDER: Final = (False, True, True, False)
 
 

@@ -1,7 +1,7 @@
 """The baseline for benchmarks: a plain shop with one Flask process and one PostgreSQL on one machine.
 
-It serves the same `POST /checkout`. One transaction decrements the stock, charges the card and stores the order.
-Nothing is replicated, so the shop fails with its machine.
+The plain shop serves the bookstore's `POST /checkout`. One transaction decrements the stock, charges the card and
+stores the order. Nothing is replicated, so the shop fails with its machine.
 """
 
 import os
@@ -55,7 +55,7 @@ CREATE TABLE orders (
 
 
 class _Rejected(Exception):
-    """Raised to reject an order. It rolls back the order's transaction."""
+    """Rejects an order and rolls back the order's transaction."""
 
 
 def create_app() -> Flask:

@@ -2,10 +2,11 @@
 
 python -m benchmarks.telemetry [--seconds N] [--rounds N]
 
-One bookstore per configuration runs throughout, and each round loads them in turn, so that changes in the machine's
-speed affect all alike. Traces, metrics and logs go to a receiver in this process, which only stores them. Prints the
-medians over the rounds, and the change relative to the same round without OpenTelemetry. The last line is a JSON
-object. Run it on an otherwise idle machine; on a busy one, CPU time is more reliable than orders/s.
+Each configuration has its own bookstore, which runs throughout. Each round loads the bookstores in turn, so that
+changes in the machine's speed affect all of them equally. Traces, metrics and logs go to a receiver in this process,
+which only stores them. Prints the medians over the rounds, and the change relative to the same round without
+OpenTelemetry. The last line is a JSON object. Run the benchmark on an otherwise idle machine. On a busy machine, CPU
+time is more reliable than orders/s.
 """
 
 import argparse

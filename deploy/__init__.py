@@ -1,1 +1,1 @@
-"""Deploys the bookstore to several machines with Docker Swarm or Kubernetes. Both mirror docker-compose.yaml."""
+"""Deploys the services of docker-compose.yaml to several machines, with Docker Swarm or Kubernetes."""

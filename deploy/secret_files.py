@@ -1,6 +1,7 @@
 """Keeps the secrets and certificates for Swarm or Kubernetes in a directory on the operator's machine.
 
-Access to this directory gives control of the whole system. Keep it encrypted, on a machine that runs no services.
+Access to this directory gives control of the whole system. Keep the directory encrypted, on a machine that runs no
+services.
 """
 
 import os

@@ -8,8 +8,8 @@
 
     config = from_environment(Config)
 
-Instead of a variable you can set `<NAME>_FILE` to the path of a file with its value, as for Docker's secrets. This
-does not apply to variables that the launcher or a library, such as the OpenTelemetry SDK, reads directly.
+Instead of a variable you can set `<NAME>_FILE` to the path of a file with its value, as for Docker's secrets.
+`<NAME>_FILE` does not work for variables that the launcher or a library, such as the OpenTelemetry SDK, reads directly.
 """
 
 import dataclasses
@@ -40,7 +40,7 @@ def variable(
     """Makes a dataclass field that is read from the environment variable `name`, or from `alias` if `name` is not set.
 
     The type of the field is str, int, float, bool ("true", "false", "1" or "0"), tuple[str, ...] (comma-separated) or
-    dict[str, str]. The last maps the names of nodes to their addresses. It is a comma-separated list of
+    dict[str, str]. A dict maps the names of nodes to their addresses, and is written as a comma-separated list of
     `name=host:port`, or `name:port` if the host has the name of the node. Choices ignore case. The repr hides secrets.
     """
     metadata = {"variable": name, "minimum": minimum, "maximum": maximum, "choices": choices, "secret": secret}

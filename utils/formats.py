@@ -57,7 +57,8 @@ class Format(Generic[T]):
     def encode(self, value: T, *, version: int | None = None) -> bytes:
         """The encoding is deterministic: equal values give equal bytes.
 
-        Pass an earlier `version` if the value uses nothing newer. Nodes that are not upgraded yet can then read it.
+        Pass an earlier `version` if the value uses nothing newer. Nodes that are not upgraded yet can then read the
+        data.
         """
         return bytes((version or self.version,)) + self._encoder.encode(value)
 

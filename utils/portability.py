@@ -1,8 +1,8 @@
 """Everything that differs between Linux and macOS. docs/operations.md lists the effects.
 
 No other product module checks the platform. Checks are written as `sys.platform == ...`, so that `mypy --platform
-darwin` detects calls that macOS lacks. They also use `hasattr`, because some Linux builds of Python lack those calls
-too.
+darwin` detects calls that macOS lacks. The checks also use `hasattr`, because some Linux builds of Python lack those
+calls too.
 """
 
 import contextlib
@@ -66,7 +66,7 @@ def drop_page_cache(descriptor: int) -> None:
 def cut_beginning(descriptor: int, length: int) -> bool:
     """Atomically removes the first `length` bytes of a file. Returns False if the file system cannot do that.
 
-    ext4 and XFS support it if `length` is a multiple of the block size.
+    ext4 and XFS support the operation if `length` is a multiple of the block size.
     """
     if not is_linux():
         return False
@@ -75,7 +75,7 @@ def cut_beginning(descriptor: int, length: int) -> bool:
 
 
 def allow_open_files(count: int = OPEN_FILES) -> None:
-    """Raises the soft limit on open files to `count`, or as far as allowed. Child processes inherit it."""
+    """Raises the soft limit on open files to `count`, or as far as allowed. Child processes inherit the limit."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = count if hard == resource.RLIM_INFINITY else min(count, hard)
     if sys.platform == "darwin":
@@ -102,7 +102,7 @@ def set_send_timeout(port: int, timeout_s: float) -> bool:
 
 
 def _listening(port: int) -> socket.socket | None:
-    """Returns a duplicate of this process's socket that listens on the port, or None. It works on Linux only."""
+    """Returns a duplicate of this process's socket that listens on the port, or None. Works on Linux only."""
     for file in Path("/proc/self/fd").iterdir():
         # The descriptor may have been closed since the directory was listed.
         with contextlib.suppress(OSError):

@@ -12,7 +12,7 @@ from psycopg.rows import tuple_row
 
 from utils.formats import FormatTooNewError
 
-# An arbitrary advisory lock id. The lock is needed because concurrent CREATE ... IF NOT EXISTS statements race.
+# Migrations take this advisory lock, because concurrent CREATE ... IF NOT EXISTS statements race. The id is arbitrary.
 _LOCK: Final = 7_402_115
 _VERSIONS: Final = """
 CREATE TABLE IF NOT EXISTS schema_versions (

@@ -2,9 +2,9 @@
 
 python -m benchmarks.raft [--seconds N] [--failovers N] [--entries N] [--rivals pysyncobj,etcd]
 
-It prints commits/s, latencies and CPU time with 1, 16, 64 and 1,024 commands in flight. Ratios compare only loads of
-the same kind: calls inside the leader's process for pysyncobj, and unary RPCs for etcd.
-With --failovers it also measures:
+The benchmark prints commits/s, latencies and CPU time with 1, 16, 64 and 1,024 commands in flight. Ratios compare only
+loads of the same kind: calls inside the leader's process for pysyncobj, and unary RPCs for etcd. With --failovers the
+benchmark also measures:
 
 - the time without a leader after kill -9, on a quiet machine and beside a busy bookstore
 - the time without a leader after SIGSTOP, which closes no connection

@@ -86,7 +86,7 @@ class WorkerCluster:
     """Three nodes that run their own proposers. EtcdCluster has the same methods."""
 
     name: str
-    # Says where the proposers run, because their location affects the results.
+    # This text says where the proposers run, because their location affects the results.
     proposers = "in the leader's process"
 
     def __init__(self, workers: dict[str, Worker]) -> None:
@@ -122,7 +122,7 @@ class WorkerCluster:
         return figures
 
     async def signal_leader(self, number: signal.Signals) -> float:
-        """Sends SIGKILL or SIGSTOP to the leader, and returns the `perf_counter` time at which it did."""
+        """Sends SIGKILL or SIGSTOP to the leader, and returns the `perf_counter` time of the signal."""
         self._workers[self._leader].send_signal(number)
         return time.perf_counter()
 

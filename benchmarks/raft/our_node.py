@@ -1,4 +1,4 @@
-"""A node of utils.raft that runs its own proposers. It also offers a unary RPC for commands."""
+"""A node of utils.raft that runs its own proposers, and also offers a unary RPC for commands."""
 
 import asyncio
 

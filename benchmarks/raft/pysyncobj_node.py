@@ -1,7 +1,7 @@
 """A pysyncobj node that runs its own proposers.
 
-Its journal is enabled, but pysyncobj never fsyncs it. So its commits do not wait for the disk, and a power cut can lose
-them.
+The node's journal is enabled, but pysyncobj never fsyncs the journal. Commits therefore do not wait for the disk, and a
+power cut can lose them.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ from benchmarks.raft.load import Load, key_of
 from benchmarks.raft.worker import serve_requests
 
 _POLL_S = 0.001
-# The settings with the highest throughput. Election timeouts keep their defaults.
+# These settings give the highest throughput. Election timeouts keep their defaults.
 _TUNED = {
     "autoTickPeriod": 0.001,
     "appendEntriesPeriod": 0.001,
@@ -93,7 +93,7 @@ class PySyncObjNode:
 
 
 async def main() -> None:
-    """Arguments: own address, addresses of the others, directory, settings as JSON."""
+    """The arguments are this node's address, its peers' addresses, a directory, and the settings as JSON."""
     own, others, directory, settings = sys.argv[1:]
     files = {"journalFile": f"{directory}/journal", "fullDumpFile": f"{directory}/dump"}
     latest = LatestCommands()

@@ -18,7 +18,7 @@ from benchmarks.raft.load import Figures
 Cluster = OurCluster | PySyncObjCluster | EtcdCluster
 
 IN_FLIGHT = (1, 16, 64, 1024)
-# Our cluster is also measured with this many unary RPCs in flight. That allows a fair comparison with etcd, which
+# Our cluster is also measured with this many unary RPCs in flight. This load allows a fair comparison with etcd, which
 # receives all commands by RPC.
 _RPCS_IN_FLIGHT = 64
 _RPC_LOAD = f"{_RPCS_IN_FLIGHT} unary RPCs"
@@ -28,7 +28,7 @@ _TRIES = 10
 
 
 class Rate(Figures, frozen=True):
-    # The CPU time of all nodes together. On a busy machine it varies less than the commit rate.
+    # This is the total CPU time of all nodes. On a busy machine, CPU time varies less than the commit rate.
     cpu_us_per_commit: float
 
 
@@ -120,6 +120,6 @@ def ratios(ours: Sequence[dict[str, Rate]], rival: Sequence[dict[str, Rate]], ri
 
 
 def _cpu_s() -> float:
-    """The CPU time of the processes that this one has started."""
+    """Returns the CPU time of this process's children."""
     times = [process.cpu_times() for process in psutil.Process().children()]
     return sum(time.user + time.system for time in times)

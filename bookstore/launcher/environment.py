@@ -4,8 +4,8 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-# Prefixes of the variables to remove. PGSSLMODE and PGHOSTADDR affect libpq, PYTHONPATH and PYTHONWARNINGS affect our
-# processes, GOOGLE_GEMINI_* redirects Google's client, and SSLKEYLOGFILE makes OpenSSL log TLS keys.
+# Variables with these prefixes are removed. PGSSLMODE and PGHOSTADDR affect libpq, PYTHONPATH and PYTHONWARNINGS affect
+# our processes, GOOGLE_GEMINI_* redirects Google's client, and SSLKEYLOGFILE makes OpenSSL log TLS keys.
 _FOREIGN_PREFIXES = ("PG", "PYTHON", "GOOGLE_GEMINI_", "SSLKEYLOGFILE")
 
 
@@ -22,7 +22,8 @@ def with_own(environment: Mapping[str, str], own: Mapping[str, str]) -> dict[str
 def prepare() -> None:
     """Cleans the environment of this process, which also connects to PostgreSQL, and of its children.
 
-    It also sets the import path, so that children find our packages and never import a user's own `utils` folder.
+    This function also sets the import path, so that children find our packages and never import a user's own `utils`
+    folder.
     """
     for name in os.environ.keys() - without_others(os.environ).keys():
         del os.environ[name]

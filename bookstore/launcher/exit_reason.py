@@ -14,7 +14,7 @@ from utils.topology import cluster_of
 
 _DAMAGED: Final = LogDamagedError.__name__
 
-# Takes a data directory and command-line arguments, and returns a shell command that the user can paste.
+# This callback takes a data directory and command-line arguments, and returns a shell command that the user can paste.
 FormatCommand = Callable[..., str]
 
 

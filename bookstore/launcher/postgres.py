@@ -72,7 +72,7 @@ def _stop_leftover(files: Path) -> None:
     """Stops a server that a killed supervisor left behind, and removes its lock file.
 
     After a power failure, the pid in the lock file may belong to an unrelated process, and PostgreSQL would refuse to
-    start. So the server's processes are identified by their working directory, `files`.
+    start. The server's processes are therefore identified by their working directory, `files`.
     """
     leftovers = [process for process in psutil.process_iter() if _works_in(process, files)]
     for process in leftovers:

@@ -22,7 +22,7 @@ class ProcessState(msgspec.Struct, frozen=True):
     pid: int | None
     healthy: bool
     restarts: int
-    # The exit reason and how to fix it. Cleared when the process is healthy again.
+    # This text gives the exit reason and a fix, and is cleared when the process is healthy again.
     problem: str = ""
 
 
@@ -54,7 +54,7 @@ class SystemState(msgspec.Struct, frozen=True):
 
 
 def write_state(data_directory: Path, state: SystemState) -> None:
-    """Replaces the state file atomically. Only its owner may read it."""
+    """Replaces the state file atomically. Only the file's owner may read the file."""
     partial = data_directory / f"{STATE_FILE}.partial"
     with os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
         file.write(msgspec.json.encode(state))

@@ -37,7 +37,7 @@ class Supervised:
     healthy: bool = False
     restarts: int = 0
     exit_status: int | None = None
-    # The exit reason and how to fix it. Cleared when the process is healthy again.
+    # This text gives the exit reason and a fix, and is cleared when the process is healthy again.
     problem: str = ""
     process: asyncio.subprocess.Process | None = field(default=None, repr=False)
     # While this event is cleared, the supervisor does not restart the process.

@@ -28,7 +28,7 @@ from utils.topology import (
 
 PAGE: Final = "frontend"
 POSTGRES: Final = "postgres"
-# An alias for VERIFICATION_SERVICES, kept because the constant was released under this name.
+# This alias stays because VERIFICATION_SERVICES was released under this name.
 TRIO: Final = VERIFICATION_SERVICES
 # The port of each cluster's first node.
 _FIRST_PORTS: Final = {"db_node": 15066, "order_queue": 15071, "order_executor": 15061}
@@ -82,7 +82,7 @@ class ProcessSpec:
     environment: Mapping[str, str]
     port: int
     probe: Literal["grpc", "http", "postgres"]
-    # For a cluster node: the comma-separated addresses of its peers.
+    # A cluster node has the comma-separated addresses of its peers here.
     peers: str = ""
 
 
@@ -121,7 +121,7 @@ def disk_is_full(data_directory: Path) -> bool:
 
 
 def secret(data_directory: Path, name: str) -> str:
-    """Returns a random secret. The first call stores it in the data directory, readable only by the owner.
+    """Returns a random secret. The first call stores the secret in the data directory, readable only by the owner.
 
     The secret is durable before its first use. Otherwise a power failure could leave data whose secret is lost.
     """

@@ -1,6 +1,7 @@
 """Prints the Secrets for the manifests: `python -m deploy.kubernetes.secrets DIRECTORY | kubectl apply --filename -`.
 
-Run it again to renew certificates that are due. Pods read them within two minutes, without a restart.
+Run the command again to renew certificates that are due. Pods read the new certificates within two minutes, without a
+restart.
 """
 
 import argparse

@@ -1,7 +1,7 @@
 """Starts or updates the bookstore in a Docker Swarm: `python -m deploy.swarm DIRECTORY`.
 
-Run it on a swarm manager. DIRECTORY stores the secrets and the certificate authority. The update is rolling: it
-replaces one node of each cluster at a time, and waits until those are running before it continues.
+Run the command on a swarm manager. DIRECTORY stores the secrets and the certificate authority. The update is rolling:
+it replaces one node of each cluster at a time, and waits until the new nodes are running before it continues.
 """
 
 import argparse

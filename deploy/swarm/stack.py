@@ -17,7 +17,7 @@ _COPIED: Final = (
     "command", "environment", "networks", "healthcheck", "init", "read_only", "cap_drop", "stop_grace_period",
     "logging", "user",
 )  # fmt: skip
-# Compose keys that a stack expresses differently or does not need. For security_opt, see README.md.
+# A stack expresses these Compose keys differently or does not need them. For security_opt, see README.md.
 _TRANSLATED: Final = (
     "image", "tmpfs", "volumes", "ports", "cpus", "mem_limit", "pids_limit", "restart", "build", "depends_on",
     "security_opt",
@@ -129,7 +129,8 @@ def _deploy(name: str, service: Spec) -> Spec:
         "rollback_config": update,
     }
     if any(volume.partition(":")[2].startswith("/data") for volume in service.get("volumes", ())):
-        # Pin the node to its machine. Elsewhere its volume would be empty, and it would lose its Raft log and vote.
+        # Pin the node to its machine. On another machine, the node would get an empty volume and lose its Raft log and
+        # vote.
         numbered = _NODE.fullmatch(name)
         deploy["placement"] = {"constraints": [f"node.labels.bookstore.{numbered[1] if numbered else '1'} == true"]}
     return deploy

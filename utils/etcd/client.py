@@ -19,7 +19,7 @@ from utils.rpc.transport import CHANNEL_OPTIONS, backoff_s, open_channel, own_cr
 # This timeout allows for a healthy member with a slow disk, yet leaves time to retry before a lease expires.
 TRY_TIMEOUT_S = 1.0
 
-# The status codes after which a call is retried on another member.
+# After these status codes, a call is retried on another member.
 _RETRYABLE = (
     grpc.StatusCode.UNAVAILABLE,
     grpc.StatusCode.DEADLINE_EXCEEDED,
@@ -30,7 +30,7 @@ _RETRYABLE = (
     # A learner returns FAILED_PRECONDITION. Older versions of etcd (until 3.5) return UNAVAILABLE instead.
     grpc.StatusCode.FAILED_PRECONDITION,
 )
-# etcd's error message when it refuses writes until an operator frees space.
+# etcd returns this error message when it refuses writes until an operator frees space.
 _NO_SPACE = "database space exceeded"
 
 _Response = TypeVar("_Response")
@@ -72,7 +72,7 @@ class _EtcdMember:
 
 
 class EtcdClient:
-    """Use it from one event loop. Every method may raise EtcdUnavailableError or EtcdRefusedError."""
+    """Use the client from one event loop. Every method may raise EtcdUnavailableError or EtcdRefusedError."""
 
     def __init__(self, endpoints: tuple[str, ...], credentials: grpc.ChannelCredentials | None = None) -> None:
         """`endpoints` has the host:port of each member. `credentials` defaults to those of this process."""
@@ -83,7 +83,7 @@ class EtcdClient:
     async def txn(self, request: pb.TxnRequest, *, timeout_s: float) -> pb.TxnResponse:
         """Runs a transaction linearizably, even a read-only one.
 
-        After EtcdUnavailableError, it may still take effect.
+        After EtcdUnavailableError, the transaction may still take effect.
         """
         return await self._with_retries(lambda member, try_s: member.kv.Txn(request, timeout=try_s), timeout_s)
 

@@ -12,9 +12,11 @@ from utils.raft.config import RaftConfig
 class EtcdConfig(RaftConfig):
     # The host:port of each member of etcd.
     etcd_endpoints: tuple[str, ...] = variable("ETCD_ENDPOINTS", default=())
-    # How long an unresponsive leader stays the leader. etcd raises this to at least 1.5 times its election timeout.
+    # An unresponsive leader stays the leader for this long. etcd enforces a minimum of 1.5 times its own election
+    # timeout.
     etcd_lease_s: int = variable("ETCD_LEASE_S", default=2, minimum=1, maximum=60)
-    # PEM data, for an etcd that uses a different CA than our services. Usually set through ETCD_CA_FILE and so on.
+    # These settings hold PEM data for an etcd that uses a different CA than our services. Operators usually set them
+    # through ETCD_CA_FILE and so on.
     etcd_ca: str = variable("ETCD_CA", default="")
     etcd_certificate: str = variable("ETCD_CERTIFICATE", default="")
     etcd_key: str = variable("ETCD_KEY", default="", secret=True)

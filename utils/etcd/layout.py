@@ -8,11 +8,11 @@ The keys begin with `/bookstore/v1/<cluster id>/`, where v1 is the version of th
     snapshot                  the index and the number of chunks of the latest snapshot
     snapshots/<index>/<n>     the chunks of a snapshot
 
-Writes are fenced: a transaction writes only if the leader key still belongs to the writer's term. etcd checks this
+Writes are fenced: a transaction writes only if the leader key still belongs to the writer's term. etcd checks the term
 atomically with the write, so a deposed leader cannot write, even if it still believes that it leads.
 
-A node that has applied nothing yet also checks for keys of a later format version. Otherwise it would start an empty
-log beside them.
+A node that has applied nothing yet also checks for keys of a later format version. Otherwise the node would start an
+empty log beside those keys.
 """
 
 import msgspec
@@ -23,7 +23,7 @@ from utils.pb import etcd_pb2 as pb
 VERSION = 1
 _ROOT = b"/bookstore/v"
 
-# The maximum number of batches per read. That many fit in one gRPC message, even with the largest commands.
+# A read returns at most this many batches, which fit in one gRPC message, even with the largest commands.
 APPENDS_PER_READ = 12
 
 
@@ -54,7 +54,7 @@ class View(msgspec.Struct, frozen=True):
     leader: EtcdLeader | None
     head: int
     snapshot: SnapshotPointer | None
-    # The next batches in the log, each with the index of its first command. More may follow.
+    # These are the next batches in the log, each with the index of its first command. The log may have more batches.
     entries: tuple[tuple[int, CommandBatch], ...]
 
 
@@ -67,7 +67,7 @@ _snapshot_decoder = msgspec.msgpack.Decoder(SnapshotPointer)
 class Layout:
     def __init__(self, cluster_id: str) -> None:
         root = b"%b%d/%b/" % (_ROOT, VERSION, cluster_id.encode())
-        # The key range that followers watch. It changes whenever the leader changes or the log grows.
+        # Followers watch this key range, which changes whenever the leader changes or the log grows.
         self.watch_start, self.watch_end = root + b"now/", root + b"now0"
         self._leader, self._head = self.watch_start + b"leader", self.watch_start + b"head"
         self._log, self._log_end = root + b"log/", root + b"log0"

@@ -62,7 +62,7 @@ class Lease:
             await asyncio.sleep(interval_s)
 
     async def revoke(self) -> None:
-        """Releases the lease, so that other nodes need not wait for it to expire. Best effort."""
+        """Releases the lease, so that other nodes need not wait for it to expire. Only logs if etcd is unavailable."""
         self.ends_at = min(self.ends_at, self._loop.time())
         try:
             await self._client.revoke_lease(self.id, timeout_s=_REVOKE_TIMEOUT_S)

@@ -1,6 +1,6 @@
-"""A node of a replicated state machine whose log is in etcd. It is an alternative to RaftNode.
+"""A node of a replicated state machine whose log is in etcd, as an alternative to RaftNode.
 
-All nodes follow the log. If there is no leader, each tries to create the leader key under its own lease. The key's
+All nodes follow the log. If there is no leader, each node tries to create the leader key under its own lease. The key's
 create revision is the term. A new leader first reads the log to its end, which is final because earlier terms can no
 longer append. A node stores nothing on its own disk.
 """
@@ -41,9 +41,9 @@ _POLLS_PER_LEASE = 3
 
 
 class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
-    """Use it from one event loop, and stop it before the server that it was added to.
+    """Use a node from one event loop only. Stop the node before stopping its RPC server.
 
-    It implements only GetRaftStatus of RaftService, because nodes on etcd send each other no messages.
+    The node implements only GetRaftStatus of RaftService, because nodes on etcd send each other no messages.
     """
 
     def __init__(self, config: EtcdConfig, machine: StateMachine) -> None:

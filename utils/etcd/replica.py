@@ -29,7 +29,7 @@ class Replica:
         self._progress = asyncio.Event()
 
     async def look(self) -> View:
-        """Reads the log linearizably and applies new commands. Call it again if `last_applied` is still below `head`.
+        """Reads the log linearizably and applies new commands. Call again if `last_applied` is still below `head`.
 
         Raises EtcdError or LogLostError.
         """
@@ -72,7 +72,7 @@ class Replica:
             response = await self._client.txn(self._layout.read_chunk(pointer, number), timeout_s=CALL_TIMEOUT_S)
             chunk = self._layout.chunk(response)
             if chunk is None:
-                # A newer snapshot has replaced this one. The next call of `look` will find it.
+                # A newer snapshot has replaced this one, and the next call of `look` will find the newer snapshot.
                 return
             chunks.append(chunk)
         data = b"".join(chunks)

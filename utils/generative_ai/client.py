@@ -32,12 +32,12 @@ FAILURES_MAX: Final = 5
 COOLDOWN_S: Final = 30.0
 # A call whose timeout is below this value is skipped, because no response could arrive in time.
 TIMEOUT_S_MIN: Final = 0.02
-# These failures mean that no request was sent. They are not the model's fault, so they are logged at DEBUG.
+# These failures mean that no request was sent. The model is not at fault, so these failures are logged at DEBUG.
 _NOT_SENT: Final = frozenset({Failure.LOADING, Failure.BUSY, Failure.CIRCUIT_OPEN, Failure.NO_TIME})
 
 
 class GenerativeAi:
-    """Counts `generative_ai.<prompt>.<answered | abandoned | a Failure>`. Use it from a single event loop."""
+    """Counts `generative_ai.<prompt>.<answered | abandoned | a Failure>`. Use the client from one event loop."""
 
     def __init__(self, config: GenerativeAiConfig) -> None:
         self._config = config
@@ -48,7 +48,7 @@ class GenerativeAi:
         metrics.watch("bookstore.circuit_breaker.open", lambda: time.monotonic() < self._open_until)
 
     async def load(self) -> None:
-        """Creates the model's client. Until that succeeds, every prompt fails with LOADING. Never raises."""
+        """Creates the model's client. Until the client exists, every prompt fails with LOADING. Never raises."""
         try:
             self._model = await asyncio.to_thread(_open_model, self._config)
         except Exception as error:  # noqa: BLE001 (libraries raise many kinds for a wrong key, URL or proxy)

@@ -9,11 +9,11 @@ from utils.config import variable
 class GenerativeAiConfig:
     # Generative AI is disabled without a key.
     google_api_key: str = variable("GOOGLE_API_KEY", default="", secret=True)
-    # The URL of a proxy or of a fake server in tests. If it is empty, calls go to Google.
+    # Calls go to this URL of a proxy or a fake server, or to Google if the URL is empty.
     google_api_base_url: str = variable("GOOGLE_API_BASE_URL", default="")
     # The default is Google's alias for its newest small, fast model.
     google_model: str = variable("GOOGLE_MODEL", default="gemini-flash-lite-latest")
-    # The longest that an order waits for the model. The wait never exceeds half of the order's remaining time.
+    # An order waits at most this long for the model. The wait never exceeds half of the order's remaining time.
     ai_timeout_s: float = variable("AI_TIMEOUT_S", default=1.5, minimum=0.05, maximum=30)
-    # The limit on concurrent calls to the model. Orders beyond it proceed without the model.
+    # At most this many calls to the model run concurrently. Further orders proceed without the model.
     ai_calls_max: int = variable("AI_CALLS_MAX", default=8, minimum=1, maximum=256)

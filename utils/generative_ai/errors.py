@@ -1,4 +1,4 @@
-"""The ways in which a call to the model can fail. None of them may fail an order."""
+"""The failures of a call to the model, none of which may fail an order."""
 
 import enum
 

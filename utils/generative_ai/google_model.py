@@ -43,7 +43,7 @@ async def _bound(response: httpx2.Response) -> None:
 
 
 class GoogleModel:
-    """Use it from a single event loop."""
+    """Use an instance from one event loop only."""
 
     def __init__(self, config: GenerativeAiConfig) -> None:
         self._name = config.google_model
@@ -55,7 +55,7 @@ class GoogleModel:
         )
         self._client = genai.Client(
             api_key=config.google_api_key,
-            # Set explicitly, so that no environment variable can switch the client to Vertex AI.
+            # This option is explicit, so that no environment variable can switch the client to Vertex AI.
             vertexai=False,
             http_options=types.HttpOptions(
                 base_url=config.google_api_base_url or GOOGLE_URL,
@@ -88,7 +88,7 @@ class GoogleModel:
         except httpx2.HTTPError as error:
             raise GenerativeAiError(Failure.CONNECTION, type(error).__name__) from None
         except (ValueError, TypeError, KeyError, AttributeError, RecursionError) as error:
-            # google-genai raises these if the body is not the JSON that it expects.
+            # google-genai raises these errors if the body is not the JSON that it expects.
             raise GenerativeAiError(Failure.MALFORMED, type(error).__name__) from None
         if not text:
             # A safety filter blocked the response, or reasoning used up the token limit.

@@ -21,8 +21,8 @@ _DATA_ONLY: Final = (
 class Prompt(Generic[ResponseT]):
     """A prompt template. `name` labels counters and logs. `instructions` must never contain customer input.
 
-    `response_type` is a flat msgspec Struct whose Literals are strings. Its JSON Schema is sent to the model, and each
-    response is validated against it.
+    `response_type` is a flat msgspec Struct whose Literals are strings. The JSON Schema of that type is sent to the
+    model, and is used to validate each response.
     """
 
     name: str

@@ -8,7 +8,8 @@ from utils.identity.distribution import CertificateOwner
 
 @dataclass(frozen=True, kw_only=True)
 class TlsConfig:
-    # The directory with ca.pem, cert.pem and key.pem. If unset, the process uses no TLS and allows every call.
+    # This directory holds ca.pem, cert.pem and key.pem. Without the setting, the process uses no TLS and allows every
+    # call.
     tls_dir: str = variable("TLS_DIR", default="")
     # "off" disables TLS and authorisation, for teaching.
     mutual_tls: str = variable("MUTUAL_TLS", default="on", choices=("on", "off"))
@@ -18,14 +19,14 @@ class TlsConfig:
 class AuthorityConfig:
     """The settings of `python -m utils.identity`."""
 
-    # Holds the CA's private keys. No other process may be able to read it.
+    # This directory holds the CA's private keys, and must not be readable by any other process.
     authority_dir: str = variable("AUTHORITY_DIR")
     # The output directory, with one subdirectory of TLS files per process.
     granted_dir: str = variable("GRANTED_DIR")
     # A space-separated list of service/node or service/node=host,host.
     identities: str = variable("IDENTITIES")
     certificate_hours: float = variable("CERTIFICATE_HOURS", default=24.0, minimum=0.01, maximum=24 * 30)
-    # How long a new CA is trusted before it signs. The new ca.pem must reach every process within this time.
+    # A new CA is trusted for this long before it signs. The new ca.pem must reach every process within this time.
     authority_overlap_hours: float = variable("AUTHORITY_OVERLAP_HOURS", default=1.0, minimum=0, maximum=24 * 30)
 
     @property

@@ -34,7 +34,8 @@ class CertificateOwner:
 def distribute(authorities: Authorities, owners: Iterable[CertificateOwner], to: Path) -> list[Identity]:
     """Writes missing or outdated TLS files to `to`/<node>, and returns the identities that got a new certificate.
 
-    Idempotent. A certificate is renewed after half its lifetime, or when the signing CA or its hosts change.
+    The function is idempotent. A certificate is renewed after half its lifetime, or when the signing CA or its hosts
+    change.
     """
     renewed = []
     with authorities.held():

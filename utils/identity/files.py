@@ -43,7 +43,7 @@ class TlsFiles:
             raise ConfigError(expired)
 
     def current(self) -> TlsMaterial:
-        """Returns the latest consistent set of files. During a renewal, that is still the previous set."""
+        """Returns the latest consistent set of files. During a renewal, returns the previous set."""
         stamp = self._stamp_now()
         if stamp != self._stamp:
             with self._lock:
@@ -66,7 +66,7 @@ class TlsFiles:
             log.info("the certificate was renewed", identity=certificate.identity.uri, until=until)
 
     def _stamp_now(self) -> tuple[tuple[int, int], ...]:
-        """Detects changed files before every RPC. It skips the key, which is always written before its certificate."""
+        """Detects changed files before every RPC. The key is skipped, because it is written before its certificate."""
         return _stamp(self._trusted), _stamp(self._certificate)
 
     def _read(self) -> TlsMaterial:

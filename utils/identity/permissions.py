@@ -1,7 +1,7 @@
 """The permission table: which services may call each gRPC method. All other calls are denied.
 
-`SAME` means the callee's own service. It lets the nodes of a cluster call each other, and a process check its own
-health.
+`SAME` means the callee's own service. `SAME` lets the nodes of a cluster call each other, and lets a process check its
+own health.
 """
 
 from collections.abc import Mapping
@@ -31,7 +31,7 @@ SAME: Final = "the same service"
 
 _VERIFICATION_SERVICES = (TRANSACTION_VERIFICATION, FRAUD_DETECTION, SUGGESTIONS)
 
-# gRPC service -> method -> callers.
+# The table maps each gRPC service and method to the services that may call the method.
 TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     # Verification of an order.
     "bookstore.v1.TransactionVerificationService": {"VerifyTransaction": (ORCHESTRATOR,)},
@@ -70,7 +70,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "Decide": (ORDER_EXECUTOR,),
         "Compensate": (ORDER_EXECUTOR,),
     },
-    # Participants call this to resolve transactions that are in doubt.
+    # Participants call this method to resolve transactions that are in doubt.
     "bookstore.v1.CoordinatorService": {"Resolve": (DB_NODE, *PARTICIPANTS)},
     "bookstore.v1.OrderExecutorService": {"GetExecutorStatus": (ORCHESTRATOR, OPERATOR, LAB)},
     "bookstore.v1.PaymentService": {"GetPayment": (OPERATOR, LAB), "ListCaptures": (OPERATOR,)},
@@ -106,7 +106,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "RecordDecisions": (ORDER_EXECUTOR,),
         "ReadDecisions": (ORDER_EXECUTOR,),
     },
-    # Served by every process. Each call on a multiplexed stream needs its own permission.
+    # Every process serves these gRPC services. Each call on a multiplexed stream needs its own permission.
     "bookstore.v1.MultiplexService": {"Exchange": SERVICES},
     "bookstore.v1.IntrospectionService": {"GetCounters": (OPERATOR,)},
     "grpc.reflection.v1alpha.ServerReflection": {"ServerReflectionInfo": (OPERATOR,)},

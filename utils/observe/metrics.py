@@ -17,7 +17,7 @@ _NONE: Final[Labels] = {}
 @dataclass(frozen=True)
 class Metric:
     kind: Literal["counter", "up-down counter", "histogram", "gauge"]
-    # A UCUM unit, as OpenTelemetry requires.
+    # OpenTelemetry requires a UCUM unit.
     unit: str
     meaning: str
 

@@ -1,4 +1,4 @@
-"""Implements tracing, metrics and log export with OpenTelemetry's SDK. It is imported only if telemetry is enabled."""
+"""Implements tracing, metrics and log export with OpenTelemetry's SDK. Import this module only if telemetry is on."""
 
 import resource
 import shutil
@@ -55,7 +55,7 @@ _CLIENTS_CONTEXT: Final = TraceContextTextMapPropagator()
 _RECORD_FIELDS: Final = frozenset({"event", "level", "timestamp", "trace_id", "span_id", "service", "node_id"})
 # The histogram buckets range from 1 ms (a fast call) to the time that an order waits for a service to restart.
 _BUCKETS_S: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
-# The buffer size per metric and set of labels. Flushing a larger buffer would stall the event loop.
+# Each metric buffers this many values per set of labels. Flushing a larger buffer would stall the event loop.
 _WAITING_VALUES_MAX: Final = 100
 
 

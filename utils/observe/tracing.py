@@ -35,7 +35,7 @@ class Tracer(Protocol):
 
 
 _tracer: Tracer | None = None
-# Background tasks inherit this list. It is mutable so that they lose a span as their parent when the span ends.
+# Background tasks inherit this list. The list is mutable, so that a span that ends stops being their parent.
 _parents: ContextVar[list[str] | None] = ContextVar("traceparents", default=None)
 
 
@@ -83,7 +83,7 @@ def received(traceparents: Iterable[str], method: str) -> AbstractContextManager
 def span(name: str, *, is_parent: bool = True) -> AbstractContextManager[None]:
     """Records a span for the block. If `is_parent` is False, nested spans attach to the enclosing span instead.
 
-    Use that for work that other processes continue: a killed process loses its spans, which would orphan their
+    Pass False for work that other processes continue: a killed process loses its spans, which would orphan their
     children.
     """
     return _NOTHING if _tracer is None or not here() else _tracer.span(name, is_call=False, is_parent=is_parent)

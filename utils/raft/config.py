@@ -10,22 +10,23 @@ from utils.raft.core.configuration import is_address
 class RaftConfig:
     """A service may redefine a field to read it from another variable.
 
-    With the default timeouts, an unresponsive leader is replaced in about half a second. They suit machines whose event
-    loops lag by up to 35 ms and whose fsyncs take up to 20 ms.
+    With the default timeouts, an unresponsive leader is replaced in about half a second. The defaults suit machines
+    whose event loops lag by up to 35 ms and whose fsyncs take up to 20 ms.
     """
 
     node_id: str = variable("NODE_ID")
     bind_host: str = variable("BIND_HOST", default="0.0.0.0")
     port: int = variable("PORT", minimum=1, maximum=65535)
-    # Maps the initial members' ids to host:port, identically on all of them. After the first membership change, the log
-    # defines the members instead. This node advertises its own address from this map to peers and clients.
+    # This map gives the host:port of each initial member, and must be the same on all of those members. After the first
+    # membership change, the log defines the members instead. This node advertises its own address from this map to
+    # peers and clients.
     peers: dict[str, str] = variable("RAFT_PEERS")
-    # The host:port of one or more members of an existing cluster. A node with an empty disk joins through them.
+    # A node with an empty disk joins an existing cluster through the members at these host:port addresses.
     join: tuple[str, ...] = variable("RAFT_JOIN", default=())
     # A node rejects messages and files that have another cluster id.
     cluster_id: str = variable("CLUSTER_ID", default="bookstore")
     data_dir: str = variable("DATA_DIR")
-    # The minimum election timeout. Each timeout is random, between this value and twice this value.
+    # Each election timeout is random, between this value and twice this value.
     election_timeout_ms: int = variable("ELECTION_TIMEOUT_MS", default=300, minimum=50, maximum=60_000)
     heartbeat_interval_ms: int = variable("HEARTBEAT_INTERVAL_MS", default=75, minimum=10, maximum=10_000)
     # A snapshot is due after this many entries, or this many bytes of commands (io/snapshots.py).

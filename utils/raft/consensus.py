@@ -1,6 +1,6 @@
 """The interface through which services use a consensus node.
 
-`utils.raft.io.node.RaftNode` and `utils.etcd.node.EtcdNode` implement it. RaftNode documents the methods.
+`utils.raft.io.node.RaftNode` and `utils.etcd.node.EtcdNode` implement the interface. RaftNode documents the methods.
 """
 
 from collections.abc import Coroutine

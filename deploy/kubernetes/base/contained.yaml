@@ -1,4 +1,4 @@
-# Restrictions for every pod, like x-contained in docker-compose.yaml.
+# These restrictions apply to every pod, like x-contained in docker-compose.yaml.
 - op: add
   path: /spec/template/spec/automountServiceAccountToken
   value: false

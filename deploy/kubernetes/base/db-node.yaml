@@ -1,4 +1,4 @@
-# The replicated database: a Raft cluster of three nodes, each with its own volume.
+# The replicated database is a Raft cluster of three nodes, each with its own volume.
 apiVersion: v1
 kind: Service
 metadata: {name: db-node}
@@ -26,7 +26,7 @@ spec:
     metadata: {labels: {app: db-node}}
     spec:
       terminationGracePeriodSeconds: 10
-      # Spreads the nodes over machines.
+      # Spread the nodes over machines.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname

@@ -1,4 +1,4 @@
-# Runs verification events D and E. Replica n serves orchestrator n (orchestrator.yaml).
+# This service runs verification events D and E. Replica n serves orchestrator n (orchestrator.yaml).
 apiVersion: v1
 kind: Service
 metadata: {name: fraud-detection}

@@ -1,4 +1,4 @@
-# The storefront's web server. It can have any number of replicas.
+# The storefront's web server can have any number of replicas.
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: frontend}

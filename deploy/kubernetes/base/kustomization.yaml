@@ -1,4 +1,5 @@
-# The whole bookstore. Settings for your own cluster belong in an overlay, such as ../overlays/production.
+# These manifests describe the whole bookstore. Settings for your own cluster belong in an overlay, such as
+# ../overlays/production.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: bookstore
@@ -58,7 +59,7 @@ patches:
       - {op: replace, path: /spec/template/spec/securityContext/runAsUser, value: 100}
       - {op: replace, path: /spec/template/spec/securityContext/runAsGroup, value: 102}
       - {op: replace, path: /spec/template/spec/securityContext/fsGroup, value: 102}
-  # Lets a non-root user listen on port 80.
+  # This setting lets a non-root user listen on port 80.
   - target: {kind: Deployment, name: frontend}
     patch: |-
       - op: add

@@ -106,7 +106,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: participants}
 spec:
-  # Participants of two-phase commit, except the database.
+  # This policy covers the participants of two-phase commit, except the database.
   podSelector: {matchLabels: {participant: "true"}}
   policyTypes: [Ingress, Egress]
   ingress:

@@ -1,5 +1,5 @@
-# The REST API. Orchestrator n uses replica n of each verification service, because those three replicas exchange
-# messages about each order. So scale all four together (../overlays/production).
+# The orchestrator serves the REST API. Orchestrator n uses replica n of each verification service, because those three
+# replicas exchange messages about each order. Scale all four workloads together (../overlays/production).
 apiVersion: v1
 kind: Service
 metadata: {name: orchestrator}
@@ -20,7 +20,7 @@ spec:
   template:
     metadata: {labels: {app: orchestrator, edge: "true"}}
     spec:
-      # New requests stop within 3 s (preStop). Those in progress get another 10 s.
+      # New requests stop within 3 s (preStop). Requests in progress get another 10 s.
       terminationGracePeriodSeconds: 15
       topologySpreadConstraints:
         - maxSkew: 1

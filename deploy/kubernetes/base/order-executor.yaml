@@ -1,4 +1,4 @@
-# The executors: a Raft cluster of three nodes. Its leader coordinates two-phase commit.
+# The executors form a Raft cluster of three nodes, whose leader coordinates two-phase commit.
 apiVersion: v1
 kind: Service
 metadata: {name: order-executor}
@@ -26,7 +26,7 @@ spec:
     metadata: {labels: {app: order-executor}}
     spec:
       terminationGracePeriodSeconds: 10
-      # Spreads the nodes over machines.
+      # Spread the nodes over machines.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname

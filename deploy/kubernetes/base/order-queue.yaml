@@ -1,4 +1,4 @@
-# The replicated queue: a Raft cluster of three nodes, each with its own volume.
+# The replicated queue is a Raft cluster of three nodes, each with its own volume.
 apiVersion: v1
 kind: Service
 metadata: {name: order-queue}
@@ -26,7 +26,7 @@ spec:
     metadata: {labels: {app: order-queue}}
     spec:
       terminationGracePeriodSeconds: 10
-      # Spreads the nodes over machines.
+      # Spread the nodes over machines.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname

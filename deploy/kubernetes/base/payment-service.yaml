@@ -1,4 +1,4 @@
-# Payment: one process with a journal. Orders wait while it is unavailable.
+# The payment service is one process with a journal. Orders wait while the service is unavailable.
 apiVersion: v1
 kind: Service
 metadata: {name: payment-service}

@@ -1,4 +1,4 @@
-# PostgreSQL stores books, vectors and order records. Checkout works without it.
+# PostgreSQL stores books, vectors, covers and order records. Checkout works without PostgreSQL.
 apiVersion: v1
 kind: Service
 metadata: {name: postgres}

@@ -1,5 +1,5 @@
-# The shop's public address. The storefront calls the REST API on port 8081 of its own host, so one Service has both
-# ports. Each port routes only to the pods that declare a port of that name.
+# This Service is the shop's public address. The storefront calls the REST API on port 8081 of its own host, so one
+# Service has both ports. Each port routes only to the pods that declare a port of that name.
 apiVersion: v1
 kind: Service
 metadata: {name: shop}

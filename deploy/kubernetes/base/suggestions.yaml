@@ -1,4 +1,5 @@
-# Runs verification event F, search and recommendations. Replica n serves orchestrator n (orchestrator.yaml).
+# This service runs verification event F, and serves search, recommendations and covers. Replica n serves orchestrator n
+# (orchestrator.yaml).
 apiVersion: v1
 kind: Service
 metadata: {name: suggestions}

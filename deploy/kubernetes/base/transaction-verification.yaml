@@ -1,4 +1,4 @@
-# Runs verification events A, B and C. Replica n serves orchestrator n (orchestrator.yaml).
+# This service runs verification events A, B and C. Replica n serves orchestrator n (orchestrator.yaml).
 apiVersion: v1
 kind: Service
 metadata: {name: transaction-verification}

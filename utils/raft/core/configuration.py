@@ -20,7 +20,7 @@ _CONFIGURATION = EntryKind.CONFIGURATION
 class Configuration(msgspec.Struct, frozen=True, array_like=True):
     """Maps each node id to its host:port. Learners receive the log, but do not count for elections or commitment.
 
-    A CONFIGURATION entry stores it as an array, so new fields may only be added at the end.
+    A CONFIGURATION entry stores the configuration as an array, so new fields may only be added at the end.
     """
 
     voters: dict[str, str] = {}
@@ -114,7 +114,7 @@ def changed(configuration: Configuration, change: Change) -> Configuration:
 
 
 class Configurations:
-    """Tracks a log's configurations. Each takes effect when appended, even if uncommitted (dissertation, 4.1)."""
+    """Tracks a log's configurations, which take effect when appended, even if uncommitted (dissertation, 4.1)."""
 
     def __init__(self, index: int, configuration: Configuration) -> None:
         """`configuration` is in effect at `index`, which must be committed."""

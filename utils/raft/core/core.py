@@ -1,7 +1,7 @@
 """The consensus core: a deterministic state machine that turns messages, ticks and proposals into a Ready.
 
-It does no I/O and has no clock, threads or random source of its own. In comments, "paper" means Ongaro and Ousterhout
-2014 (extended version), and "dissertation" means Ongaro 2014.
+The core does no I/O and has no clock, threads or random source of its own. In comments, "paper" means Ongaro and
+Ousterhout 2014 (extended version), and "dissertation" means Ongaro 2014.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -56,10 +56,10 @@ class RaftCore:
     ) -> None:
         """Starts as a follower, from the state that was read from disk.
 
-        `voters` maps the initial voters to their addresses. It applies until the log or snapshot has a configuration,
-        and is empty for a joining node. `snapshot` covers `base`, and the state machine has already restored it.
-        `entries` follow `base`. `random_ticks(low, high)` returns a random integer in that inclusive range. Election
-        timeouts range from `election_ticks` to twice that.
+        `voters` maps the initial voters to their addresses. `voters` applies until the log or snapshot has a
+        configuration, and is empty for a joining node. `snapshot` covers `base`, and the state machine has already
+        restored the snapshot. `entries` follow `base`. `random_ticks(low, high)` returns a random integer in that
+        inclusive range. Election timeouts range from `election_ticks` to twice that.
         """
         log = RaftLog(snapshot, base, entries, Configuration(dict(voters)))
         self._state = NodeState(node_id, hard_state, log, ElectionTimer(election_ticks, random_ticks))
@@ -188,7 +188,7 @@ class RaftCore:
         self._step_in_its_term(sender, body)
 
     def suspect(self, peer: str) -> None:
-        """Hints that `peer` is down. If it is the leader, this node grants pre-votes and shortens its election timeout.
+        """Hints that `peer` is down. If `peer` leads, this node grants pre-votes and shortens its election timeout.
 
         A wrong hint is harmless: other nodes refuse the pre-vote, and the leader's next heartbeat resets the timer.
         """
@@ -225,7 +225,7 @@ class RaftCore:
         return self._leader_state().start_transfer(to, 2 * self._election_ticks)
 
     def change_membership(self, change: Change) -> int:
-        """Appends the configuration that results from `change`, and returns its index. It takes effect immediately.
+        """Appends and immediately uses the configuration that results from `change`, and returns its index.
 
         The change is complete when that entry commits in this term. A no-op change returns the latest configuration's
         index. Raises NotLeaderError or MembershipRefusedError, or MembershipBusyError while the previous change or the
@@ -253,7 +253,7 @@ class RaftCore:
     # Output
 
     def ready(self) -> Ready | None:
-        """Returns new work for the owner, or None. Call it after each input, and again while `has_more_committed`."""
+        """Returns new work for the owner, or None. Call after each input, and again while `has_more_committed`."""
         state, leader_state = self._state, self._state.leader_state
         early_messages: tuple[RaftMessage, ...] = ()
         confirmed_reads: tuple[int, ...] = ()

@@ -1,4 +1,4 @@
-"""The in-memory Raft log. It tracks which entries are committed, applied, or handed to the disk writer."""
+"""The in-memory Raft log, which tracks which entries are committed, applied, or handed to the disk writer."""
 
 import bisect
 from collections.abc import Iterable, Sequence
@@ -170,8 +170,8 @@ def continues_from(snapshot: RaftSnapshot, base: LogBase, entries: Sequence[LogE
     """Returns True if the stored log is consistent with the stored snapshot. Otherwise the log must be discarded.
 
     A snapshot becomes durable before the old log is deleted, so a crash can leave both. The old log may conflict with a
-    snapshot from the leader. It may also end before the snapshot, because a node can apply and snapshot committed
-    entries before it has written them.
+    snapshot from the leader. The old log may also end before the snapshot, because a node can apply and snapshot
+    committed entries before it has written them.
     """
     index, term = snapshot.last_included_index, snapshot.last_included_term
     assert base.index <= index, f"a snapshot up to {base.index} is missing: the newest one ends at {index}"

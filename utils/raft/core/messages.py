@@ -13,7 +13,7 @@ class EntryKind(enum.IntEnum):
     COMMAND = 1
     # A new leader appends this entry first, to commit all earlier entries (dissertation, section 6.4).
     NO_OP = 2
-    # A membership change: the entry holds the new configuration (dissertation, chapter 4).
+    # This entry changes the membership, and holds the new configuration (dissertation, chapter 4).
     CONFIGURATION = 3
 
 
@@ -36,7 +36,8 @@ class LogBase(msgspec.Struct, frozen=True):
 class RaftSnapshot(msgspec.Struct, frozen=True):
     """Replaces the entries up to and including `last_included_index`. The default is the snapshot of an empty log.
 
-    `configuration` is the encoded configuration as of that index. It is empty if the log had none by then.
+    `configuration` is the encoded configuration as of that index. `configuration` is empty if the log had no
+    configuration by then.
     """
 
     last_included_index: int = 0
@@ -64,7 +65,7 @@ class RequestVoteRequest(msgspec.Struct, frozen=True, tag=True):
     term: int
     last_log_index: int
     last_log_term: int
-    # Set during a leadership transfer. Nodes then vote even if they have a leader (dissertation, section 3.10).
+    # A leadership transfer sets this flag. Nodes then vote even if they have a leader (dissertation, section 3.10).
     leadership_transfer: bool = False
 
 
@@ -81,22 +82,22 @@ class AppendEntriesRequest(msgspec.Struct, frozen=True, tag=True):
     leader_commit: int
     # By responding, a follower confirms the sender's leadership for reads up to this id (dissertation, 6.4).
     read_id: int = 0
-    # A per-peer sequence number for requests without entries. The leader uses it to recognize stale responses.
+    # The leader numbers each peer's requests without entries, so that it can recognize stale responses.
     probe_id: int = 0
 
 
 class AppendEntriesResponse(msgspec.Struct, frozen=True, tag=True):
     term: int
     success: bool
-    # On success: the follower's log matches the leader's up to this index.
+    # On success, the follower's log matches the leader's up to this index.
     match_index: int = 0
-    # On rejection: the index from which the leader should retry. It is the first index of the conflicting term, or the
+    # On rejection, the leader should retry from this index, which is the first index of the conflicting term, or the
     # follower's last index plus one if its log is too short.
     conflict_index: int = 0
-    # The term of the conflicting entry. It is 0 if the log is too short to have one.
+    # This is the term of the conflicting entry, or 0 if the log is too short to have such an entry.
     conflict_term: int = 0
     read_id: int = 0
-    # The rejected request's `prev_log_index`. The leader uses it to recognize stale rejections.
+    # The leader recognizes a stale rejection by this copy of the rejected request's `prev_log_index`.
     rejected_index: int = 0
     probe_id: int = 0
 

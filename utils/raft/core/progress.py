@@ -8,7 +8,7 @@ from utils.raft.core.messages import AppendEntriesResponse
 
 
 class ProgressState(enum.Enum):
-    # The match index is unknown. The leader searches for it with one empty AppendEntries at a time.
+    # The match index is unknown, so the leader searches for it with one empty AppendEntries at a time.
     PROBE = enum.auto()
     # The match index is known. The leader pipelines entries without waiting for acknowledgements.
     REPLICATE = enum.auto()
@@ -19,7 +19,7 @@ class ProgressState(enum.Enum):
 class Progress:
     """The follower has every entry up to `match_index`, which decreases only if the follower loses its disk.
 
-    `next_index` is the next entry to send. It is an estimate, and always greater than `match_index`.
+    `next_index` is an estimate of the next entry to send, and is always greater than `match_index`.
     """
 
     def __init__(self, next_index: int) -> None:
@@ -34,7 +34,7 @@ class Progress:
         # The id of the latest probe (an empty AppendEntries), and the match index when that probe was sent.
         self._probe_id = 0
         self._match_when_probed = 0
-        # For each unacknowledged, non-empty AppendEntries, this holds the index of its last entry, oldest first.
+        # For each unacknowledged, non-empty AppendEntries, this queue holds the index of its last entry, oldest first.
         self._in_flight: deque[int] = deque()
         # The index of the snapshot being sent, and how many of its bytes the follower has acknowledged.
         self.snapshot_index = 0
@@ -100,7 +100,7 @@ class Progress:
     def accepted(self, match_index: int, base_index: int) -> None:
         """Records that the follower's log matches up to `match_index`. The response may be delayed or duplicated.
 
-        `base_index` is the leader's last compacted index. A follower that has reached it needs no snapshot.
+        `base_index` is the leader's last compacted index. A follower that has reached `base_index` needs no snapshot.
         """
         self.match_index = max(self.match_index, match_index)
         if self.state is ProgressState.PROBE or (
@@ -126,7 +126,7 @@ class Progress:
         """Moves `next_index` back after the follower's log failed the consistency check at `response.rejected_index`.
 
         Stale rejections are ignored. In PROBE, a rejection is stale unless it answers the latest request. In REPLICATE,
-        it is stale if the rejected index is at most `match_index`.
+        a rejection is stale if the rejected index is at most `match_index`.
         """
         if self.state is ProgressState.SNAPSHOT:
             return

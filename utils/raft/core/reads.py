@@ -1,7 +1,8 @@
 """Linearizable reads without log entries: ReadIndex (dissertation, section 6.4).
 
-The leader records its commit index when a read arrives. It then confirms its leadership: a majority must respond to
-requests that carry the read's id. The read may be served once the state machine has also applied the recorded index.
+The leader records its commit index when a read arrives. The leader then confirms its leadership: a majority must
+respond to requests that carry the read's id. The read may be served once the state machine has also applied the
+recorded index.
 """
 
 from collections import deque

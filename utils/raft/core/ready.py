@@ -1,14 +1,14 @@
 """Ready: the core's output, which tells its owner what to write, send, apply and log.
 
-The owner handles each Ready in these steps. It may pipeline Readies, if every step processes them in order.
+The owner handles each Ready in these steps. The owner may pipeline Readies, if every step processes them in order.
 
 1. Send `early_messages` immediately: a leader replicates in parallel with its own disk write (dissertation, 10.2.1).
 2. Persist `snapshot`, `compaction`, `hard_state` and `entries`, in this order. `entries` are consecutive, and
    overwrite the stored log from their first index on.
 3. Only then send `messages`, because they acknowledge what was persisted. If there were entries, then call
    `core.persisted(last.index, last.term)`. One call may cover several Readies.
-4. Restore the state machine from `snapshot` and apply `committed`. This need not wait for the local disk, because these
-   entries are durable on a majority.
+4. Restore the state machine from `snapshot` and apply `committed`. This step need not wait for the local disk, because
+   these entries are durable on a majority.
 5. Then serve the reads in `confirmed_reads`. The core drops unconfirmed reads when the leader steps down, so the owner
    must fail them.
 6. If `needs_snapshot`, call `core.provide_snapshot(snapshot)` soon, with the latest durable snapshot.
@@ -95,13 +95,13 @@ CoreEvent = ConfigurationChanged | RoleChanged | LogTruncated | SnapshotInstalle
 class Ready(msgspec.Struct, frozen=True):
     # The term and vote to persist, or None if both are unchanged.
     hard_state: HardState | None = None
-    # A snapshot from the leader, to be restored into the state machine. `compaction` is then set too.
+    # The owner must restore the state machine from this snapshot from the leader. `compaction` is then set too.
     snapshot: RaftSnapshot | None = None
     compaction: Compaction | None = None
     entries: tuple[LogEntry, ...] = ()
     early_messages: tuple[RaftMessage, ...] = ()
     messages: tuple[RaftMessage, ...] = ()
-    # Consecutive newly committed entries. Only COMMAND entries are applied to the state machine.
+    # These consecutive entries are newly committed. Only COMMAND entries are applied to the state machine.
     committed: tuple[LogEntry, ...] = ()
     confirmed_reads: tuple[int, ...] = ()
     # True if a follower needs entries that this leader has compacted.

@@ -18,7 +18,7 @@ from utils.raft.core.progress import CatchUp, Progress, ProgressState
 
 @dataclass(frozen=True, kw_only=True)
 class CoreLimits:
-    # The limits of one AppendEntries. An entry above the byte limit is sent in a message of its own.
+    # These limits apply to each AppendEntries. An entry above the byte limit is sent in a message of its own.
     entries_per_message: int = 1024
     bytes_per_message: int = 512 * 1024
     # The maximum number of unacknowledged AppendEntries per peer, not counting heartbeats.
@@ -119,7 +119,8 @@ class Replication:
     def committed_index(self) -> int:
         """Returns the highest index stored on a majority, or 0 if that entry is from an older term.
 
-        Only entries of the leader's term are committed by counting replicas. They commit earlier ones (paper, 5.4.2).
+        Only entries of the leader's term are committed by counting replicas. Committing such an entry also commits all
+        earlier entries (paper, 5.4.2).
         """
         voters = self._voters
         match_indexes = sorted((self.match_index(voter) for voter in voters), reverse=True)
@@ -172,7 +173,7 @@ class Replication:
     def requests(self, read_id: int) -> Iterator[tuple[str, AppendEntriesRequest | InstallSnapshotRequest]]:
         """Yields the (recipient, request) pairs to send now: due heartbeats, and whatever flow control allows.
 
-        A new commit index triggers no request. It is piggybacked on the next entries or heartbeat.
+        A new commit index triggers no request. The commit index is piggybacked on the next entries or heartbeat.
         """
         base_index, last_index = self._log.base.index, self._log.last_index
         for peer, progress in self._peers.items():

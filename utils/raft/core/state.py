@@ -74,7 +74,7 @@ class NodeState:
 
     @property
     def hears_leader(self) -> bool:
-        """True if a leader was heard within the minimum election timeout. If so, this node refuses pre-votes."""
+        """True if a leader was heard within the minimum election timeout. This node then refuses pre-votes."""
         return self.leader_id is not None and not self.timer.is_minimum_over
 
     def become(self, role: RaftRole, leader_id: str | None, why: str) -> None:

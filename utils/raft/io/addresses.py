@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-# The maximum number of advertised addresses to keep. It leaves room for nodes that are not members.
+# At most this many advertised addresses are kept. The limit leaves room for nodes that are not members.
 ADVERTISED_MAX = 64
 
 

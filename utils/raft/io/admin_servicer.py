@@ -1,4 +1,4 @@
-"""RaftAdminService: for operators (python -m bookstore cluster), and for nodes that want to join."""
+"""Implements RaftAdminService, which serves operators (python -m bookstore cluster) and joining nodes."""
 
 import asyncio
 import contextlib

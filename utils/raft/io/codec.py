@@ -25,9 +25,9 @@ from utils.raft.core.messages import (
 
 # Terms, indexes and offsets have this limit because other components store them as signed 64-bit integers.
 NUMBER_MAX = 2**63 - 1
-# The largest snapshot chunk accepted. Leaders send much smaller ones (core/replication.py).
+# A larger snapshot chunk is rejected. Leaders send much smaller chunks (core/replication.py).
 CHUNK_BYTES_MAX = 4 * 1024 * 1024
-# Twice the maximum command size, so that a later version can raise that maximum.
+# This limit is twice the maximum command size, so that a later version can raise that maximum.
 ENTRY_BYTES_MAX = 2 * 1024 * 1024
 
 # Maps each field of the `body` oneof, such as "pre_vote_request", to the core's class for that message. The class and

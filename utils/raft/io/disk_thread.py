@@ -14,8 +14,8 @@ _Call = tuple[asyncio.Future[Any], Callable[..., Any], tuple[Any, ...]]
 class DiskThread(Executor):
     """Runs blocking calls for an event loop, one at a time.
 
-    It replaces a one-worker ThreadPoolExecutor in `run_in_executor`, and needs a third of the CPU time because a call
-    uses one future instead of two, and no locks. Every commit waits for such a call on a follower.
+    This class replaces a one-worker ThreadPoolExecutor in `run_in_executor`, and needs a third of the CPU time because
+    a call uses one future instead of two, and no locks. Every commit waits for such a call on a follower.
     """
 
     def __init__(self, name: str) -> None:

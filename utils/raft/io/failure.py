@@ -16,7 +16,7 @@ INVARIANT_BROKEN = 70
 
 
 def end_process(status: int, what: str, error: BaseException) -> NoReturn:
-    """Logs the error and exits immediately. It skips all clean-up, because the in-memory state may be wrong.
+    """Logs the error and exits immediately without any clean-up, because the in-memory state may be wrong.
 
     After a failed fsync the kernel may drop the pages that it could not write, so a retry would succeed although the
     data is lost. Only a restart, which reads the files again, finds out what is on disk.

@@ -183,7 +183,7 @@ class RaftNode:
     def changed(self) -> Coroutine[Any, Any, None]:
         """Waits until the role, the term, the leader, the readiness or the configuration changes.
 
-        It notices every change after this call, even if the coroutine starts later, for example as a task.
+        The wait ends on any change after this call, even if the coroutine starts later, for example as a task.
         """
         return self._owner.watch.changed()
 

@@ -1,8 +1,8 @@
 """Drives a node's Raft core on the event loop.
 
-It works in rounds. Each round feeds the core all pending input: ticks, completed writes, messages and proposals. Then
-it handles one Ready, as core/ready.py specifies. A round never waits for the disk or a peer, so no other task runs
-during it. Between rounds, other code may call the core and then `wake`.
+The owner works in rounds. Each round feeds the core all pending input: ticks, completed writes, messages and proposals.
+The round then handles one Ready, as core/ready.py specifies. A round never waits for the disk or a peer, so no other
+task runs during it. Between rounds, other code may call the core and then `wake`.
 """
 
 import asyncio
@@ -46,7 +46,7 @@ log = get_logger()
 
 # Election timeouts are whole numbers of ticks, so short ticks make simultaneous candidacies less likely.
 _TICKS_PER_HEARTBEAT = 3
-# Incoming messages beyond this limit are dropped. Flow control keeps healthy peers far below it.
+# Incoming messages beyond this limit are dropped. Flow control keeps healthy peers far below the limit.
 _INBOX_MAX = 4_096
 
 
@@ -84,7 +84,7 @@ class Owner:
         self._calls: list[Callable[[RaftCore], None]] = []
         self._ticks = 0
         self._next_round: asyncio.Handle | None = None
-        # This callback schedules a round. It is None while the node is not running.
+        # This callback schedules a round. The callback is None while the node is not running.
         self._begin_round: Callable[[], asyncio.Handle] | None = None
         self._is_full = self._is_stopped = False
 

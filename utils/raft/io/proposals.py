@@ -97,8 +97,8 @@ class Proposals:
     def follow(self, index: int, term: int, proposal: Proposal) -> None:
         """Records that the proposal was appended as the entry with this index and term."""
         proposal.term = term
-        # An older proposal at this index was truncated from this node's log. Its outcome is unknown, because another
-        # node may still have the entry and commit it.
+        # An older proposal at this index was truncated from this node's log. That proposal's outcome is unknown,
+        # because another node may still have the entry and commit it.
         if (older := self._by_index.pop(index, None)) is not None:
             self._end(older, error=OutcomeUnknownError(_LOST))
         self._by_index[index] = proposal

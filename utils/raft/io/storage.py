@@ -4,7 +4,8 @@ The log is a sequence of records in files (log_file.py). Each synced write appen
 state and some entries. An entry overrides all earlier entries from its index on, so records are never modified.
 Compaction starts a new file, whose header names the last discarded entry, and then removes the older files.
 
-The snapshot is a separate file (snapshot_file.py). It is durable before the entries that it covers are removed.
+The snapshot is a separate file (snapshot_file.py). The snapshot is durable before the entries that it covers are
+removed.
 """
 
 import threading
@@ -258,7 +259,7 @@ class FileStorage:
         return self._files.glob(self._directory, "snapshot-*.raft")
 
     def _unlink(self, paths: Iterable[Path]) -> None:
-        """Removes the files without a sync. If they reappear after a power cut, the next start removes them again."""
+        """Removes the files without a sync. The next start removes any file that reappears after a power cut."""
         for path in paths:
             self._files.remove(path)
 

@@ -1,15 +1,16 @@
 """Detects a crashed leader early, so that its followers need not wait for an election timeout.
 
 When a process dies, the kernel closes its sockets one by one. A follower sees the leader's stream close and then probes
-the leader's port: the connection is refused, or is accepted and closed without any data. This is only a hint. A paused
-or partitioned leader refuses no connections, so only the election timeout detects it. A wrong hint is harmless, because
-nodes in contact with the leader reject pre-votes (dissertation, section 9.6).
+the leader's port: the connection is refused, or is accepted and closed without any data. The result of the probe is
+only a hint. A paused or partitioned leader refuses no connections, so only the election timeout detects such a leader.
+A wrong hint is harmless, because nodes in contact with the leader reject pre-votes (dissertation, section 9.6).
 """
 
 import asyncio
 from collections.abc import Callable
 
-# A timeout counts as alive, as a TLS server waits for the client. It is long because a busy machine may refuse slowly.
+# A peer counts as alive if the probe times out, because a TLS server waits for the client to speak first. The timeout
+# is long, because a busy machine may be slow to refuse a connection.
 _PROBE_TIMEOUT_S = 5.0
 
 

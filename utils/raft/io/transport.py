@@ -1,6 +1,6 @@
 """Sends Raft messages in batches, on one gRPC stream to each peer.
 
-Raft tolerates lost, delayed and duplicated messages. So sending never blocks, and a full queue drops messages.
+Raft tolerates lost, delayed and duplicated messages. Sending therefore never blocks, and a full queue drops messages.
 """
 
 import asyncio
@@ -19,11 +19,12 @@ from utils.rpc.transport import Credentials, backoff_s, open_channel, own_creden
 
 log = get_logger()
 
-# The queue limit for an unavailable peer. For a responsive peer, the core's flow control limits the queue.
+# This limit applies to the queue of an unavailable peer. For a responsive peer, the core's flow control limits the
+# queue.
 MESSAGES_WAITING_MAX = 128
 # Reconnect after this long without a response, because writes to a paused or partitioned peer succeed for a long time.
 _SILENCE_S_MAX = 1.5
-# The maximum number of outgoing streams. It leaves room for responses to nodes that are not members.
+# This limit on outgoing streams leaves room for responses to nodes that are not members.
 LINKS_MAX = 64
 
 

@@ -1,7 +1,8 @@
 """Group commit: Readies queue up during one write and its fsync, and the next write takes them all.
 
-The fsync runs in a thread. On an idle disk it would be cheaper on the event loop, because switching threads costs as
-much as the fsync (0.3 ms). But when three nodes share a disk an fsync takes up to 16 ms, which would delay heartbeats.
+The fsync runs in a thread. On an idle disk, the fsync would be cheaper on the event loop, because switching threads
+costs as much as the fsync (0.3 ms). But when three nodes share a disk an fsync takes up to 16 ms, which would delay
+heartbeats.
 """
 
 import asyncio

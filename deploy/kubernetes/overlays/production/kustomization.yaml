@@ -1,4 +1,4 @@
-# For three or more machines. Copy this directory, and set your registry, image tag and storefront URL.
+# This overlay needs three or more machines. Copy this directory, and set your registry, image tag and storefront URL.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: bookstore
@@ -14,7 +14,7 @@ configMapGenerator:
     behavior: merge
     literals:
       - CORS_ORIGINS=http://shop.example.org:8080
-# Two orchestrators, each with its own verification services, so that one can take orders while the other is down.
+# Run two orchestrators, each with its own verification services, so that one can take orders while the other is down.
 replicas:
   - {name: orchestrator, count: 2}
   - {name: transaction-verification, count: 2}
@@ -22,7 +22,7 @@ replicas:
   - {name: suggestions, count: 2}
 patches:
   # Require the nodes of a cluster to run on different machines; with too few machines, a pod stays Pending. The base
-  # manifests only prefer this.
+  # manifests only prefer different machines.
   - target: {kind: StatefulSet, name: order-queue}
     patch: |-
       - op: add
