@@ -4,7 +4,7 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
-from flask import Flask, Response, g, request
+from flask import Blueprint, Flask, Response, g, request
 from flask_cors import CORS
 from werkzeug.exceptions import HTTPException
 
@@ -24,13 +24,14 @@ _HEALTH_PATHS = frozenset({"/healthz", "/readyz"})
 _QUIET_PATHS = _HEALTH_PATHS | {"/books", "/books/search", "/books/recommendations"}
 
 
-def create_app(routes: Routes, *, cors_origins: Sequence[str]) -> Flask:
+def create_app(routes: Routes, *others: Blueprint, cors_origins: Sequence[str]) -> Flask:
     """Browsers may call the application from pages served by `cors_origins`."""
     app = _Application(__name__, static_folder=None)
     # Flask would otherwise redirect similar paths, such as those with a double slash.
     app.url_map.strict_slashes = False
     app.url_map.merge_slashes = False
-    app.register_blueprint(routes.blueprint())
+    for blueprint in (routes.blueprint(), *others):
+        app.register_blueprint(blueprint)
     CORS(
         app,
         origins=origin_patterns(cors_origins),
@@ -106,7 +107,8 @@ def _finish(response: Response) -> Response:
     # Requests that edge.py refuses are logged only as a count, so that a flood does not fill the log.
     if PROBLEM in request.environ:
         return response
-    if request.path not in _QUIET_PATHS or response.status_code >= 500:
+    is_quiet = request.path in _QUIET_PATHS or request.blueprint == "covers"
+    if not is_quiet or response.status_code >= 500:
         log.info(
             "response sent",
             method=request.method,

@@ -10,12 +10,14 @@ from orchestrator.catalogue_cache import CatalogueCache
 from orchestrator.catalogue_follower import CatalogueFollower
 from orchestrator.checkout import Checkout, CheckoutLimits
 from orchestrator.clients.book_guide import BookGuideClient
+from orchestrator.clients.covers import CoverClient
 from orchestrator.clients.database import BlockingDatabase
 from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.probes import ReadinessProber
 from orchestrator.clients.verification import Service, VerificationClient
 from orchestrator.config import OrchestratorConfig
+from orchestrator.covers import Covers
 from orchestrator.deadline import ShutdownDeadline
 from orchestrator.discovery import Discovery
 from orchestrator.identity import Identities
@@ -66,4 +68,6 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     )
     histories = stack.enter_context(closing(HistoryClient(runtime, clusters, participants)))
     routes = Routes(checkout, catalogue, Discovery(guide, finder), histories, prober, finder=finder)
-    return create_app(routes, cors_origins=config.cors_origins), stack
+    images = stack.enter_context(closing(CoverClient(runtime, config.suggestions)))
+    covers = Covers(images.image, catalogue.book)
+    return create_app(routes, covers.blueprint(), cors_origins=config.cors_origins), stack

@@ -72,6 +72,10 @@ class BookAmbiguous(Problem, status=409, code="book_ambiguous"):
         self.candidates = candidates
 
 
+class CoverNotFound(Problem, status=404, code="cover_not_found"):
+    """No stored image has this digest."""
+
+
 class TotalRaised(Problem, status=409, code="total_raised"):
     """Nothing was ordered, because the order's total is higher than the total that the customer saw."""
 

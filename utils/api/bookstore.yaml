@@ -405,6 +405,46 @@ paths:
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
+  /covers/{digest}.webp:
+    get:
+      operationId: getCover
+      summary: An uploaded cover
+      description: A book's `cover` holds this path. The image at a path never changes, so it may be cached forever.
+      parameters:
+        - name: digest
+          in: path
+          required: true
+          description: The SHA-256 of the image.
+          schema: {type: string, pattern: "^[0-9a-f]{64}$"}
+      responses:
+        "200":
+          description: The image, of at most 600 × 900 pixels.
+          content:
+            image/webp: {}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /covers/generated/{bookId}.png:
+    get:
+      operationId: getGeneratedCover
+      summary: A plain cover with title and author
+      description: Link previews show this image, which may be cached for an hour, for a book without an uploaded cover.
+      parameters:
+        - name: bookId
+          in: path
+          required: true
+          schema: {type: string}
+          example: dune
+      responses:
+        "200":
+          description: The image, of 600 × 900 pixels.
+          content:
+            image/png: {}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
   /api/database/stock/{book}:
     get:
       operationId: getStock
@@ -529,7 +569,7 @@ components:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
     NotFound:
-      description: "`order_not_found`, `book_not_found`, or `not_found` if there is no such path."
+      description: "`order_not_found`, `book_not_found`, `cover_not_found`, or `not_found` if there is no such path."
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}

@@ -8,6 +8,7 @@ from jsonschema import Draft202012Validator
 
 from orchestrator import discovery
 from orchestrator.app import create_app
+from orchestrator.covers import Covers
 from orchestrator.edge import BODY_BYTES_MAX
 from orchestrator.json_body import decode_object
 from orchestrator.model.problems import Problem, RequestInvalid
@@ -22,7 +23,8 @@ CHECKOUT = API["components"]["schemas"]["CheckoutRequest"]
 
 
 def test_the_application_has_the_described_operations_and_no_others() -> None:
-    app = create_app(Routes(None, None, None, None, None, finder=None), cors_origins=())
+    covers = Covers(None, None).blueprint()
+    app = create_app(Routes(None, None, None, None, None, finder=None), covers, cors_origins=())
     served = {
         (method.lower(), re.sub(r"<(?:\w+:)?(\w+)>", lambda name: f"{{{_camel(name[1])}}}", str(rule)))
         for rule in app.url_map.iter_rules()

@@ -1,0 +1,30 @@
+"""Cover images, from the suggestions service."""
+
+from typing import Any, Final
+
+from utils.pb import covers_pb2, covers_pb2_grpc
+from utils.rpc.blocking import BlockingRuntime
+from utils.rpc.channel import Channel
+
+TIMEOUT_S: Final = 2.0
+
+
+class CoverClient:
+    """Has its own connection, so that the calls of an order never queue behind an image."""
+
+    def __init__(self, runtime: BlockingRuntime, address: str) -> None:
+        self._runtime = runtime
+        runtime.run(self._open(address))
+
+    async def _open(self, address: str) -> None:
+        self._channel = Channel(address)
+        self._stub: Any = covers_pb2_grpc.CoverServiceStub(self._channel)  # type: ignore[arg-type]
+
+    def image(self, digest: str) -> bytes:
+        """Blocks for at most TIMEOUT_S. Raises NotFound, or another ServiceError."""
+        request = covers_pb2.GetCoverRequest(digest=digest)
+        image: bytes = self._runtime.run(self._stub.GetCover(request, timeout=TIMEOUT_S)).image
+        return image
+
+    def close(self) -> None:
+        self._runtime.run(self._channel.close())
