@@ -7,8 +7,14 @@ from typing import Final
 
 import msgspec
 
+from bookstore.shop.errors import InvalidInputError
+
 # The limit on the rows below the header. It leaves room for empty rows, totals and the image rows of shop exports.
 ROWS_MAX: Final = 250_000
+# The header and any headings above it do not count as rows of books.
+_HEADING_ROWS: Final = 32
+# This limit bounds the memory of a table that has very many columns.
+CELLS_MAX: Final = 25_000_000
 
 
 class BrokenCell(msgspec.Struct, frozen=True, gc=False):
@@ -46,3 +52,11 @@ class FileTables(msgspec.Struct, frozen=True):
 
 def is_empty(row: Iterable[Cell]) -> bool:
     return not any(cell if not isinstance(cell, str) else cell.strip() for cell in row)
+
+
+def check_size(rows: int, cells: int) -> None:
+    """Raises InvalidInputError if a table exceeds the limits. Readers call it as they go, so that they stop early."""
+    if rows > ROWS_MAX + _HEADING_ROWS:
+        raise InvalidInputError(f"the file has more than {ROWS_MAX:,} rows: import it in parts")
+    if cells > CELLS_MAX:
+        raise InvalidInputError(f"the file has more than {CELLS_MAX:,} cells: delete unused columns, or split the file")

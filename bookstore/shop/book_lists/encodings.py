@@ -1,7 +1,10 @@
-"""Detects the encoding of a text file and decodes it."""
+"""Detects the encoding of a text file."""
 
 import codecs
+import contextlib
+import io
 import re
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 import charset_normalizer
@@ -20,28 +23,67 @@ _BYTE_ORDER_MARKS: Final = (
 _EAST_ASIAN: Final = ["cp932", "gb18030", "big5", "cp949"]
 _WORD: Final = re.compile(r"\w*[^\x00-\x7f]\w*")
 _WORDS_SHOWN: Final = 3
+_CHUNK_BYTES: Final = 1024 * 1024
+_SAMPLE_BYTES: Final = 128 * 1024
 
 
-def decode(data: bytes, encoding: str | None = None) -> tuple[str, str]:
-    """Returns the text, and a warning for the user if the encoding had to be guessed. Raises InvalidInputError."""
+def detect(data: bytes, encoding: str | None = None) -> tuple[str, str]:
+    """Returns an encoding that decodes all of the data, and a warning if it is a guess. Raises InvalidInputError."""
+    encoding, warning = encoding or unicode_encoding(data), ""
     if encoding is None:
-        encoding = next((name for bom, name in _BYTE_ORDER_MARKS if data.startswith(bom)), _utf16_without_bom(data))
+        with contextlib.suppress(InvalidInputError):
+            _validate(data, "utf-8")
+            return "utf-8", ""
+        encoding, warning = _by_code_page(_sample(data))
+    _validate(data, encoding)
+    return encoding, warning
+
+
+def unicode_encoding(head: bytes) -> str | None:
+    """Returns the encoding if the first bytes of a file identify it, such as by a byte order mark."""
+    return next((name for bom, name in _BYTE_ORDER_MARKS if head.startswith(bom)), _utf16_without_bom(head))
+
+
+def decoded_chunks(chunks: Iterable[bytes], encoding: str) -> Iterator[str]:
+    """Decodes a file in pieces. Raises InvalidInputError."""
     try:
-        return data.decode("utf-8" if encoding is None else encoding), ""
-    except LookupError:
+        # Unlike the lookup of a decoder, this call rejects codecs that do not produce text, such as zip.
+        "".encode(encoding)
+    except (LookupError, ValueError):
         raise InvalidInputError(f"unknown encoding {encoding!r}: try utf-8 or cp1252") from None
-    except UnicodeDecodeError as error:
-        if encoding is None:
-            return _by_code_page(data)
-        message = f"byte {error.start} is not valid {error.encoding}: save the file as UTF-8, or specify its encoding"
+    decoder, end = codecs.getincrementaldecoder(encoding)(), 0
+    try:
+        for chunk in chunks:
+            end += len(chunk)
+            yield decoder.decode(chunk)
+        yield decoder.decode(b"", final=True)
+    except UnicodeError as error:
+        position = end - len(error.object) + error.start if isinstance(error, UnicodeDecodeError) else 0
+        message = f"byte {position} is not valid {encoding}: save the file as UTF-8, or specify its encoding"
         raise InvalidInputError(message, argument="encoding") from None
+
+
+def _validate(data: bytes, encoding: str) -> None:
+    for _ in decoded_chunks((data[at : at + _CHUNK_BYTES] for at in range(0, len(data), _CHUNK_BYTES)), encoding):
+        pass
+
+
+def _sample(data: bytes) -> bytes:
+    """Returns the first non-ASCII lines of a large file, because guessing decodes its input many times."""
+    if len(data) <= _SAMPLE_BYTES:
+        return data
+    sample, file = bytearray(), io.BytesIO(data)
+    while len(sample) < _SAMPLE_BYTES and (line := file.readline(_SAMPLE_BYTES)):
+        if not line.isascii():
+            sample += line
+    return bytes(sample)
 
 
 def _utf16_without_bom(data: bytes) -> str | None:
     """Returns the encoding, or None. In UTF-16, one of the two bytes of each ASCII character is zero."""
     head = data[:2_000]
     zeros = (head[::2].count(0), head[1::2].count(0))
-    if max(zeros) * 4 < len(head) or len(data) % 2:
+    if not head or max(zeros) * 4 < len(head) or len(data) % 2:
         return None
     return "utf-16-le" if zeros[1] > zeros[0] else "utf-16-be"
 
@@ -57,4 +99,4 @@ def _by_code_page(data: bytes) -> tuple[str, str]:
     encoding, text = found
     words = ", ".join(list(dict.fromkeys(_WORD.findall(text)))[:_WORDS_SHOWN])
     advice = "If that looks wrong, save the file as UTF-8, or specify its encoding."
-    return (text, f"The file is not in Unicode. It was read as {encoding}, which gives: {words}. {advice}")
+    return (encoding, f"The file is not in Unicode. It was read as {encoding}, which gives: {words}. {advice}")

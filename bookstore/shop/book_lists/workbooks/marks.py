@@ -1,0 +1,137 @@
+"""Records what calamine omits from a sheet: errors, formulas without a value, and the units of number formats."""
+
+import re
+import unicodedata
+from array import array
+from collections.abc import Callable, Mapping
+from decimal import Decimal
+from typing import IO, Final
+from xml.parsers import expat
+
+import msgspec
+import pycountry
+
+from bookstore.shop.book_lists.cells import BrokenCell, Cell, check_size
+
+NO_VALUE: Final = BrokenCell("=…", "is a formula without a value: recalculate the workbook and save it again")
+
+# The parts of a number format that show text are a currency tag such as [$£-809], a quotation and an escaped character.
+# Other brackets hold colours and conditions, and the character after "_" or "*" only pads the cell.
+_FORMAT_PART: Final = re.compile(r'\[\$([^\]-]*)[^\]]*\]|"([^"]*)"|\\(.)|\[[^\]]*\]|[_*].|General|(.)', re.DOTALL)
+_WORD: Final = re.compile(r"[^\s\d#?.,()+\-]+")
+_EURO: Final = frozenset({"€", "eur", "euro", "euros"})
+_CURRENCY_WORDS: Final = frozenset(
+    "kr zł kč ft lei fr sfr kn km din tl r rs rp rm лв р руб грн 円 元 dollars pounds".split()  # noqa: SIM905
+)
+_BUILT_IN_PERCENT: Final = (9, 10)
+_BUILT_IN_CURRENCY: Final = (5, 6, 7, 8, 42, 44)
+
+
+class PasswordError(Exception):
+    """The workbook is encrypted. Calamine reports only an unknown format when it reads such a file from memory."""
+
+
+class Unit(msgspec.Struct, frozen=True):
+    """The currency or percent sign that a cell shows. The cell shows its number multiplied by `factor`."""
+
+    symbol: str
+    factor: int = 1
+
+    def shown(self, number: Decimal) -> str:
+        if self.symbol == "%":
+            return f"{(number * self.factor).normalize():f}%"
+        # Two decimals cannot be mistaken for a group of thousands.
+        return f"{self.symbol}{' ' if self.symbol[-1].isalpha() else ''}{number:.2f}"
+
+
+# The file does not name this currency. A spreadsheet shows the currency of the computer that opens the file.
+LOCAL_CURRENCY: Final = Unit("¤")
+
+Mark = Unit | BrokenCell
+
+
+class SheetMarks:
+    """The marks of one sheet. Rows and columns start at 0."""
+
+    def __init__(self) -> None:
+        self.height = 0
+        self.width = 0
+        self.has_local_currency = False
+        # Every cell may have a mark, and parallel arrays take a fraction of the memory of a dictionary.
+        self._rows = array("I")
+        self._columns = array("I")
+        self._marks: list[Mark] = []
+
+    def include(self, row: int, column: int) -> None:
+        """Records that a cell has content. Raises InvalidInputError if the sheet then exceeds the limits."""
+        if row >= self.height or column >= self.width:
+            self.height, self.width = max(self.height, row + 1), max(self.width, column + 1)
+            check_size(self.height, self.height * self.width)
+
+    def add(self, row: int, column: int, mark: Mark | None) -> None:
+        self.include(row, column)
+        if mark is LOCAL_CURRENCY:
+            self.has_local_currency = True
+        elif mark is not None:
+            self._rows.append(row)
+            self._columns.append(column)
+            self._marks.append(mark)
+
+    def apply(self, rows: list[list[Cell]]) -> None:
+        for row, column, mark in zip(self._rows, self._columns, self._marks, strict=True):
+            rows.extend([] for _ in range(row + 1 - len(rows)))
+            cells = rows[row]
+            cells.extend([""] * (column + 1 - len(cells)))
+            if isinstance(mark, BrokenCell):
+                cells[column] = mark
+            elif isinstance(number := cells[column], Decimal):
+                cells[column] = mark.shown(number)
+
+
+def error_cell(text: str) -> BrokenCell:
+    return BrokenCell(text or "#VALUE!", "is a spreadsheet error: correct the formula, or type the value")
+
+
+def unit_of_format(format_id: int, codes: Mapping[int, str]) -> Unit | None:
+    """Returns the unit of an Excel number format, unless it is the euro. `codes` holds the file's own formats."""
+    if format_id not in codes:
+        if format_id in _BUILT_IN_PERCENT:
+            return Unit("%", 100)
+        return LOCAL_CURRENCY if format_id in _BUILT_IN_CURRENCY else None
+    shown = ""
+    for tag, quoted, escaped, plain in _FORMAT_PART.findall(codes[format_id]):
+        if plain == "%":
+            return Unit("%", 100)
+        if currency := tag.strip():
+            return unit_of_currency(currency)
+        shown += quoted + escaped + plain.replace(";", " ")
+    return unit_in_text(shown)
+
+
+def unit_of_currency(currency: str) -> Unit | None:
+    return None if currency.casefold() in _EURO else Unit(currency)
+
+
+def unit_in_text(shown: str) -> Unit | None:
+    """Returns the unit in the text that a numeric cell shows. Other words, such as "pcs", are not units."""
+    for word in _WORD.findall(shown):
+        if word == "%":
+            return Unit("%")
+        has_symbol = any(unicodedata.category(character) == "Sc" for character in word)
+        is_code = word.isupper() and pycountry.currencies.get(alpha_3=word) is not None
+        if "€" not in word and (has_symbol or is_code or word.casefold() in _CURRENCY_WORDS):
+            return unit_of_currency(word)
+    return None
+
+
+def parse_xml(file: IO[bytes], parser: expat.XMLParserType, start: Callable[[str, dict[str, str]], None]) -> None:
+    """Streams a part of a workbook through the parser. Raises ExpatError, also for a part that declares entities."""
+
+    def refuse_entity(*_: object) -> None:
+        raise expat.ExpatError("it declares XML entities")
+
+    parser.EntityDeclHandler = refuse_entity
+    parser.StartElementHandler = start
+    while chunk := file.read(1 << 20):
+        parser.Parse(chunk)
+    parser.Parse(b"", True)

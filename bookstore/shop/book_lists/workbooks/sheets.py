@@ -1,0 +1,90 @@
+"""Reads the sheets of an Excel or OpenDocument workbook."""
+
+import datetime as dt
+import io
+import zipfile
+import zlib
+from decimal import Decimal
+from typing import Any, Final
+from xml.parsers.expat import ExpatError
+
+import python_calamine
+
+from bookstore.shop.book_lists.cells import Cell, FileTable, FileTables, check_size
+from bookstore.shop.book_lists.workbooks import ods, xls, xlsx
+from bookstore.shop.book_lists.workbooks.marks import PasswordError, SheetMarks
+from bookstore.shop.errors import InvalidInputError
+
+_ZIP: Final = b"PK\x03\x04"
+SIGNATURES: Final = (_ZIP, b"\xd0\xcf\x11\xe0")
+# Guards against zip bombs: a small workbook can unpack to a huge size.
+UNPACKED_BYTES_MAX: Final = 1024 * 1024 * 1024
+
+_DAMAGE: Final = (
+    python_calamine.CalamineError, zipfile.BadZipFile, zlib.error, ExpatError, EOFError, LookupError, ValueError,
+    OverflowError, RuntimeError,
+)  # fmt: skip
+_NOT_SCANNED: Final = (
+    "Currency formats and error cells cannot be detected in this kind of workbook. "
+    "Check the prices, or save the file as .xlsx."
+)
+_LOCAL_CURRENCY: Final = (
+    "Some cells have a currency format that does not name its currency. Their amounts are read as euros."
+)
+
+
+def read_workbook(data: bytes) -> FileTables:
+    """Raises InvalidInputError."""
+    try:
+        # The scan comes first and enforces the limits, because calamine allocates a sheet's whole rectangle of cells.
+        marks = _scan(data)
+        check_size(0, sum(sheet.height * sheet.width for sheet in marks.values()))
+        with python_calamine.load_workbook(io.BytesIO(data)) as workbook:
+            tables = [
+                _table(workbook.get_sheet_by_name(sheet.name), marks.get(sheet.name, SheetMarks()))
+                for sheet in workbook.sheets_metadata
+                if sheet.typ == python_calamine.SheetTypeEnum.WorkSheet
+            ]
+    except PasswordError:
+        raise InvalidInputError("the workbook has a password: save it without one") from None
+    except _DAMAGE as error:
+        raise InvalidInputError(f"the workbook cannot be read ({error}): save it again as .xlsx or .csv") from error
+    notes = [_NOT_SCANNED] if any(table.name not in marks for table in tables) else []
+    if any(sheet.has_local_currency for sheet in marks.values()):
+        notes.append(_LOCAL_CURRENCY)
+    return FileTables(tables, notes=notes)
+
+
+def _scan(data: bytes) -> dict[str, SheetMarks]:
+    if not data.startswith(_ZIP):
+        return xls.scan(data)
+    with zipfile.ZipFile(io.BytesIO(data)) as archive:
+        if sum(part.file_size for part in archive.infolist()) > UNPACKED_BYTES_MAX:
+            raise InvalidInputError(f"the workbook unpacks to more than {UNPACKED_BYTES_MAX >> 20:,} MB")
+        return ods.scan(archive) if ods.CONTENT in archive.namelist() else xlsx.scan(archive)
+
+
+def _table(sheet: python_calamine.CalamineSheet, marks: SheetMarks) -> FileTable:
+    last_row, last_column = sheet.end or (0, 0)
+    check_size(last_row + 1, (last_row + 1) * (last_column + 1))
+    rows: list[list[Any]] = sheet.to_python(skip_empty_area=False)
+    for row in rows:
+        row[:] = map(_cell, row)
+    marks.apply(rows)
+    return FileTable(rows, sheet.name)
+
+
+def _cell(value: object) -> Cell:
+    match value:
+        case str():
+            # Calamine decodes the escapes of control characters, but not those of these two noncharacters.
+            return value.replace("_xFFFE_", "\ufffe").replace("_xFFFF_", "\uffff") if "_xFFF" in value else value
+        case bool():
+            return str(value).lower()
+        case int() | float():
+            return Decimal(repr(value))
+        case dt.datetime():
+            return value.date()
+        case dt.date():
+            return value
+    return str(value)

@@ -1,0 +1,138 @@
+"""Finds the marks of an Office Open XML workbook (ECMA-376)."""
+
+import posixpath
+import zipfile
+from collections.abc import Mapping
+from typing import IO
+from xml.parsers import expat
+
+from openpyxl.utils import column_index_from_string
+
+from bookstore.shop.book_lists.workbooks.marks import NO_VALUE, SheetMarks, Unit, error_cell, parse_xml, unit_of_format
+
+_Elements = list[tuple[str, dict[str, str]]]
+
+
+def scan(archive: zipfile.ZipFile) -> dict[str, SheetMarks]:
+    """Returns the marks by sheet name. The result is empty for a binary workbook (.xlsb)."""
+    package = _Package(archive)
+    path = next((path for kind, path in package.related("").values() if kind == "officeDocument"), "xl/workbook.xml")
+    if path.endswith(".bin"):
+        return {}
+    workbook, related = package.elements(path), package.related(path)
+    styles = next((path for kind, path in related.values() if kind == "styles"), "xl/styles.xml")
+    units = _units(package.elements(styles))
+    is_uncalculated = any(each.get("fullCalcOnLoad") in ("1", "true") for name, each in workbook if name == "calcPr")
+    sheets = {}
+    for sheet in (attributes for name, attributes in workbook if name == "sheet"):
+        kind, path = related.get(sheet.get("id", ""), ("", ""))
+        if kind == "worksheet":
+            with package.open(path) as file:
+                sheets[sheet["name"]] = _SheetScanner(units, is_uncalculated).scan(file)
+    return sheets
+
+
+class _Package:
+    def __init__(self, archive: zipfile.ZipFile) -> None:
+        self._archive = archive
+        # Part names are case-insensitive, and some programs write them with backslashes.
+        self._names = {name.replace("\\", "/").lower(): name for name in archive.namelist()}
+
+    def open(self, path: str) -> IO[bytes]:
+        return self._archive.open(self._names[path.lower()])
+
+    def elements(self, path: str) -> _Elements:
+        """Returns the part's elements in document order, without namespace prefixes. A missing part has none."""
+        found: _Elements = []
+
+        def start(name: str, attributes: dict[str, str]) -> None:
+            found.append((_local(name), {_local(key): value for key, value in attributes.items()}))
+
+        if path.lower() in self._names:
+            with self.open(path) as file:
+                parse_xml(file, expat.ParserCreate(), start)
+        return found
+
+    def related(self, path: str) -> dict[str, tuple[str, str]]:
+        """Returns the kind and the path of each part that this part refers to, by relationship id."""
+        folder, file = posixpath.split(path)
+        return {
+            each["Id"]: (
+                posixpath.basename(each.get("Type", "")),
+                posixpath.normpath(posixpath.join(folder, each["Target"])).lstrip("/"),
+            )
+            for name, each in self.elements(posixpath.join(folder, "_rels", f"{file}.rels"))
+            if name == "Relationship"
+        }
+
+
+def _local(name: str) -> str:
+    return name.rpartition(":")[2]
+
+
+def _units(styles: _Elements) -> dict[str, Unit | None]:
+    """Returns the units by style index, which is the attribute `s` of a cell."""
+    codes: dict[int, str] = {}
+    format_ids = []
+    section = ""
+    for name, attributes in styles:
+        if name in ("numFmts", "cellStyleXfs", "cellXfs", "dxfs"):
+            section = name
+        elif (section, name) == ("numFmts", "numFmt"):
+            codes[int(attributes["numFmtId"])] = attributes.get("formatCode", "")
+        elif (section, name) == ("cellXfs", "xf"):
+            format_ids.append(int(attributes.get("numFmtId", 0)))
+    return {str(index): unit_of_format(format_id, codes) for index, format_id in enumerate(format_ids)}
+
+
+class _SheetScanner:
+    """Handles text and end tags only inside formulas and errors, because a sheet can have millions of cells."""
+
+    def __init__(self, units: Mapping[str, Unit | None], is_uncalculated: bool) -> None:
+        self._units = units
+        self._is_uncalculated = is_uncalculated
+        self._parser = expat.ParserCreate()
+        self._marks = SheetMarks()
+        self._row = self._column = -1
+        self._cell: dict[str, str] = {}
+        self._value: list[str] | None = None
+
+    def scan(self, file: IO[bytes]) -> SheetMarks:
+        parse_xml(file, self._parser, self._start)
+        return self._marks
+
+    def _start(self, name: str, attributes: dict[str, str]) -> None:
+        match _local(name) if ":" in name else name:
+            case "c":
+                self._cell, self._value = attributes, None
+                if reference := attributes.get("r"):
+                    letters = reference.rstrip("0123456789")
+                    self._row, self._column = int(reference[len(letters) :]) - 1, column_index_from_string(letters) - 1
+                else:
+                    self._column += 1
+                if attributes.get("t") == "e":
+                    self._parser.EndElementHandler = self._end
+            case "v" | "is":
+                is_number = self._cell.get("t", "n") == "n"
+                unit = self._units.get(self._cell.get("s", "0")) if is_number else None
+                self._marks.add(self._row, self._column, unit)
+                if self._parser.EndElementHandler is not None:
+                    self._value = []
+                    self._parser.CharacterDataHandler = self._value.append
+            case "f":
+                self._parser.EndElementHandler = self._end
+            case "row":
+                self._row, self._column = int(attributes.get("r", self._row + 2)) - 1, -1
+
+    def _end(self, name: str) -> None:
+        if _local(name) != "c":
+            return
+        self._parser.EndElementHandler = self._parser.CharacterDataHandler = None
+        kind, value = self._cell.get("t"), "".join(self._value or ()).strip()
+        is_empty_text = kind in ("str", "inlineStr") and self._value is not None
+        # Libraries that cannot calculate store 0 as the result, and ask the spreadsheet to calculate on opening.
+        is_placeholder = self._is_uncalculated and value == "0"
+        if kind == "e":
+            self._marks.add(self._row, self._column, error_cell(value))
+        elif is_placeholder or not (value or is_empty_text):
+            self._marks.add(self._row, self._column, NO_VALUE)
