@@ -7,7 +7,7 @@ thread is free, the request is refused after a short delay, which slows a flood 
 
 import asyncio
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Generator, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from typing import Any, Final
@@ -29,6 +29,8 @@ DISCARDED_BYTES_MAX: Final = 16 * 1024 * 1024
 # Few orders exceed 16 KB. At most 64 larger bodies are read concurrently, which bounds memory use in a flood.
 _LARGE_BODY_BYTES: Final = 16 * 1024
 _LARGE_BODIES_MAX: Final = 64
+# A streamed response holds about a megabyte of buffers until its client has read it.
+STREAMS_MAX: Final = 32
 _REFUSAL_PAUSE_S: Final = 0.2
 _LOG_INTERVAL_S: Final = 1.0
 # This route never blocks, so it runs on the event loop and responds even if all threads are busy.
@@ -52,6 +54,10 @@ class Edge:
         self._requests_per_address_max = requests_per_address_max
         self._body_timeout_s = body_timeout_s
         self._threads = ThreadPoolExecutor(requests_max, thread_name_prefix="request")
+        # All streamed responses share one thread, so that downloads cannot take the CPU from orders.
+        self._stream_thread = ThreadPoolExecutor(1, thread_name_prefix="stream")
+        self._streams = 0
+        self._is_closed = False
         self._running: Counter[str] = Counter()
         self._large_bodies = 0
         # The number of requests in flight, including those whose body is still being read.
@@ -63,11 +69,13 @@ class Edge:
         metrics.watch("http.server.active_requests", lambda: self._open)
 
     async def drained(self) -> None:
-        """Waits until every request in flight has been responded to."""
+        """Waits until every request in flight has been responded to. Does not wait for the rest of a stream."""
         await self._is_idle.wait()
 
     async def close(self) -> None:
-        """Waits for all request threads, including those whose clients have disconnected."""
+        """Waits for all request threads, including those whose clients have disconnected. Ends all streams."""
+        self._is_closed = True
+        await asyncio.to_thread(self._stream_thread.shutdown)
         await asyncio.to_thread(self._threads.shutdown)
 
     async def __call__(self, scope: dict[str, Any], receive: Receive, send: Send) -> None:
@@ -85,15 +93,44 @@ class Edge:
                 response.headers.append(("Connection", "close"))
             else:
                 response = await self._respond(scope, body)
-            headers = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in response.headers]
-            await send({"type": "http.response.start", "status": response.status, "headers": headers})
-            await send({"type": "http.response.body", "body": response.body, "more_body": False})
+            if response.rest and self._streams >= STREAMS_MAX:
+                response.rest.close()
+                response = await self._refusal(
+                    scope, Overloaded("There are too many large downloads right now. Please try again.")
+                )
+            if response.rest is None:
+                await _send_beginning(response, send)
         finally:
             self._open -= 1
             if not self._open:
                 self._is_idle.set()
+        if response.rest is not None:
+            await self._stream(response, response.rest, receive, send)
         if is_still_sending:
             await self._discard_body(receive)
+
+    async def _stream(
+        self, response: WsgiResponse, rest: Generator[bytes, None, None], receive: Receive, send: Send
+    ) -> None:
+        """Computes each piece only after the server has taken the previous one, so a slow client uses little memory."""
+        self._streams += 1
+        # The server discards what is sent after a disconnect, without an error.
+        disconnected = asyncio.create_task(_disconnect(receive))
+        try:
+            await _send_beginning(response, send)
+            while not (disconnected.done() or self._is_closed):
+                piece = await asyncio.get_running_loop().run_in_executor(self._stream_thread, next, rest, None)
+                await send({"type": "http.response.body", "body": piece or b"", "more_body": piece is not None})
+                if piece is None:
+                    return
+            rest.close()
+        except asyncio.CancelledError:
+            # The exiting process cancels a stalled download, and the server would log that as an error.
+            if not self._is_closed:
+                raise
+        finally:
+            disconnected.cancel()
+            self._streams -= 1
 
     async def _discard_body(self, receive: Receive) -> None:
         """Delays closing the connection, as RFC 9112, section 9.6, recommends.
@@ -183,6 +220,18 @@ class Edge:
         finally:
             if is_large:
                 self._large_bodies -= 1
+
+
+async def _send_beginning(response: WsgiResponse, send: Send) -> None:
+    """Sends the whole response, except for `response.rest`."""
+    headers = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in response.headers]
+    await send({"type": "http.response.start", "status": response.status, "headers": headers})
+    await send({"type": "http.response.body", "body": response.body, "more_body": response.rest is not None})
+
+
+async def _disconnect(receive: Receive) -> None:
+    while (await receive())["type"] != "http.disconnect":
+        pass
 
 
 async def _run_app(app: WSGIApplication, variables: WSGIEnvironment) -> WsgiResponse:

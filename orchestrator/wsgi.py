@@ -1,6 +1,7 @@
 """Runs a WSGI application (PEP 3333) for an ASGI request whose body has been read."""
 
 import sys
+from collections.abc import Generator, Iterable
 from dataclasses import dataclass
 from io import BytesIO
 from typing import Any, Final
@@ -18,6 +19,8 @@ _CONSTANT_VARIABLES: Final[WSGIEnvironment] = {
 }
 # These headers are dropped, because the application gets the body already de-chunked.
 _FRAMING_HEADERS: Final = frozenset({b"content-length", b"transfer-encoding"})
+# A body of unknown length is streamed if it exceeds this size.
+BUFFERED_BYTES_MAX: Final = 256 * 1024
 
 
 @dataclass(frozen=True)
@@ -25,6 +28,8 @@ class WsgiResponse:
     status: int
     headers: list[tuple[str, str]]
     body: bytes
+    # The remaining pieces of a long body. The application computes each piece on demand.
+    rest: Generator[bytes, None, None] | None = None
 
 
 def environ(scope: dict[str, Any], body: bytes) -> WSGIEnvironment:
@@ -61,11 +66,25 @@ def run_app(app: WSGIApplication, variables: WSGIEnvironment) -> WsgiResponse:
     def start_response(status: str, headers: list[tuple[str, str]], _error: Any = None) -> Any:
         started.append((status, headers))
 
-    parts = app(variables, start_response)
-    try:
-        body = b"".join(parts)
-    finally:
-        if close := getattr(parts, "close", None):
-            close()
+    pieces = _closing(app(variables, start_response))
+    body = [next(pieces, b"")]
     status, headers = started[-1]
-    return WsgiResponse(int(status.split(" ", 1)[0]), headers, body)
+    has_length = any(name.lower() == "content-length" for name, _ in headers)
+    size, rest = len(body[0]), None
+    for piece in pieces:
+        body.append(piece)
+        size += len(piece)
+        if size > BUFFERED_BYTES_MAX and not has_length:
+            rest = pieces
+            break
+    return WsgiResponse(int(status.split(" ", 1)[0]), headers, b"".join(body), rest)
+
+
+def _closing(pieces: Iterable[bytes]) -> Generator[bytes, None, None]:
+    try:
+        # `yield from` would call `close` a second time.
+        for piece in pieces:  # noqa: UP028
+            yield piece
+    finally:
+        if close := getattr(pieces, "close", None):
+            close()

@@ -21,6 +21,7 @@ from tests.unit.orchestrator.api import FILE, check_response
 from tests.unit.orchestrator.fakes import SEALER, FakeDatabase, FakeGuide, FakeHistories, FakeQueue, body, fail_first
 from tests.unit.orchestrator.test_checkout import PASSED, FakeVerifier
 from utils.catalogue import CatalogueBook
+from utils.catalogue.details import own_book_id
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import Reason
 from utils.domain.order_record import OrderState, Sent
@@ -324,6 +325,53 @@ def test_prefer_wait_waits_for_the_order_to_complete(shop: Shop, prefer: str, en
 def test_the_catalogue_is_listed(shop: Shop) -> None:
     (book,) = shop.get("/books").get_json()["books"]
     assert (book["title"], book["priceCents"], book["stock"]) == ("Book A", 1000, 9)
+
+
+def test_a_book_is_returned_by_its_id_with_its_editions(shop: Shop) -> None:
+    shop.database.add("Second copy", 400, title="Book A", author="An Author", condition="Used")
+    shop.follower.refresh()
+    book = shop.get("/books/book-a", "/books/{bookId}").get_json()
+    (edition,) = book.pop("editions")
+    assert (edition["title"], edition["condition"], edition["priceCents"]) == ("Book A", "Used", 400)
+    assert shop.get(f"/books?id=book-a&id={edition['bookId']}", "/books").get_json()["books"] == [book, edition]
+    assert shop.get("/books/nothing", "/books/{bookId}").get_json()["error"]["code"] == "book_not_found"
+
+
+@pytest.mark.parametrize("path", ["/checkout", "/v2/checkout"])
+def test_an_ambiguous_name_gets_the_candidates_and_one_of_them_can_be_ordered(shop: Shop, path: str) -> None:
+    shop.database.add("Second copy", 400, title="Book A", author="Bo", format="Hardcover", condition="Used")
+    shop.follower.refresh()
+    key, used_id = {"Idempotency-Key": "one-key"}, own_book_id("Second copy")
+    response = shop.post(
+        path, headers=key, items=[{"name": "Book B", "quantity": 1}, {"name": "Book A", "quantity": 1}]
+    )
+    payload = response.get_json()
+    assert (response.status_code, payload["error"]["code"]) == (409, "book_ambiguous")
+    assert payload["error"]["message"] == (
+        "This name matches more than one book. Choose a book by its id: "
+        f"“Book A”, An Author, id book-a; “Book A”, Bo, Hardcover, Used, id {used_id}."
+    )
+    assert payload["error"]["reasons"][0]["field"] == "/items/1/name"
+    assert [candidate["bookId"] for candidate in payload["candidates"]] == ["book-a", used_id]
+    assert shop.post(headers=key, items=[{"bookId": used_id, "quantity": 1}]).get_json()["amountCents"] == 899
+
+
+@pytest.mark.parametrize(
+    ("key", "details"), [("Emma", {"title": "Other"}), ("Emma", {"removed": True}), ("Emma [2]", {"title": "Emma"})]
+)
+def test_a_retry_returns_the_earlier_order_after_the_catalogue_has_changed(
+    shop: Shop, key: str, details: dict[str, Any]
+) -> None:
+    shop.database.add("Emma")
+    shop.follower.refresh()
+    order = {"headers": {"Idempotency-Key": "one-key"}, "items": [{"name": "Emma", "quantity": 1}]}
+    first = shop.post(**order).get_json()
+    shop.database.add(key, **details)
+    shop.follower.refresh()
+    shop.queue.is_behind = True
+    shop.verifier.verdict = FRAUD
+    assert shop.post(**order).get_json() == first
+    assert first["status"] == "Order Approved"
 
 
 def test_the_fingerprint_uses_the_typed_title_and_the_order_the_resolved_one(shop: Shop) -> None:

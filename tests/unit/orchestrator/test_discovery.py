@@ -34,6 +34,13 @@ def test_books_are_recommended_for_every_title_of_the_basket(shop: Shop) -> None
     assert shop.guide.queries == [(["Dune", "Release It!"], 20), (["Dune"], 5)]
 
 
+def test_the_suggestions_service_gets_keys_for_ids_and_titles(shop: Shop) -> None:
+    shop.database.add("Dnue", title="Dune")
+    shop.follower.refresh()
+    shop.get(f"{RECOMMENDATIONS}?id=book-a&title=Dune", RECOMMENDATIONS)
+    assert shop.guide.queries == [(["Book A", "Dnue"], 5)]
+
+
 @pytest.mark.parametrize(
     "query",
     [
@@ -53,6 +60,7 @@ def test_books_are_recommended_for_every_title_of_the_basket(shop: Shop) -> None
         f"{SEARCH}?q=a&limit=1&limit=2",
         f"{RECOMMENDATIONS}",
         f"{RECOMMENDATIONS}?title=",
+        f"{RECOMMENDATIONS}?id=",
         f"{RECOMMENDATIONS}?title=Dune&title={'x' * 201}",
         f"{RECOMMENDATIONS}?{'&'.join(['title=Dune'] * 101)}",
         f"{RECOMMENDATIONS}?title=a%07b",

@@ -10,8 +10,9 @@ from wsgiref.types import StartResponse, WSGIEnvironment
 
 import pytest
 
-from orchestrator.edge import BODY_BYTES_MAX, PROBLEM, Edge
+from orchestrator.edge import BODY_BYTES_MAX, PROBLEM, Edge, Send
 from orchestrator.model.problems import Problem
+from orchestrator.wsgi import BUFFERED_BYTES_MAX
 
 LARGE = b" " * 32 * 1024
 
@@ -46,14 +47,17 @@ class Request:
         self._parts.put_nowait({"type": "http.disconnect"})
 
     async def through(self, edge: Edge) -> tuple[int, dict[str, str], dict[bytes, bytes]]:
+        await self.to(edge, self._send)
+        start, content = self.sent
+        return start["status"], json.loads(content["body"]), dict(start["headers"])
+
+    async def to(self, edge: Edge, send: Send) -> None:
         scope = {
             "type": "http", "method": "POST", "path": self.path.decode("latin-1"), "raw_path": self.path,
             "query_string": b"", "scheme": "http", "server": ("shop", 80), "client": ("192.0.2.1", 4711),
             "headers": self.headers,
         }  # fmt: skip
-        await edge(scope, self._receive, self._send)
-        start, content = self.sent
-        return start["status"], json.loads(content["body"]), dict(start["headers"])
+        await edge(scope, self._receive, send)
 
     async def _receive(self) -> dict[str, Any]:
         return await self._parts.get()
@@ -145,3 +149,61 @@ async def test_stalled_large_bodies_do_not_block_orders_and_release_their_slots(
     assert set(responses) == {(408, "body_too_slow"), (503, "overloaded")}
     assert responses.count((408, "body_too_slow")) == 64
     assert (await Request(LARGE, b"{}").through(edge))[0] == 200
+
+
+class Download:
+    """An application with a long response, and a client that reads one message at a time."""
+
+    PIECES = 5
+
+    def __init__(self) -> None:
+        self.computed = 0
+        self.messages: asyncio.Queue[dict[str, Any]] = asyncio.Queue(1)
+        self.request = Request()
+        self.edge = Edge(self._app)
+        self.served = asyncio.create_task(self.request.to(self.edge, self.messages.put))
+
+    def _app(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
+        if PROBLEM in environ:
+            yield from echo(environ, start_response)
+            return
+        start_response("200 OK", [])
+        for _ in range(self.PIECES):
+            self.computed += 1
+            yield b"x" * BUFFERED_BYTES_MAX
+
+
+async def test_a_long_response_is_computed_as_its_client_reads_and_does_not_delay_shutdown() -> None:
+    download = Download()
+    assert (await download.messages.get())["status"] == 200
+    await download.edge.drained()
+    assert download.computed < Download.PIECES
+    size, more = 0, True
+    while more:
+        message = await download.messages.get()
+        size, more = size + len(message["body"]), message["more_body"]
+    assert size == Download.PIECES * BUFFERED_BYTES_MAX
+    await download.served
+    await download.edge.close()
+
+
+async def test_a_download_holds_one_of_few_slots_until_its_client_disconnects(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("orchestrator.edge.STREAMS_MAX", 1)
+    download = Download()
+    await download.messages.get()
+    download.request.leaves()
+    await download.messages.get()
+    await download.served
+    assert download.computed < Download.PIECES
+    stalled: asyncio.Queue[dict[str, Any]] = asyncio.Queue()
+
+    async def stall(message: dict[str, Any]) -> None:
+        stalled.put_nowait(message)
+        await asyncio.Event().wait()
+
+    second = asyncio.create_task(Request().to(download.edge, stall))
+    assert (await stalled.get())["status"] == 200
+    status, response, _ = await Request().through(download.edge)
+    assert (status, response["code"]) == (503, "overloaded")
+    second.cancel()
+    await download.edge.close()
