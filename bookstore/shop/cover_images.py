@@ -2,6 +2,7 @@
 
 import contextlib
 import io
+import struct
 from typing import IO, Final
 
 from PIL import Image, ImageCms, ImageMath, ImageOps, UnidentifiedImageError
@@ -61,13 +62,16 @@ def _why_unidentified(data: bytes) -> str:
             "HEIC images are not supported: export the photo as JPEG, "
             "or choose Settings > Camera > Formats > Most Compatible on an iPhone"
         )
-    return "the file is not a JPEG, PNG, WebP, GIF, TIFF, BMP or AVIF image"
+    return "the file is damaged, or is not a JPEG, PNG, WebP, GIF, TIFF, BMP or AVIF image"
 
 
 def _normalised(image: Image.Image) -> Image.Image:
     # A JPEG decodes several times faster at a reduced scale. The square leaves enough pixels for either orientation.
     image.draft(None, (max(SIZE_MAX), max(SIZE_MAX)))
-    ImageOps.exif_transpose(image, in_place=True)
+    image.load()
+    # Phones and editors write all kinds of malformed metadata, which is no reason to refuse an intact image.
+    with contextlib.suppress(SyntaxError, TypeError, ValueError, struct.error):
+        ImageOps.exif_transpose(image, in_place=True)
     profile = image.info.get("icc_profile")
     image = _in_8_bits(image)
     image.thumbnail(SIZE_MAX, Image.Resampling.LANCZOS)

@@ -56,6 +56,7 @@ COLOURS = {
     "transparent colour": (saved(filled("RGB", RED), "PNG", transparency=RED), WHITE),
     "animation": (saved(filled("RGB", RED), "GIF", save_all=True, append_images=[filled("RGB", "blue")]), RED),
     "colour profile": (saved(filled("RGB", RED[::-1]), "PNG", icc_profile=profile_with_red_and_blue_swapped()), RED),
+    "damaged EXIF": (saved(filled("RGB", RED), "PNG", exif=b"damaged!"), RED),
     "damaged colour profile": (saved(filled("RGB", RED), "JPEG", icc_profile=b"damaged"), RED),
 }
 
