@@ -35,7 +35,7 @@ class BullyMessage(_message.Message):
         KIND_PONG: BullyMessage._Kind.ValueType  # 2
         """The response to a ping. Nodes that are not the leader respond too."""
         KIND_ELECTION: BullyMessage._Kind.ValueType  # 3
-        """Starts an election. It is sent to all higher-ranked nodes."""
+        """Starts an election. The message is sent to all higher-ranked nodes."""
         KIND_ANSWER: BullyMessage._Kind.ValueType  # 4
         """The response to KIND_ELECTION: the sender is alive and takes over the election."""
         KIND_COORDINATOR: BullyMessage._Kind.ValueType  # 5
@@ -48,7 +48,7 @@ class BullyMessage(_message.Message):
     KIND_PONG: BullyMessage.Kind.ValueType  # 2
     """The response to a ping. Nodes that are not the leader respond too."""
     KIND_ELECTION: BullyMessage.Kind.ValueType  # 3
-    """Starts an election. It is sent to all higher-ranked nodes."""
+    """Starts an election. The message is sent to all higher-ranked nodes."""
     KIND_ANSWER: BullyMessage.Kind.ValueType  # 4
     """The response to KIND_ELECTION: the sender is alive and takes over the election."""
     KIND_COORDINATOR: BullyMessage.Kind.ValueType  # 5

@@ -40,8 +40,8 @@ Global___Consistency: _TypeAlias = Consistency  # noqa: Y015
 
 @_typing.final
 class Value(_message.Message):
-    """The replicated key-value database. It has keys such as "stock:{book}" and "price:{book}". Its nodes are also
-    participants of two-phase commit.
+    """The replicated key-value database. The database has keys such as "stock:{book}" and "price:{book}". The database's
+    nodes are also participants of two-phase commit.
     """
 
     DESCRIPTOR: _descriptor.Descriptor
@@ -78,7 +78,9 @@ class Entry(_message.Message):
     version: _builtins.int
     """The number of committed writes of the key."""
     reserved: _builtins.int
-    """Only for stock keys: the copies that undecided transactions have reserved. `value` includes them."""
+    """The number of copies that undecided transactions have reserved. Only stock keys have reservations. `value` includes
+    the reserved copies.
+    """
     @_builtins.property
     def value(self) -> Global___Value: ...
     def __init__(
@@ -99,8 +101,8 @@ Global___Entry: _TypeAlias = Entry  # noqa: Y015
 
 @_typing.final
 class RequestId(_message.Message):
-    """Identifies a write, so that retries are deduplicated. A client id has one write in flight at a time. A write with a
-    lower sequence than the client's last one fails with FAILED_PRECONDITION.
+    """Identifies a write, so that retries are deduplicated. A client id has one write in flight at a time. If a write's
+    sequence is lower than that of the client's last write, the write fails with FAILED_PRECONDITION.
     """
 
     DESCRIPTOR: _descriptor.Descriptor
@@ -152,7 +154,7 @@ class ReadResponse(_message.Message):
     ENTRY_FIELD_NUMBER: _builtins.int
     STALE_MS_FIELD_NUMBER: _builtins.int
     stale_ms: _builtins.int
-    """An upper bound on the entry's staleness. 0 for a linearizable read, and absent if unknown."""
+    """An upper bound on the entry's staleness. The bound is 0 for a linearizable read, and absent if unknown."""
     @_builtins.property
     def entry(self) -> Global___Entry: ...
     def __init__(
@@ -605,7 +607,7 @@ class GetDatabaseStatusResponse(_message.Message):
     """An upper bound on the staleness of this node's data. Absent if unknown."""
     @_builtins.property
     def reservations(self) -> _containers.RepeatedCompositeFieldContainer[Global___Reservation]:
-        """Truncated to 1,000 reservations."""
+        """The list is truncated to 1,000 reservations."""
 
     def __init__(
         self,

@@ -121,8 +121,9 @@ class DatabaseServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ReadChanges(self, request, context):
-        """FAILED_PRECONDITION with the reason "compacted" if the node no longer knows all changes after the revision, or with
-        "future_revision" if the database never had that revision. UNAVAILABLE if this node has not reached it yet.
+        """Fails with FAILED_PRECONDITION and the reason "compacted" if the node no longer knows all changes after the
+        requested revision. The reason is "future_revision" if the database never had the requested revision. Fails with
+        UNAVAILABLE if this node has not reached the requested revision yet.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

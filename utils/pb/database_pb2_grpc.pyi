@@ -26,8 +26,9 @@ class DatabaseServiceStub:
     Transact: _aio.UnaryUnaryMultiCallable[_database_pb2.TransactRequest, _database_pb2.TransactResponse]
     """FAILED_PRECONDITION for a version conflict, or if a book's stock would be less than its reserved copies."""
     ReadChanges: _aio.UnaryUnaryMultiCallable[_database_pb2.ReadChangesRequest, _database_pb2.ReadChangesResponse]
-    """FAILED_PRECONDITION with the reason "compacted" if the node no longer knows all changes after the revision, or with
-    "future_revision" if the database never had that revision. UNAVAILABLE if this node has not reached it yet.
+    """Fails with FAILED_PRECONDITION and the reason "compacted" if the node no longer knows all changes after the
+    requested revision. The reason is "future_revision" if the database never had the requested revision. Fails with
+    UNAVAILABLE if this node has not reached the requested revision yet.
     """
     GetDatabaseStatus: _aio.UnaryUnaryMultiCallable[_database_pb2.GetDatabaseStatusRequest, _database_pb2.GetDatabaseStatusResponse]
 
@@ -85,8 +86,9 @@ class DatabaseServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _database_pb2.ReadChangesRequest,
         context: _aio.ServicerContext[_database_pb2.ReadChangesRequest, _abc.Awaitable[_database_pb2.ReadChangesResponse]],
     ) -> _abc.Awaitable[_database_pb2.ReadChangesResponse]:
-        """FAILED_PRECONDITION with the reason "compacted" if the node no longer knows all changes after the revision, or with
-        "future_revision" if the database never had that revision. UNAVAILABLE if this node has not reached it yet.
+        """Fails with FAILED_PRECONDITION and the reason "compacted" if the node no longer knows all changes after the
+        requested revision. The reason is "future_revision" if the database never had the requested revision. Fails with
+        UNAVAILABLE if this node has not reached the requested revision yet.
         """
 
     @_abc_1.abstractmethod

@@ -23,8 +23,8 @@ DESCRIPTOR: _descriptor.FileDescriptor
 @_typing.final
 class Epoch(_message.Message):
     """The database stores the epoch and the decisions for executors that elect their leader by Bully. During a network
-    partition Bully may elect two leaders, and the epoch fences off one of them. The primary of db_node serves these
-    calls; a replica returns NotLeader.
+    partition Bully may elect two leaders, and the epoch fences off one of the two leaders. The primary of db_node serves
+    the decision log's calls; a replica returns NotLeader.
     """
 
     DESCRIPTOR: _descriptor.Descriptor
@@ -33,7 +33,7 @@ class Epoch(_message.Message):
     NODE_ID_FIELD_NUMBER: _builtins.int
     INCARNATION_FIELD_NUMBER: _builtins.int
     number: _builtins.int
-    """Increases each time a node becomes leader. It is 0 before the first leader."""
+    """The epoch increases each time a node becomes leader. The epoch is 0 before the first leader."""
     node_id: _builtins.str
     incarnation: _builtins.str
     """A random id that is new each time a node becomes leader."""
@@ -120,7 +120,7 @@ class RaiseEpochResponse(_message.Message):
     EPOCH_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def epoch(self) -> Global___Epoch:
-        """The epoch after the call. The caller holds it if it carries the caller's incarnation."""
+        """The epoch after the call. The caller holds the epoch if the epoch's incarnation is the caller's own."""
 
     def __init__(
         self,
@@ -159,8 +159,8 @@ class OrderDecision(_message.Message):
 
     @_builtins.property
     def participants(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """The participants that were asked to prepare and must receive the decision. Older versions left this field empty,
-        which means "database" and "payment".
+        """The participants that were asked to prepare and must receive the decision. An empty list, as written by older
+        versions, means "database" and "payment".
         """
 
     def __init__(
@@ -219,7 +219,7 @@ class RecordDecisionsRequest(_message.Message):
     COMMANDS_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def epoch(self) -> Global___Epoch:
-        """The writer's epoch. If it is stale, the call fails with FAILED_PRECONDITION and records nothing."""
+        """The writer's epoch. If the epoch is stale, the call fails with FAILED_PRECONDITION and records nothing."""
 
     @_builtins.property
     def commands(self) -> _containers.RepeatedCompositeFieldContainer[Global___DecisionCommand]: ...

@@ -27,7 +27,7 @@ class ResponseHeader(_message.Message):
 
     REVISION_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
-    """Incremented by each transaction that writes."""
+    """Each transaction that writes increments the revision."""
     def __init__(
         self,
         *,
@@ -86,7 +86,7 @@ class RangeRequest(_message.Message):
     REVISION_FIELD_NUMBER: _builtins.int
     key: _builtins.bytes
     range_end: _builtins.bytes
-    """Exclusive. If it is empty, the range is only `key`."""
+    """The exclusive end of the range. If the end is empty, the range contains only `key`."""
     limit: _builtins.int
     revision: _builtins.int
     """Reads the keys as of this revision. 0 means the latest."""
@@ -310,7 +310,7 @@ class Compare(_message.Message):
     target: Global___Compare.CompareTarget.ValueType
     key: _builtins.bytes
     version: _builtins.int
-    """0 if the key is absent."""
+    """An absent key compares as 0."""
     create_revision: _builtins.int
     mod_revision: _builtins.int
     value: _builtins.bytes
@@ -346,11 +346,11 @@ class TxnRequest(_message.Message):
     def compare(self) -> _containers.RepeatedCompositeFieldContainer[Global___Compare]: ...
     @_builtins.property
     def success(self) -> _containers.RepeatedCompositeFieldContainer[Global___RequestOp]:
-        """Executed if all comparisons are true."""
+        """etcd executes these operations if all comparisons are true."""
 
     @_builtins.property
     def failure(self) -> _containers.RepeatedCompositeFieldContainer[Global___RequestOp]:
-        """Executed if any comparison is false."""
+        """etcd executes these operations if any comparison is false."""
 
     def __init__(
         self,
@@ -469,7 +469,7 @@ class LeaseGrantRequest(_message.Message):
 
     TTL_FIELD_NUMBER: _builtins.int
     TTL: _builtins.int
-    """In seconds. etcd may grant more, depending on its election timeout."""
+    """The lease's duration in seconds. etcd may grant a longer lease, depending on its election timeout."""
     def __init__(
         self,
         *,
@@ -566,7 +566,7 @@ class LeaseKeepAliveResponse(_message.Message):
     TTL_FIELD_NUMBER: _builtins.int
     ID: _builtins.int
     TTL: _builtins.int
-    """0 if the lease has expired."""
+    """The time to live is 0 if the lease has expired."""
     def __init__(
         self,
         *,

@@ -81,14 +81,14 @@ class DetectFraudResponse(_message.Message):
     SIGNALS_FIELD_NUMBER: _builtins.int
     REVIEW_FIELD_NUMBER: _builtins.int
     risk_score: _builtins.int
-    """From 0 (nothing suspicious) to 100."""
+    """The risk score ranges from 0 (nothing suspicious) to 100."""
     review: _builtins.bool
     """True if the order passes but needs a manual review."""
     @_builtins.property
     def outcome(self) -> _verification_pb2.RunOutcome: ...
     @_builtins.property
     def signals(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.Reason]:
-        """All signals that raised the score. They are reported even if the order passes."""
+        """All signals that raised the score. The signals are reported even if the order passes."""
 
     def __init__(
         self,

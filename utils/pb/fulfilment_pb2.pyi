@@ -21,7 +21,9 @@ DESCRIPTOR: _descriptor.FileDescriptor
 
 @_typing.final
 class ListOrdersRequest(_message.Message):
-    """Lets operators list orders, mark them as shipped, and erase personal data. Served by the leader of order_queue."""
+    """Lets operators list orders, mark them as shipped, and erase personal data. The leader of order_queue serves these
+    calls.
+    """
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -29,7 +31,9 @@ class ListOrdersRequest(_message.Message):
     TO_BE_SENT_FIELD_NUMBER: _builtins.int
     PACKING_LIST_FIELD_NUMBER: _builtins.int
     after: _builtins.int
-    """The page starts after this index of the queue's log. Pass 0 first, and then `next` from the previous response."""
+    """The page starts after this index of the queue's log. Pass 0 for the first page. For later pages, pass `next` from
+    the previous response.
+    """
     to_be_sent: _builtins.bool
     """If true, lists only the orders that are waiting to be shipped."""
     packing_list: _builtins.str
@@ -59,7 +63,7 @@ class ListOrdersResponse(_message.Message):
     """The `after` for the next page, or 0 if this is the last page."""
     @_builtins.property
     def orders(self) -> _containers.RepeatedCompositeFieldContainer[_order_queue_pb2.OrderRecord]:
-        """Sorted by arrival."""
+        """The orders are sorted by arrival."""
 
     def __init__(
         self,
@@ -107,7 +111,9 @@ class MarkSentResponse(_message.Message):
     RECORD_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def record(self) -> _order_queue_pb2.OrderRecord:
-        """If the order was already marked as shipped, the record keeps that mark, which may name another packing list."""
+        """If the order was already marked as shipped, the record keeps the earlier mark. The earlier mark may name another
+        packing list.
+        """
 
     def __init__(
         self,

@@ -26,7 +26,7 @@ if _version_not_supported:
 
 
 class FulfilmentServiceStub:
-    """Every method is idempotent, and fails with UNAVAILABLE if it needs PostgreSQL while that is down.
+    """Every method is idempotent. A call that needs PostgreSQL fails with UNAVAILABLE while PostgreSQL is down.
     """
 
     def __init__(self, channel):
@@ -58,7 +58,7 @@ class FulfilmentServiceStub:
 
 
 class FulfilmentServiceServicer:
-    """Every method is idempotent, and fails with UNAVAILABLE if it needs PostgreSQL while that is down.
+    """Every method is idempotent. A call that needs PostgreSQL fails with UNAVAILABLE while PostgreSQL is down.
     """
 
     def ListOrders(self, request, context):
@@ -75,7 +75,7 @@ class FulfilmentServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def TakeBackSent(self, request, context):
-        """Marks an order as not shipped. FAILED_PRECONDITION if it was refunded or its address was erased.
+        """Marks an order as not shipped. Fails with FAILED_PRECONDITION if the order was refunded or its address was erased.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -120,7 +120,7 @@ def add_FulfilmentServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class FulfilmentService:
-    """Every method is idempotent, and fails with UNAVAILABLE if it needs PostgreSQL while that is down.
+    """Every method is idempotent. A call that needs PostgreSQL fails with UNAVAILABLE while PostgreSQL is down.
     """
 
     @staticmethod

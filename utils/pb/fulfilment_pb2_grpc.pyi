@@ -13,19 +13,19 @@ GRPC_GENERATED_VERSION: str
 GRPC_VERSION: str
 
 class FulfilmentServiceStub:
-    """Every method is idempotent, and fails with UNAVAILABLE if it needs PostgreSQL while that is down."""
+    """Every method is idempotent. A call that needs PostgreSQL fails with UNAVAILABLE while PostgreSQL is down."""
 
     def __init__(self, channel: _aio.Channel) -> None: ...
     ListOrders: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.ListOrdersRequest, _fulfilment_pb2.ListOrdersResponse]
     MarkSent: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.MarkSentRequest, _fulfilment_pb2.MarkSentResponse]
     """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected or refunded, or has no address."""
     TakeBackSent: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.TakeBackSentRequest, _fulfilment_pb2.TakeBackSentResponse]
-    """Marks an order as not shipped. FAILED_PRECONDITION if it was refunded or its address was erased."""
+    """Marks an order as not shipped. Fails with FAILED_PRECONDITION if the order was refunded or its address was erased."""
     ErasePersonalData: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.ErasePersonalDataRequest, _fulfilment_pb2.ErasePersonalDataResponse]
     """FAILED_PRECONDITION if the order is pending or is waiting to be shipped."""
 
 class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
-    """Every method is idempotent, and fails with UNAVAILABLE if it needs PostgreSQL while that is down."""
+    """Every method is idempotent. A call that needs PostgreSQL fails with UNAVAILABLE while PostgreSQL is down."""
 
     @_abc_1.abstractmethod
     def ListOrders(
@@ -48,7 +48,7 @@ class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _fulfilment_pb2.TakeBackSentRequest,
         context: _aio.ServicerContext[_fulfilment_pb2.TakeBackSentRequest, _abc.Awaitable[_fulfilment_pb2.TakeBackSentResponse]],
     ) -> _abc.Awaitable[_fulfilment_pb2.TakeBackSentResponse]:
-        """Marks an order as not shipped. FAILED_PRECONDITION if it was refunded or its address was erased."""
+        """Marks an order as not shipped. Fails with FAILED_PRECONDITION if the order was refunded or its address was erased."""
 
     @_abc_1.abstractmethod
     def ErasePersonalData(

@@ -20,8 +20,8 @@ DESCRIPTOR: _descriptor.FileDescriptor
 
 @_typing.final
 class Call(_message.Message):
-    """Multiplexes unary calls between two processes on one stream. gRPC's CPU cost is per HTTP/2 message, so a call batched
-    on a busy stream costs about 1/30 of a separate unary call.
+    """Multiplexes unary calls between two processes on one stream. gRPC spends CPU time on each HTTP/2 message. On a busy
+    stream many calls share one message, so a call costs about 1/30 as much as a separate unary call.
     """
 
     DESCRIPTOR: _descriptor.Descriptor
@@ -32,12 +32,12 @@ class Call(_message.Message):
     TIMEOUT_MS_FIELD_NUMBER: _builtins.int
     TRACEPARENTS_FIELD_NUMBER: _builtins.int
     id: _builtins.int
-    """Unique within the stream."""
+    """The id is unique within the stream."""
     method: _builtins.str
     """The full name, such as "/bookstore.v1.PaymentService/GetPayment"."""
     request: _builtins.bytes
     timeout_ms: _builtins.int
-    """Measured from when the server receives the call."""
+    """The timeout starts when the server receives the call."""
     @_builtins.property
     def traceparents(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The call's parent spans (W3C Trace Context): one per traced order in the request. Usually empty."""

@@ -28,7 +28,7 @@ class _PaymentMethodEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Payment
     PAYMENT_METHOD_BANK_TRANSFER: _PaymentMethod.ValueType  # 2
 
 class PaymentMethod(_PaymentMethod, metaclass=_PaymentMethodEnumTypeWrapper):
-    """The parts of an order. The queue never gets a PaymentCard: it goes only to the services that check it."""
+    """The parts of an order. The queue never gets a PaymentCard. Only the services that check a card receive its details."""
 
 PAYMENT_METHOD_UNSPECIFIED: PaymentMethod.ValueType  # 0
 PAYMENT_METHOD_CARD: PaymentMethod.ValueType  # 1
@@ -79,13 +79,13 @@ class PricedItem(_message.Message):
     quantity: _builtins.int
     unit_price_cents: _builtins.int
     label: _builtins.str
-    """The book's title, with its format and condition if they are set. Empty if that text equals the key. A label has at
-    most 400 characters.
+    """The book's title, with its format and condition if they are set. The label is empty if it would equal the key. A
+    label has at most 400 characters.
     """
     sku: _builtins.str
     """A SKU has at most 100 characters."""
     location: _builtins.str
-    """The shelf location has at most 100 characters. Customers must never see it."""
+    """The shelf location has at most 100 characters. Customers must never see the location."""
     def __init__(
         self,
         *,
@@ -159,7 +159,7 @@ Global___Address: _TypeAlias = Address  # noqa: Y015
 
 @_typing.final
 class PaymentCard(_message.Message):
-    """Card details. They must never be logged or stored."""
+    """Card details must never be logged or stored."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -207,7 +207,9 @@ Global___BankAccount: _TypeAlias = BankAccount  # noqa: Y015
 
 @_typing.final
 class PaymentInstrument(_message.Message):
-    """The only details of a card or bank account that payment, the queue and the order records get after verification."""
+    """A summary of a card or bank account. After verification, the payment service, the queue and the order records get
+    only this summary.
+    """
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -263,7 +265,7 @@ Global___Book: _TypeAlias = Book  # noqa: Y015
 
 @_typing.final
 class Reason(_message.Message):
-    """A reason why an order was rejected. The message is for the customer, the code for programs."""
+    """A reason why an order was rejected. The message is for the customer, and the code is for programs."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -274,7 +276,7 @@ class Reason(_message.Message):
     """snake_case, for example "card_number_invalid"."""
     message: _builtins.str
     field: _builtins.str
-    """The JSON pointer (RFC 6901) of the field that caused it, or empty."""
+    """The JSON pointer (RFC 6901) of the field that caused the rejection, or empty."""
     def __init__(
         self,
         *,

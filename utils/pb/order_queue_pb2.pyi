@@ -23,7 +23,7 @@ DESCRIPTOR: _descriptor.FileDescriptor
 
 @_typing.final
 class QueuedOrder(_message.Message):
-    """An accepted order. It is executed exactly as it was priced and verified."""
+    """An accepted order. The order is executed exactly as it was priced and verified."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -45,7 +45,9 @@ class QueuedOrder(_message.Message):
     risk_score: _builtins.int
     discount_code: _builtins.str
     accepted_at_ms: _builtins.int
-    """Unix milliseconds on the orchestrator's clock. For display only: it never determines ordering."""
+    """Unix milliseconds on the orchestrator's clock. The time is only displayed, and never determines the sequence of
+    orders.
+    """
     customer_hash: _builtins.str
     """A keyed hash of the customer, 32 hexadecimal digits."""
     @_builtins.property
@@ -81,7 +83,9 @@ Global___QueuedOrder: _TypeAlias = QueuedOrder  # noqa: Y015
 
 @_typing.final
 class OrderRecord(_message.Message):
-    """The state of an order. Only the first Enqueue or RecordRejection, and the first result, take effect."""
+    """The state of an order. Only an order's first Enqueue or RecordRejection takes effect, and only its first result
+    counts.
+    """
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -119,21 +123,23 @@ class OrderRecord(_message.Message):
     position: _builtins.int
     """The index in the queue's log at which the order arrived."""
     fingerprint: _builtins.bytes
-    """A keyed hash (32 bytes) of the request body. It distinguishes a retry from a different order with the same key."""
+    """A keyed hash (32 bytes) of the request body. The hash distinguishes a retry from a different order with the same
+    idempotency key.
+    """
     confirmation_code: _builtins.str
-    """Set when approved."""
+    """Set if the order was approved."""
     risk_score: _builtins.int
     erased: _builtins.bool
     """Whether the customer's data was erased."""
     delivery: _builtins.bytes
-    """The encrypted delivery details from EnqueueRequest. Only responses to operators include them."""
+    """The encrypted delivery details from EnqueueRequest. Only responses to operators include the delivery details."""
     @_builtins.property
     def order(self) -> Global___QueuedOrder:
         """Set for orders that were enqueued."""
 
     @_builtins.property
     def reasons(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.Reason]:
-        """Set when rejected."""
+        """Set if the order was rejected."""
 
     @_builtins.property
     def refund(self) -> Global___Refund:
@@ -241,7 +247,7 @@ class EnqueueRequest(_message.Message):
     delivery: _builtins.bytes
     """The details needed to pack and ship the order, encrypted with one of the shop's keys (utils/sealing.py)."""
     wait_ms: _builtins.int
-    """How long to wait for the order to complete once it is accepted. 0 responds immediately."""
+    """How long to wait for the accepted order to complete. With 0, the queue responds immediately."""
     @_builtins.property
     def order(self) -> Global___QueuedOrder: ...
     @_builtins.property
@@ -352,7 +358,7 @@ class GetOrderRequest(_message.Message):
     MAY_BE_STALE_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     wait_ms: _builtins.int
-    """How long to wait for the order to complete. 0 responds immediately."""
+    """How long to wait for the order to complete. With 0, the queue responds immediately."""
     with_delivery: _builtins.bool
     """Whether to return OrderRecord.delivery, too."""
     may_be_stale: _builtins.bool
@@ -380,7 +386,9 @@ class GetOrderResponse(_message.Message):
     RECORD_FIELD_NUMBER: _builtins.int
     ORDERS_AHEAD_FIELD_NUMBER: _builtins.int
     orders_ahead: _builtins.int
-    """Only for a pending order: the number of orders that will be executed before it. 0 if an executor has claimed it."""
+    """The number of orders that will be executed before this pending order. The number is 0 if an executor has claimed
+    the order.
+    """
     @_builtins.property
     def record(self) -> Global___OrderRecord: ...
     def __init__(
@@ -416,7 +424,7 @@ class DequeueRequest(_message.Message):
     """How long to wait if there is no order."""
     @_builtins.property
     def held_order_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """The orders that this executor is processing. It keeps its claim on exactly these."""
+        """The orders that this executor is processing. The executor keeps its claims only on the listed orders."""
 
     def __init__(
         self,
@@ -474,7 +482,7 @@ class DequeueResponse(_message.Message):
     """Every order whose position is below this index of the queue's log is completed."""
     @_builtins.property
     def orders(self) -> _containers.RepeatedCompositeFieldContainer[Global___ClaimedOrder]:
-        """Sorted by number of books, largest first. Ties go to the lower position."""
+        """The orders are sorted by number of books, largest first. Orders of equal size are sorted by position."""
 
     def __init__(
         self,
@@ -674,7 +682,7 @@ class ListPendingOrdersResponse(_message.Message):
     """The total number of completed orders."""
     @_builtins.property
     def orders(self) -> _containers.RepeatedCompositeFieldContainer[Global___PendingOrder]:
-        """Sorted in the order of execution."""
+        """The order that will be executed next comes first."""
 
     def __init__(
         self,

@@ -89,7 +89,7 @@ class OrderQueueServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def GetOrder(self, request, context):
-        """Linearizable, except that a follower may not show a recent refund yet. NOT_FOUND for an unknown order.
+        """The read is linearizable, except that a follower may not show a recent refund yet. NOT_FOUND for an unknown order.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -103,7 +103,8 @@ class OrderQueueServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def Complete(self, request, context):
-        """Accepts results from any epoch. An order's first result wins. A conflicting one returns OK but raises an alarm.
+        """Accepts results from any epoch. An order's first result wins. If a later result conflicts with the first, the call
+        returns OK but raises an alarm.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -116,7 +117,7 @@ class OrderQueueServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ListPendingOrders(self, request, context):
-        """Returns the first pending orders. They may be stale, because the leader does not confirm its leadership.
+        """Returns the first pending orders. The list may be stale, because the leader does not confirm its leadership.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -19,14 +19,16 @@ class OrderQueueServiceStub:
     RecordRejection: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.RecordRejectionRequest, _order_queue_pb2.RecordRejectionResponse]
     """Records that verification rejected an order, so that a retry gets the same outcome. Idempotent by order id."""
     GetOrder: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.GetOrderRequest, _order_queue_pb2.GetOrderResponse]
-    """Linearizable, except that a follower may not show a recent refund yet. NOT_FOUND for an unknown order."""
+    """The read is linearizable, except that a follower may not show a recent refund yet. NOT_FOUND for an unknown order."""
     Dequeue: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.DequeueRequest, _order_queue_pb2.DequeueResponse]
     """FAILED_PRECONDITION if the queue has seen a higher epoch."""
     Complete: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.CompleteRequest, _order_queue_pb2.CompleteResponse]
-    """Accepts results from any epoch. An order's first result wins. A conflicting one returns OK but raises an alarm."""
+    """Accepts results from any epoch. An order's first result wins. If a later result conflicts with the first, the call
+    returns OK but raises an alarm.
+    """
     GetQueueStats: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.GetQueueStatsRequest, _order_queue_pb2.GetQueueStatsResponse]
     ListPendingOrders: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.ListPendingOrdersRequest, _order_queue_pb2.ListPendingOrdersResponse]
-    """Returns the first pending orders. They may be stale, because the leader does not confirm its leadership."""
+    """Returns the first pending orders. The list may be stale, because the leader does not confirm its leadership."""
 
 class OrderQueueServiceServicer(metaclass=_abc_1.ABCMeta):
     @_abc_1.abstractmethod
@@ -51,7 +53,7 @@ class OrderQueueServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _order_queue_pb2.GetOrderRequest,
         context: _aio.ServicerContext[_order_queue_pb2.GetOrderRequest, _abc.Awaitable[_order_queue_pb2.GetOrderResponse]],
     ) -> _abc.Awaitable[_order_queue_pb2.GetOrderResponse]:
-        """Linearizable, except that a follower may not show a recent refund yet. NOT_FOUND for an unknown order."""
+        """The read is linearizable, except that a follower may not show a recent refund yet. NOT_FOUND for an unknown order."""
 
     @_abc_1.abstractmethod
     def Dequeue(
@@ -67,7 +69,9 @@ class OrderQueueServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _order_queue_pb2.CompleteRequest,
         context: _aio.ServicerContext[_order_queue_pb2.CompleteRequest, _abc.Awaitable[_order_queue_pb2.CompleteResponse]],
     ) -> _abc.Awaitable[_order_queue_pb2.CompleteResponse]:
-        """Accepts results from any epoch. An order's first result wins. A conflicting one returns OK but raises an alarm."""
+        """Accepts results from any epoch. An order's first result wins. If a later result conflicts with the first, the call
+        returns OK but raises an alarm.
+        """
 
     @_abc_1.abstractmethod
     def GetQueueStats(
@@ -82,6 +86,6 @@ class OrderQueueServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _order_queue_pb2.ListPendingOrdersRequest,
         context: _aio.ServicerContext[_order_queue_pb2.ListPendingOrdersRequest, _abc.Awaitable[_order_queue_pb2.ListPendingOrdersResponse]],
     ) -> _abc.Awaitable[_order_queue_pb2.ListPendingOrdersResponse]:
-        """Returns the first pending orders. They may be stale, because the leader does not confirm its leadership."""
+        """Returns the first pending orders. The list may be stale, because the leader does not confirm its leadership."""
 
 def add_OrderQueueServiceServicer_to_server(servicer: OrderQueueServiceServicer, server: _aio.Server) -> None: ...

@@ -133,8 +133,8 @@ class RequestVoteRequest(_message.Message):
     last_log_index: _builtins.int
     last_log_term: _builtins.int
     leadership_transfer: _builtins.bool
-    """Set if the leader asked the sender to take over (dissertation, section 3.10). The recipient then votes even if it
-    is in contact with the leader.
+    """Set if the leader asked the sender to take over (dissertation, section 3.10). During a leadership transfer, the
+    recipient votes even if it is in contact with the leader.
     """
     def __init__(
         self,
@@ -192,7 +192,9 @@ class AppendEntriesRequest(_message.Message):
     read_id: _builtins.int
     """A response to this request confirms leadership for all reads up to this id (dissertation, section 6.4)."""
     probe_id: _builtins.int
-    """Set if there are no entries. It increases with each such request to a peer, so stale responses can be detected."""
+    """Set only in requests without entries. The number increases with each empty request to a peer, so the leader can
+    detect stale responses.
+    """
     @_builtins.property
     def entries(self) -> _containers.RepeatedCompositeFieldContainer[Global___Entry]: ...
     def __init__(
@@ -231,11 +233,13 @@ class AppendEntriesResponse(_message.Message):
     match_index: _builtins.int
     """Only with success: the last index that is known to match the leader's log."""
     conflict_index: _builtins.int
-    """On rejection, where the leader should retry: the first index of the conflicting term, or the end of a short log."""
+    """The index at which the leader should retry after a rejection. The follower reports the first index of the
+    conflicting term, or the end of its log if the log is too short.
+    """
     conflict_term: _builtins.int
     read_id: _builtins.int
     rejected_index: _builtins.int
-    """The prev_log_index of the rejected request. The leader uses it to detect stale rejections."""
+    """The prev_log_index of the rejected request. The leader uses this index to detect stale rejections."""
     probe_id: _builtins.int
     def __init__(
         self,
@@ -414,16 +418,20 @@ class MessageBatch(_message.Message):
     cluster_id: _builtins.str
     """The stream ends with INVALID_ARGUMENT if the receiver belongs to another cluster."""
     sender_address: _builtins.str
-    """The sender's current host:port, which may differ from the one in the configuration."""
+    """The sender's current host:port, which may differ from the address in the configuration."""
     @_builtins.property
     @_deprecated("""This field has been marked as deprecated using proto field options.""")
     def direct_port(self) -> _builtins.int:
-        """Never set, and ignored. Earlier versions advertise a non-gRPC port here, and use gRPC with a peer that does not."""
+        """The current version neither sets nor reads this field. Earlier versions advertise a non-gRPC port here, and use
+        gRPC with any peer that advertises no port.
+        """
 
     @direct_port.setter
     @_deprecated("""This field has been marked as deprecated using proto field options.""")
     def direct_port(self, value: _builtins.int) -> None:
-        """Never set, and ignored. Earlier versions advertise a non-gRPC port here, and use gRPC with a peer that does not."""
+        """The current version neither sets nor reads this field. Earlier versions advertise a non-gRPC port here, and use
+        gRPC with any peer that advertises no port.
+        """
 
     @_builtins.property
     @_deprecated("""This field has been marked as deprecated using proto field options.""")

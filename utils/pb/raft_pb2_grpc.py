@@ -142,7 +142,8 @@ class RaftService:
 
 
 class RaftAdminServiceStub:
-    """For operators and for joining nodes. Only the leader changes the membership; other nodes redirect to it.
+    """Operators and joining nodes call this service. Only the leader changes the membership; other nodes redirect to the
+    leader.
     """
 
     def __init__(self, channel):
@@ -189,12 +190,14 @@ class RaftAdminServiceStub:
 
 
 class RaftAdminServiceServicer:
-    """For operators and for joining nodes. Only the leader changes the membership; other nodes redirect to it.
+    """Operators and joining nodes call this service. Only the leader changes the membership; other nodes redirect to the
+    leader.
     """
 
     def Join(self, request, context):
-        """Called by a node with an empty disk. It becomes a learner, and a voter once it has caught up. FAILED_PRECONDITION
-        if a voter has the same id: a voter that lost its disk has also lost its votes, so it must be removed first.
+        """A node with an empty disk calls Join to become a learner. The learner becomes a voter once it has caught up. Fails
+        with FAILED_PRECONDITION if a voter has the same id. A voter that lost its disk has also lost its votes, so it must
+        be removed before it joins again.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -288,7 +291,8 @@ def add_RaftAdminServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class RaftAdminService:
-    """For operators and for joining nodes. Only the leader changes the membership; other nodes redirect to it.
+    """Operators and joining nodes call this service. Only the leader changes the membership; other nodes redirect to the
+    leader.
     """
 
     @staticmethod

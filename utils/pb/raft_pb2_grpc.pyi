@@ -37,12 +37,15 @@ class RaftServiceServicer(metaclass=_abc_1.ABCMeta):
 def add_RaftServiceServicer_to_server(servicer: RaftServiceServicer, server: _aio.Server) -> None: ...
 
 class RaftAdminServiceStub:
-    """For operators and for joining nodes. Only the leader changes the membership; other nodes redirect to it."""
+    """Operators and joining nodes call this service. Only the leader changes the membership; other nodes redirect to the
+    leader.
+    """
 
     def __init__(self, channel: _aio.Channel) -> None: ...
     Join: _aio.UnaryUnaryMultiCallable[_raft_pb2.JoinRequest, _raft_pb2.JoinResponse]
-    """Called by a node with an empty disk. It becomes a learner, and a voter once it has caught up. FAILED_PRECONDITION
-    if a voter has the same id: a voter that lost its disk has also lost its votes, so it must be removed first.
+    """A node with an empty disk calls Join to become a learner. The learner becomes a voter once it has caught up. Fails
+    with FAILED_PRECONDITION if a voter has the same id. A voter that lost its disk has also lost its votes, so it must
+    be removed before it joins again.
     """
     DescribeCluster: _aio.UnaryUnaryMultiCallable[_raft_pb2.DescribeClusterRequest, _raft_pb2.DescribeClusterResponse]
     """Returns the called node's local view, which may be stale."""
@@ -57,7 +60,9 @@ class RaftAdminServiceStub:
     """Long poll: returns when the called node has a status change newer than `after`, or after `wait_ms`."""
 
 class RaftAdminServiceServicer(metaclass=_abc_1.ABCMeta):
-    """For operators and for joining nodes. Only the leader changes the membership; other nodes redirect to it."""
+    """Operators and joining nodes call this service. Only the leader changes the membership; other nodes redirect to the
+    leader.
+    """
 
     @_abc_1.abstractmethod
     def Join(
@@ -65,8 +70,9 @@ class RaftAdminServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _raft_pb2.JoinRequest,
         context: _aio.ServicerContext[_raft_pb2.JoinRequest, _abc.Awaitable[_raft_pb2.JoinResponse]],
     ) -> _abc.Awaitable[_raft_pb2.JoinResponse]:
-        """Called by a node with an empty disk. It becomes a learner, and a voter once it has caught up. FAILED_PRECONDITION
-        if a voter has the same id: a voter that lost its disk has also lost its votes, so it must be removed first.
+        """A node with an empty disk calls Join to become a learner. The learner becomes a voter once it has caught up. Fails
+        with FAILED_PRECONDITION if a voter has the same id. A voter that lost its disk has also lost its votes, so it must
+        be removed before it joins again.
         """
 
     @_abc_1.abstractmethod

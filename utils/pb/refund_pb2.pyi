@@ -24,8 +24,8 @@ DESCRIPTOR: _descriptor.FileDescriptor
 @_typing.final
 class RequestRefundRequest(_message.Message):
     """Refunds of approved orders, served by the leader of order_queue. An operator's request is stored in the queue's log.
-    The executors' leader then has payment refund the amount and the database restock the copies. If that leader crashes,
-    the next one resumes the refund.
+    The executors' leader tells the payment service to refund the amount, and tells the database to restock the copies.
+    If the executors' leader crashes, the next leader resumes the refund.
     """
 
     DESCRIPTOR: _descriptor.Descriptor
@@ -39,9 +39,9 @@ class RequestRefundRequest(_message.Message):
     operator: _builtins.str
     reason: _builtins.str
     restock: _builtins.bool
-    """Whether the copies are returned to the inventory. Otherwise they are written off."""
+    """Whether the copies are returned to the inventory. Copies that are not returned are written off."""
     wait_ms: _builtins.int
-    """How long to wait for the refund to complete. 0 responds immediately."""
+    """How long to wait for the refund to complete. With 0, the queue responds immediately."""
     def __init__(
         self,
         *,
@@ -156,7 +156,7 @@ class PollRefundsResponse(_message.Message):
     REFUNDS_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def refunds(self) -> _containers.RepeatedCompositeFieldContainer[Global___UnfinishedRefund]:
-        """Oldest request first."""
+        """The oldest request comes first."""
 
     def __init__(
         self,

@@ -57,8 +57,9 @@ class RefundServiceServicer:
     """
 
     def RequestRefund(self, request, context):
-        """Responds once the request is in the replicated log. NOT_FOUND for an unknown order, FAILED_PRECONDITION if it is
-        not approved, and UNAVAILABLE if it was evicted from the queue and PostgreSQL is down.
+        """Responds once the request is in the replicated log. Fails with NOT_FOUND for an unknown order, and with
+        FAILED_PRECONDITION for an order that is not approved. Fails with UNAVAILABLE if the order was evicted from the
+        queue and PostgreSQL is down.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -71,7 +72,7 @@ class RefundServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def CompleteRefund(self, request, context):
-        """The first refund code wins. A different one raises an alarm.
+        """The first refund code wins. A different code for the same order raises an alarm.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -17,12 +17,13 @@ class RefundServiceStub:
 
     def __init__(self, channel: _aio.Channel) -> None: ...
     RequestRefund: _aio.UnaryUnaryMultiCallable[_refund_pb2.RequestRefundRequest, _refund_pb2.RequestRefundResponse]
-    """Responds once the request is in the replicated log. NOT_FOUND for an unknown order, FAILED_PRECONDITION if it is
-    not approved, and UNAVAILABLE if it was evicted from the queue and PostgreSQL is down.
+    """Responds once the request is in the replicated log. Fails with NOT_FOUND for an unknown order, and with
+    FAILED_PRECONDITION for an order that is not approved. Fails with UNAVAILABLE if the order was evicted from the
+    queue and PostgreSQL is down.
     """
     PollRefunds: _aio.UnaryUnaryMultiCallable[_refund_pb2.PollRefundsRequest, _refund_pb2.PollRefundsResponse]
     CompleteRefund: _aio.UnaryUnaryMultiCallable[_refund_pb2.CompleteRefundRequest, _refund_pb2.CompleteRefundResponse]
-    """The first refund code wins. A different one raises an alarm."""
+    """The first refund code wins. A different code for the same order raises an alarm."""
 
 class RefundServiceServicer(metaclass=_abc_1.ABCMeta):
     """Every method is idempotent by order id."""
@@ -33,8 +34,9 @@ class RefundServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _refund_pb2.RequestRefundRequest,
         context: _aio.ServicerContext[_refund_pb2.RequestRefundRequest, _abc.Awaitable[_refund_pb2.RequestRefundResponse]],
     ) -> _abc.Awaitable[_refund_pb2.RequestRefundResponse]:
-        """Responds once the request is in the replicated log. NOT_FOUND for an unknown order, FAILED_PRECONDITION if it is
-        not approved, and UNAVAILABLE if it was evicted from the queue and PostgreSQL is down.
+        """Responds once the request is in the replicated log. Fails with NOT_FOUND for an unknown order, and with
+        FAILED_PRECONDITION for an order that is not approved. Fails with UNAVAILABLE if the order was evicted from the
+        queue and PostgreSQL is down.
         """
 
     @_abc_1.abstractmethod
@@ -50,6 +52,6 @@ class RefundServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _refund_pb2.CompleteRefundRequest,
         context: _aio.ServicerContext[_refund_pb2.CompleteRefundRequest, _abc.Awaitable[_refund_pb2.CompleteRefundResponse]],
     ) -> _abc.Awaitable[_refund_pb2.CompleteRefundResponse]:
-        """The first refund code wins. A different one raises an alarm."""
+        """The first refund code wins. A different code for the same order raises an alarm."""
 
 def add_RefundServiceServicer_to_server(servicer: RefundServiceServicer, server: _aio.Server) -> None: ...

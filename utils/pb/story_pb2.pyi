@@ -50,14 +50,14 @@ class GetStoryResponse(_message.Message):
     CLAIMED_IN_EPOCH_FIELD_NUMBER: _builtins.int
     UNDER_WAY_FIELD_NUMBER: _builtins.int
     claimed_by: _builtins.str
-    """Set only by the queue: the executor that has claimed the order. May be empty after a change of leader, because
-    claims are not replicated.
+    """Set only by the queue: the executor that has claimed the order. The field may be empty after a change of leader,
+    because claims are not replicated.
     """
     claimed_in_epoch: _builtins.int
     @_builtins.property
     def events(self) -> _containers.RepeatedCompositeFieldContainer[_vector_clock_pb2.StoryEvent]:
-        """The called service's events for the order, oldest first. The queue also returns the events of verification, and
-        those of all services once the order is completed.
+        """The called service's events for the order, oldest first. The queue also returns the verification events. For a
+        completed order, the queue returns the events of all services.
         """
 
     @_builtins.property

@@ -26,7 +26,8 @@ if _version_not_supported:
 
 
 class StoryServiceStub:
-    """Returns an order's event history. Served by payment and by the leaders of order_queue, order_executor and db_node.
+    """Returns an order's event history. The payment service and the leaders of order_queue, order_executor and db_node
+    serve this call.
     """
 
     def __init__(self, channel):
@@ -43,7 +44,8 @@ class StoryServiceStub:
 
 
 class StoryServiceServicer:
-    """Returns an order's event history. Served by payment and by the leaders of order_queue, order_executor and db_node.
+    """Returns an order's event history. The payment service and the leaders of order_queue, order_executor and db_node
+    serve this call.
     """
 
     def GetStory(self, request, context):
@@ -70,7 +72,8 @@ def add_StoryServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class StoryService:
-    """Returns an order's event history. Served by payment and by the leaders of order_queue, order_executor and db_node.
+    """Returns an order's event history. The payment service and the leaders of order_queue, order_executor and db_node
+    serve this call.
     """
 
     @staticmethod

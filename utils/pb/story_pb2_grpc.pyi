@@ -13,14 +13,18 @@ GRPC_GENERATED_VERSION: str
 GRPC_VERSION: str
 
 class StoryServiceStub:
-    """Returns an order's event history. Served by payment and by the leaders of order_queue, order_executor and db_node."""
+    """Returns an order's event history. The payment service and the leaders of order_queue, order_executor and db_node
+    serve this call.
+    """
 
     def __init__(self, channel: _aio.Channel) -> None: ...
     GetStory: _aio.UnaryUnaryMultiCallable[_story_pb2.GetStoryRequest, _story_pb2.GetStoryResponse]
     """Responds from replicated or durable data, unless a field says otherwise. Only the queue returns NOT_FOUND."""
 
 class StoryServiceServicer(metaclass=_abc_1.ABCMeta):
-    """Returns an order's event history. Served by payment and by the leaders of order_queue, order_executor and db_node."""
+    """Returns an order's event history. The payment service and the leaders of order_queue, order_executor and db_node
+    serve this call.
+    """
 
     @_abc_1.abstractmethod
     def GetStory(

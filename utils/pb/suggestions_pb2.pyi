@@ -135,7 +135,7 @@ class SearchBooksRequest(_message.Message):
     QUERY_FIELD_NUMBER: _builtins.int
     LIMIT_FIELD_NUMBER: _builtins.int
     query: _builtins.str
-    """From 1 to 200 characters."""
+    """The query has 1 to 200 characters."""
     limit: _builtins.int
     """The maximum number of books to return."""
     def __init__(

@@ -61,8 +61,8 @@ class PrepareRequest(_message.Message):
     TRANSACTIONS_FIELD_NUMBER: _builtins.int
     FINISHED_BELOW_FIELD_NUMBER: _builtins.int
     finished_below: _builtins.int
-    """Every order below this index of the queue's log is fully acknowledged, and the participant refuses to prepare it
-    from now on. 0 if unknown.
+    """Every order below this index of the queue's log is fully acknowledged. From now on, the participant refuses to
+    prepare an order below the index. The index is 0 if it is unknown.
     """
     @_builtins.property
     def transactions(self) -> _containers.RepeatedCompositeFieldContainer[Global___Transaction]: ...
@@ -82,7 +82,7 @@ Global___PrepareRequest: _TypeAlias = PrepareRequest  # noqa: Y015
 
 @_typing.final
 class Transaction(_message.Message):
-    """The payload of a Prepare. All participants get the same one, and each reads the fields that it needs."""
+    """The payload of a Prepare. All participants get the same payload, and each participant reads the fields that it needs."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -167,7 +167,7 @@ class Vote(_message.Message):
         KIND_REFUSED: Vote._Kind.ValueType  # 3
         """Not a vote. The participant has seen a later attempt, or this attempt was aborted before its Prepare arrived."""
         KIND_BUSY: Vote._Kind.ValueType  # 4
-        """Not a vote. Undecided transactions hold the resources that this one needs, so the coordinator should retry."""
+        """Not a vote. Undecided transactions hold the resources that this order needs, so the coordinator should retry."""
         KIND_ALREADY_COMMITTED: Vote._Kind.ValueType  # 5
         """Not a vote. Another attempt has committed the order."""
 
@@ -180,7 +180,7 @@ class Vote(_message.Message):
     KIND_REFUSED: Vote.Kind.ValueType  # 3
     """Not a vote. The participant has seen a later attempt, or this attempt was aborted before its Prepare arrived."""
     KIND_BUSY: Vote.Kind.ValueType  # 4
-    """Not a vote. Undecided transactions hold the resources that this one needs, so the coordinator should retry."""
+    """Not a vote. Undecided transactions hold the resources that this order needs, so the coordinator should retry."""
     KIND_ALREADY_COMMITTED: Vote.Kind.ValueType  # 5
     """Not a vote. Another attempt has committed the order."""
 
@@ -198,8 +198,8 @@ class Vote(_message.Message):
 
     @_builtins.property
     def other_attempt(self) -> Global___Attempt:
-        """For KIND_REFUSED, the latest attempt seen, or absent if the order is below `finished_below`. For
-        KIND_ALREADY_COMMITTED, the committed attempt.
+        """With KIND_REFUSED, this field is the latest attempt that the participant has seen, or is absent if the order is
+        below `finished_below`. With KIND_ALREADY_COMMITTED, this field is the committed attempt.
         """
 
     @_builtins.property
@@ -232,7 +232,9 @@ class Decision(_message.Message):
     CLOCK_FIELD_NUMBER: _builtins.int
     POSITION_FIELD_NUMBER: _builtins.int
     commit: _builtins.bool
-    """True commits exactly this attempt. False aborts this attempt and all earlier ones of the order."""
+    """If true, the participant commits exactly this attempt. If false, the participant aborts this attempt and all
+    earlier attempts of the order.
+    """
     position: _builtins.int
     """The order's index in the queue's log."""
     @_builtins.property
@@ -309,8 +311,9 @@ class Acknowledgement(_message.Message):
     STORY_FIELD_NUMBER: _builtins.int
     FINISHED_FIELD_NUMBER: _builtins.int
     done: _builtins.bool
-    """False if the decision contradicts the participant's state: it commits an attempt that is neither prepared nor
-    committed there, or it aborts the committed attempt. The coordinator then raises an alarm.
+    """False if the decision contradicts the participant's state. For example, the participant cannot commit an attempt
+    that it never prepared, or abort an attempt that it has committed. The coordinator raises an alarm for a
+    contradicting decision.
     """
     confirmation_code: _builtins.str
     """The payment's confirmation code. Set only after a commit."""

@@ -75,7 +75,7 @@ class StoryEvent(_message.Message):
     """The service where the event happened. A cluster counts as one host."""
     name: _builtins.str
     epoch: _builtins.int
-    """The attempt that the event belongs to. `epoch` and `number` are 0 if it belongs to none."""
+    """The attempt that the event belongs to. `epoch` and `number` are 0 if the event belongs to no attempt."""
     number: _builtins.int
     @_builtins.property
     def clock(self) -> Global___VectorClock:

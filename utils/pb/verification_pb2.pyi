@@ -132,7 +132,7 @@ class RunStart(_message.Message):
 
     @_builtins.property
     def over(self) -> _containers.RepeatedCompositeFieldContainer[Global___ForgetRequest]:
-        """Forget requests for earlier, completed runs. They are piggybacked on this message to save calls."""
+        """Forget requests for earlier, completed runs. The requests are piggybacked on this message to save calls."""
 
     def __init__(
         self,
@@ -174,7 +174,9 @@ class RunOutcome(_message.Message):
 
     @_builtins.property
     def reasons(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.Reason]:
-        """All reasons to reject the order that the service found, including those of events that were never reached."""
+        """Every reason that the service found to reject the order. The list includes reasons from checks whose events were
+        never reached.
+        """
 
     @_builtins.property
     def event_clocks(self) -> _containers.RepeatedCompositeFieldContainer[_vector_clock_pb2.VectorClock]:
@@ -380,7 +382,7 @@ class ForgetResponse(_message.Message):
     """False if the service's clock contains an event that the final clock lacks."""
     @_builtins.property
     def clock(self) -> _vector_clock_pb2.VectorClock:
-        """The service's last clock. Empty if the run was unknown to it."""
+        """The service's last clock. Empty if the service did not know the run."""
 
     def __init__(
         self,

@@ -57,7 +57,8 @@ class VerificationPeerServicer:
     """
 
     def Notify(self, request, context):
-        """Called by peers when events have happened or one has failed. Calls may be duplicated, late, or precede the order.
+        """Called by peers when events have happened or one has failed. A call may be duplicated, may arrive late, or may
+        arrive before the order does.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -71,8 +72,8 @@ class VerificationPeerServicer:
         raise NotImplementedError('Method not implemented!')
 
     def Forget(self, request, context):
-        """Called by the orchestrator with the final clock. The service checks its own clock against it and evicts the run.
-        Idempotent.
+        """Called by the orchestrator with the final clock. The service compares its own clock with the final clock, and
+        evicts the run. Idempotent.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -17,12 +17,14 @@ class VerificationPeerStub:
 
     def __init__(self, channel: _aio.Channel) -> None: ...
     Notify: _aio.UnaryUnaryMultiCallable[_verification_pb2.NotifyRequest, _verification_pb2.NotifyResponse]
-    """Called by peers when events have happened or one has failed. Calls may be duplicated, late, or precede the order."""
+    """Called by peers when events have happened or one has failed. A call may be duplicated, may arrive late, or may
+    arrive before the order does.
+    """
     Stop: _aio.UnaryUnaryMultiCallable[_verification_pb2.StopRequest, _verification_pb2.StopResponse]
     """Called by the orchestrator when an event has failed. No more events of the run may happen. Idempotent."""
     Forget: _aio.UnaryUnaryMultiCallable[_verification_pb2.ForgetRequest, _verification_pb2.ForgetResponse]
-    """Called by the orchestrator with the final clock. The service checks its own clock against it and evicts the run.
-    Idempotent.
+    """Called by the orchestrator with the final clock. The service compares its own clock with the final clock, and
+    evicts the run. Idempotent.
     """
 
 class VerificationPeerServicer(metaclass=_abc_1.ABCMeta):
@@ -34,7 +36,9 @@ class VerificationPeerServicer(metaclass=_abc_1.ABCMeta):
         request: _verification_pb2.NotifyRequest,
         context: _aio.ServicerContext[_verification_pb2.NotifyRequest, _abc.Awaitable[_verification_pb2.NotifyResponse]],
     ) -> _abc.Awaitable[_verification_pb2.NotifyResponse]:
-        """Called by peers when events have happened or one has failed. Calls may be duplicated, late, or precede the order."""
+        """Called by peers when events have happened or one has failed. A call may be duplicated, may arrive late, or may
+        arrive before the order does.
+        """
 
     @_abc_1.abstractmethod
     def Stop(
@@ -50,8 +54,8 @@ class VerificationPeerServicer(metaclass=_abc_1.ABCMeta):
         request: _verification_pb2.ForgetRequest,
         context: _aio.ServicerContext[_verification_pb2.ForgetRequest, _abc.Awaitable[_verification_pb2.ForgetResponse]],
     ) -> _abc.Awaitable[_verification_pb2.ForgetResponse]:
-        """Called by the orchestrator with the final clock. The service checks its own clock against it and evicts the run.
-        Idempotent.
+        """Called by the orchestrator with the final clock. The service compares its own clock with the final clock, and
+        evicts the run. Idempotent.
         """
 
 def add_VerificationPeerServicer_to_server(servicer: VerificationPeerServicer, server: _aio.Server) -> None: ...

@@ -1,4 +1,4 @@
-// Receives the event stream and dispatches each part to its view.
+// Receives the event stream and dispatches each part of the lab's state to its view.
 
 import { showClusters, showElections, showNews, showNode } from "./clusters.js";
 import { showCustomers } from "./customers.js";

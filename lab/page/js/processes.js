@@ -43,7 +43,7 @@ export function showLimits(value) {
   if (limits) for (const answer of document.querySelectorAll(".answer")) answer.hidden = false;
 }
 
-/** Disables the faults that the bookstore's operating system cannot cause. `reasons` says why, by kind. */
+/** Disables the faults that the bookstore's operating system cannot cause. `reasons` has one reason for each fault. */
 export function showUnavailable(reasons) {
   for (const [kind, [, effect]] of Object.entries(FAULTS)) {
     const description = byId(`fault-${kind}`);

@@ -11,7 +11,7 @@ export class Recording {
   // The state of all parts before the first entry of `#changes`.
   #before = {};
   #changes = [];
-  // When the view was paused, or 0 while it is live.
+  // The time at which the view was paused, or 0 while the view is live.
   #pausedAt = 0;
   // The time that the paused view shows.
   #moment = 0;
@@ -55,7 +55,7 @@ export class Recording {
     this.#show(this.#at(this.#moment));
   }
 
-  /** Replays from the rewound moment, or else the last ten seconds, in slow motion. Then returns to the live view. */
+  /** Replays in slow motion from the rewound moment (by default, ten seconds ago), then returns to the live view. */
   async replay() {
     const from = this.#moment < this.#pausedAt ? this.#moment : Date.now() - REPLAYED_MS;
     const changes = this.#changes.filter((change) => change.at >= from);

@@ -22,10 +22,10 @@ export function spaceTimeDiagram(events) {
   );
 }
 
-/** Messages are curved, so that they miss the events of other hosts and the labels to the right of events. */
+/** Message arrows are curved, so that they do not cross the events of other hosts or the events' labels. */
 const curve = (x1, y1, x2, y2) => `M ${x1} ${y1} Q ${x1 < x2 ? `${x1} ${y2}` : `${x2} ${y1}`} ${x2} ${y2}`;
 
-/** Infers [send, receive] pairs of events from the vector clocks, leaving out transitively implied ones. */
+/** Infers [send, receive] pairs of events from the vector clocks, leaving out pairs that other pairs imply. */
 export function messages(events) {
   const last = {};
   const pairs = [];
