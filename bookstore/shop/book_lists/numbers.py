@@ -5,16 +5,18 @@ from collections.abc import Iterable
 from decimal import Decimal
 from typing import Final, Literal
 
+from bookstore.shop.book_lists.cells import Cell
+from bookstore.shop.book_lists.currencies import SHOP_CURRENCY, foreign_currency
 from bookstore.shop.book_lists.problems import CellError
-from bookstore.shop.book_lists.tables import Cell
 from utils.domain import spelling
 
 DecimalMark = Literal[".", ","]
 
-_EURO: Final = re.compile(r"^\s*(€|euros?|eur)|(€|euros?|eur)\s*$", re.IGNORECASE)
+_OWN: Final = SHOP_CURRENCY.pattern.pattern
+_OWN_CURRENCY: Final = re.compile(rf"^\s*(?:{_OWN})|(?:{_OWN})\s*$", re.IGNORECASE)
+_SIMPLE: Final = re.compile(r"[0-9]+(\.[0-9]{1,2})?")
 # Matches the dashes that stand for zero cents in "12,-" and "12.--".
 _NO_CENTS: Final = re.compile(r"(?<=\d[.,])-+$")
-_FOREIGN: Final = re.compile(r"[$£¥₽₹₺₩₴]|\b(usd|gbp|chf|sek|nok|dkk|kr|pln|zł|czk|huf|jpy|inr)\b", re.IGNORECASE)
 _PLAIN: Final = re.compile(r"[+-]?\d+")
 _EXPONENT: Final = re.compile(r"[+-]?\d+([.,]\d+)?e[+-]?\d{1,2}", re.IGNORECASE)
 _GROUPED: Final = re.compile(r"[+-]?(?!0)\d{1,3}(?:([.,])\d{3})(?:\1\d{3})*")
@@ -23,15 +25,9 @@ _DECIMAL: Final = re.compile(r"[+-]?(\d+|\d{1,3}(?:([.,])\d{3})(?:\2\d{3})*)?([.
 _THOUSANDS_GAP: Final = re.compile(r"(?<=\d)[ '](?=\d{3}(?!\d))")
 
 
-def foreign_currency(text: str) -> str:
-    """Returns the first non-euro currency symbol or code in the text, or ""."""
-    found = _FOREIGN.search(text)
-    return found[0] if found else ""
-
-
 def decimal_mark(cells: Iterable[Cell]) -> DecimalMark | None:
     """Returns the decimal separator that the cells use, or None if they have none or are inconsistent."""
-    marks = {_mark_of(_digits(cell)) for cell in cells if isinstance(cell, str)} - {None}
+    marks = {_mark_of(_digits(cell)) for cell in set(cells) if isinstance(cell, str)} - {None}
     return marks.pop() if len(marks) == 1 else None
 
 
@@ -39,8 +35,10 @@ def read_number(cell: Cell, mark: DecimalMark | None) -> Decimal:
     """`mark` is the file's decimal separator, if known. Raises CellError."""
     if isinstance(cell, Decimal) and cell.is_finite():
         return cell
+    if isinstance(cell, str) and _SIMPLE.fullmatch(cell):
+        return Decimal(cell)
     if currency := foreign_currency(str(cell)):
-        raise CellError(f"is in {currency}, and the shop's prices are in euros")
+        raise CellError(f"is in {currency}, and the shop's prices are in {SHOP_CURRENCY.name}")
     text = _digits(str(cell))
     if _PLAIN.fullmatch(text):
         return Decimal(text)
@@ -61,7 +59,7 @@ def read_number(cell: Cell, mark: DecimalMark | None) -> Decimal:
 
 
 def _digits(text: str) -> str:
-    return _NO_CENTS.sub("00", _THOUSANDS_GAP.sub("", _EURO.sub("", spelling.code(text))).strip())
+    return _NO_CENTS.sub("00", _THOUSANDS_GAP.sub("", _OWN_CURRENCY.sub("", spelling.code(text))).strip())
 
 
 def _mark_of(text: str) -> DecimalMark | None:

@@ -1,4 +1,6 @@
-"""Errors in the rows and cells of a book list."""
+"""Errors and notes about the rows and cells of a book list."""
+
+from typing import Final
 
 import msgspec
 
@@ -7,9 +9,19 @@ from bookstore.shop.errors import InvalidInputError
 # The released name of the error that rejects a whole file.
 ListError = InvalidInputError
 
+_ROWS_NAMED: Final = 5
+
 
 class CellError(Exception):
     """A cell is invalid. The message is written to follow the cell's text, so that the two form one sentence."""
+
+
+class TooLongError(CellError):
+    """A cell holds more than the shop can store. `kept` is the part that fits."""
+
+    def __init__(self, message: str, kept: str | tuple[str, ...]) -> None:
+        super().__init__(message)
+        self.kept = kept
 
 
 class RowProblem(msgspec.Struct, frozen=True):
@@ -21,3 +33,27 @@ class RowProblem(msgspec.Struct, frozen=True):
 
     def __str__(self) -> str:
         return f"row {self.row}{', ' if self.column else ''}{self.column}: {self.message}"
+
+
+class Notes:
+    """Collects remarks about rows. Remarks of one kind become one note, with the first remark and the count."""
+
+    def __init__(self) -> None:
+        self._kinds: dict[str, tuple[str, list[int]]] = {}
+
+    def add(self, row: int, text: str, *, column: str = "", kind: str = "") -> None:
+        """Remarks are of one kind if they have the same column, and the same `kind` or else the same text."""
+        first = f"Row {row}{', ' if column else ''}{column}: {text}."
+        rows = self._kinds.setdefault(f"{column}: {kind or text}", (first, []))[1]
+        if row not in rows[-1:]:
+            rows.append(row)
+
+    def summary(self) -> list[str]:
+        return [first + _more(rows[1:]) for first, rows in self._kinds.values()]
+
+
+def _more(rows: list[int]) -> str:
+    if len(rows) < 2:
+        return f" The same applies to row {rows[0]}." if rows else ""
+    named = ", ".join(map(str, rows[:_ROWS_NAMED])) + (", …" if len(rows) > _ROWS_NAMED else "")
+    return f" The same applies to {len(rows):,} more rows ({named})."

@@ -1,0 +1,178 @@
+"""Decides which columns of a table provide each field, and refuses the table if the choice would be a guess."""
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Final
+
+from bookstore.shop.book_lists.cells import FileTable, Row, is_empty
+from bookstore.shop.book_lists.columns import Column, Header, find_heading, layout_columns, meaning_of_column, values_of
+from bookstore.shop.book_lists.currencies import SHOP_CURRENCY, foreign_currency
+from bookstore.shop.book_lists.headings import Fit, Meaning, currency_of, has_phrase, meaning_of, words_of
+from bookstore.shop.book_lists.layouts import (
+    DATA,
+    FIELDS,
+    Layout,
+    field_of,
+    find_layout,
+    listed,
+    name_key,
+)
+from bookstore.shop.errors import InvalidInputError
+
+# These fields combine all their columns. Any other field takes the first column that has a value.
+_COMBINED: Final = frozenset({"author", "isbn", "subjects", "status", "currency"})
+# Two equally good columns for one of these roles are a question. For other roles, the better-known name wins.
+_UNIQUE: Final = frozenset({"title", "price", "copies", "received"})
+_QUANTITIES: Final = frozenset({"copies", "received"})
+
+
+def assign_columns(
+    table: FileTable, row: int, headings: Sequence[str], chosen: Mapping[str, str], defaulted: Collection[str]
+) -> Header:
+    """`chosen` maps fields to the headings that the user chose for them. Raises InvalidInputError."""
+    layout, body = find_layout(headings), table.rows[row:]
+    explicit = _chosen_columns(headings, chosen)
+    taken = {column for each in explicit.values() for column in each}
+    # A row has either a total or a delivery, so a choice of one settles the other.
+    settled = {*chosen, *(_QUANTITIES if explicit.keys() & _QUANTITIES else ())}
+    known = layout_columns(layout, headings, _place(layout, headings, chosen, explicit))
+    columns = {
+        role: free
+        for role, each in known.items()
+        if field_of(role) not in settled and (free := [one for one in each if one not in taken or role not in FIELDS])
+    }
+    candidates = _candidates(headings, body, layout, taken.union(*known.values()))
+    has_delivery = any(values_of(column, body) for _, column in candidates.get("received", ()))
+    for role, found in candidates.items():
+        if field_of(role) in settled:
+            continue
+        if role not in columns:
+            _check_doubts(role, found, body, is_optional=role in defaulted or (role == "copies" and has_delivery))
+        if field_of(role) in _COMBINED:
+            clear = [column for meaning, column in found if meaning.fit < Fit.UNCLEAR]
+            columns[role] = sorted([*columns.get(role, ()), *clear], key=lambda column: column.index)
+        elif role not in columns:
+            columns[role] = _best(role, found, body)
+    header = Header(row, headings, {role: each for role, each in (columns | explicit).items() if each}, layout)
+    for column in (*header.columns.get("price", ()), *header.columns.get("sale_price", ())):
+        _check_currency(column)
+    _check_text_above(table, header, settled)
+    return header
+
+
+def _candidates(
+    headings: Sequence[str], body: Sequence[Row], layout: Layout, taken: Collection[Column]
+) -> dict[str, list[tuple[Meaning, Column]]]:
+    """Returns the remaining columns by the role that each could have."""
+    ignored = set(map(name_key, listed(layout.ignored)))
+    candidates: dict[str, list[tuple[Meaning, Column]]] = {}
+    for index, name in enumerate(headings):
+        column = Column(index, name)
+        if column not in taken and name_key(name) not in ignored and (meaning := meaning_of_column(column, body)):
+            candidates.setdefault(meaning.role, []).append((meaning, column))
+    return candidates
+
+
+def _chosen_columns(headings: Sequence[str], chosen: Mapping[str, str]) -> dict[str, list[Column]]:
+    columns = {}
+    for field, name in chosen.items():
+        if (index := find_heading(headings, name)) is not None:
+            column = Column(index, headings[index] or name)
+            if headings.count(name) > 1:
+                raise _question(f"several columns are called “{name}”: choose one by position", field, f"#{index + 1}")
+            # The heading still tells whether "yes" means sold or for sale, and whether a code must be an ISBN.
+            meaning = meaning_of(column.name)
+            columns[meaning.role if meaning and field_of(meaning.role) == field else field] = [column]
+    return columns
+
+
+def _place(
+    layout: Layout, headings: Sequence[str], chosen: Mapping[str, str], explicit: Mapping[str, Sequence[Column]]
+) -> str:
+    """Returns the stock location whose columns are read, if the layout has columns for each location."""
+    prefix = f"{layout.places} "
+    stocks = [name for name in headings if layout.places and name.casefold().startswith(prefix)]
+    places = [name[len(prefix) :] for name in stocks]
+    if len(places) < 2:
+        return "".join(places)
+    if "copies" not in chosen:
+        raise _question(
+            f"the file has stock for several locations ({', '.join(places)}): choose one", "copies", stocks[0]
+        )
+    names = [column.name for column in explicit.get("copies", ())]
+    return max((place for place in places for name in names if name.endswith(place)), key=len, default="")
+
+
+def _check_doubts(
+    role: str, found: Sequence[tuple[Meaning, Column]], body: Sequence[Row], *, is_optional: bool
+) -> None:
+    """Refuses a column with an unknown qualifier, and a qualified column that is the field's only column."""
+    clear = [column.name for meaning, column in found if meaning.fit < Fit.UNCLEAR]
+    for meaning, column in found:
+        is_doubtful = meaning.fit == Fit.UNCLEAR or (meaning.fit == Fit.OTHER and not clear and not is_optional)
+        if not is_doubtful or not values_of(column, body) - {"0"}:
+            continue
+        if role == "price" and not clear:
+            _check_currency(column)
+        if clear:
+            raise _question(
+                f"the column “{column.name}” may change the {role}: choose the column to use", role, clear[0]
+            )
+        delivery = f', received="{column.name}" if it is a delivery' if role == "copies" else ""
+        raise InvalidInputError(
+            f'the column “{column.name}” may not hold the {role} for the shop: choose {role}="{column.name}" if it '
+            f'does{delivery}, or {role}="" to ignore it',
+            argument="column",
+        )
+
+
+def _best(role: str, found: Sequence[tuple[Meaning, Column]], body: Sequence[Row]) -> list[Column]:
+    usable = [(meaning, column) for meaning, column in found if meaning.fit < Fit.UNCLEAR]
+    usable.sort(key=lambda each: (each[0].fit, each[0].rank))
+    if role not in _UNIQUE or len(usable) < 2:
+        return [column for _, column in usable[:1]]
+    filled = [(meaning, column) for meaning, column in usable if values_of(column, body)] or usable[:1]
+    best = [column for meaning, column in filled if meaning.fit == filled[0][0].fit]
+    if len(best) > 1:
+        names = [column.name for column in best]
+        example = names[0] if names.count(names[0]) == 1 else f"#{best[0].index + 1}"
+        raise _question(
+            f"the columns “{names[0]}” and “{names[1]}” both look like the {role}: choose one", role, example
+        )
+    return best
+
+
+def _check_currency(column: Column) -> None:
+    if currency := currency_of(column.name):
+        raise InvalidInputError(
+            f"{column.name}: the shop's prices are in {SHOP_CURRENCY.name}, not in {currency}. Convert the prices, or "
+            'choose price="" to import the file without them',
+            argument="column",
+        )
+
+
+def _check_text_above(table: FileTable, header: Header, settled: Collection[str]) -> None:
+    """Refuses a table whose sheet name or title says, for example, "Delivery note" or "All prices in USD"."""
+    lines = [
+        table.name,
+        *(" ".join(map(str, row)).strip() for row in table.rows[: header.row - 1] if not is_empty(row)),
+    ]
+    for role in ("price", "copies"):
+        if role in settled or role not in header.columns:
+            continue
+        name = header.columns[role][0].name
+        may_be_foreign = role == "price" and "currency" not in header.columns and not SHOP_CURRENCY.pattern.search(name)
+        for line in lines:
+            # A lower-case match is more likely to be a word, such as "pen", than a currency.
+            currency = foreign_currency(line) if may_be_foreign else ""
+            is_foreign = currency and (currency == currency.upper() or "price" in line.casefold())
+            if is_foreign or has_phrase(words_of(line), DATA.qualifiers[role].above):
+                choices = (
+                    f'choose price="{name}" if the column holds your selling prices in {SHOP_CURRENCY.name}'
+                    if role == "price"
+                    else f'choose received="{name}" to add the copies, or copies="{name}" to replace the stock'
+                )
+                raise InvalidInputError(f"the table is headed “{line[:80]}”: {choices}", argument="column")
+
+
+def _question(text: str, field: str, example: str) -> InvalidInputError:
+    return InvalidInputError(f'{text}, as in {field}="{example}"', argument="column")

@@ -1,0 +1,74 @@
+"""Reads the attributes that identify and describe a book from a record."""
+
+from typing import Final
+
+from bookstore.shop.book_lists import texts
+from bookstore.shop.book_lists.identifiers import ISBN_PREFIXES, NoIsbnError, read_barcode, read_isbn, read_sku
+from bookstore.shop.book_lists.problems import CellError, RowProblem, TooLongError
+from bookstore.shop.book_lists.records import Entry, Record, column_names, parsed
+
+_SHORTENED: Final = "The rest is left out"
+
+
+def title(record: Record, *, may_shorten: bool) -> str:
+    return _limited(record, "title", record.first("title", texts.name), may_shorten=may_shorten)
+
+
+def author(record: Record) -> str:
+    return _limited(record, "author", ", ".join(dict.fromkeys(filter(None, record.each("author", texts.authors)))))
+
+
+def identifier(record: Record, role: str) -> str:
+    """Returns the SKU or the book id. A shortened identifier could match the wrong book, so it is never shortened."""
+    return _limited(record, role, record.first(role, read_sku), may_shorten=False)
+
+
+def optional_text(record: Record, role: str) -> str:
+    if role not in record.cells:
+        return ""
+    return _limited(record, role, record.first(role, texts.line, is_optional=True))
+
+
+def subjects(record: Record) -> tuple[str, ...]:
+    found = [subject for each in record.each("subjects", texts.subjects, is_optional=True) for subject in each]
+    try:
+        return texts.limited_subjects(found)
+    except TooLongError as error:
+        record.remark(record.cells["subjects"][-1], str(error), "The subjects that fit are kept")
+        return tuple(error.kept)
+
+
+def isbn(record: Record) -> str:
+    """Returns the one ISBN in the record's ISBN and barcode columns, or else another EAN."""
+    found: dict[str, Entry] = {}
+    flaws: list[tuple[Entry, CellError]] = []
+    for role in ("isbn", "barcode"):
+        parse = read_isbn if role == "isbn" or record.text("barcode_kind") == "ISBN" else read_barcode
+        for entry in record.cells.get(role, ()):
+            try:
+                found.setdefault(parsed(entry[1], parse), entry)
+            except CellError as error:
+                flaws.append((entry, error))
+    numbers = [number for number in found if number.startswith(ISBN_PREFIXES)] or list(found)
+    if len(numbers) > 1:
+        names = column_names([found[number] for number in numbers])
+        record.problems.append(RowProblem(record.number, names, "are numbers of different books: correct one of them"))
+    for entry, flaw in flaws:
+        if numbers and numbers[0].startswith(ISBN_PREFIXES):
+            record.remark(entry, "is not a valid ISBN", "The ISBN from the other column is used")
+        elif isinstance(flaw, NoIsbnError) and record.cells.keys() & {"title", "sku", "id"}:
+            record.remark(entry, str(flaw), "The value is left out")
+        else:
+            record.reject(entry, str(flaw))
+    return numbers[0] if numbers else ""
+
+
+def _limited(record: Record, role: str, text: str | None, *, may_shorten: bool = True) -> str:
+    try:
+        return texts.limited(text or "", role)
+    except TooLongError as error:
+        if may_shorten:
+            record.remark(record.cells[role][0], str(error), _SHORTENED)
+        else:
+            record.reject(record.cells[role][0], f"{error}: shorten it")
+        return str(error.kept)

@@ -1,0 +1,96 @@
+"""The columns of a table, and what their headings and cells say about them."""
+
+import re
+from collections.abc import Collection, Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from bookstore.shop.book_lists import texts
+from bookstore.shop.book_lists.cells import Row
+from bookstore.shop.book_lists.headings import Fit, Meaning, has_phrase, meaning_of, words_of
+from bookstore.shop.book_lists.layouts import (
+    DATA,
+    Layout,
+    has_name,
+    listed,
+    name_key,
+    status_of,
+)
+from utils.catalogue import load_catalogue
+
+_POSITION: Final = re.compile(r"#(\d{1,4})")
+
+
+class Column(msgspec.Struct, frozen=True, gc=False):
+    index: int
+    name: str
+
+
+class Header(msgspec.Struct, frozen=True):
+    """`row` is 1-based. `columns` maps each role to its columns, best first."""
+
+    row: int
+    headings: Sequence[str]
+    columns: Mapping[str, Sequence[Column]]
+    layout: Layout = Layout()
+
+
+def find_heading(headings: Sequence[str], name: str) -> int | None:
+    """Returns the index of the heading that the user means by a name, or by a position such as "#3"."""
+    if position := _POSITION.fullmatch(name):
+        return int(position[1]) - 1 if 1 <= int(position[1]) <= len(headings) else None
+    for key in (str.strip, str.casefold, name_key):
+        if key(name) and key(name) in (keys := list(map(key, headings))):
+            return keys.index(key(name))
+    return None
+
+
+def layout_columns(layout: Layout, headings: Sequence[str], place: str = "") -> dict[str, list[Column]]:
+    """Returns the columns that the layout names, by role."""
+    columns: dict[str, list[Column]] = {}
+    for role, names in layout.columns.items():
+        for name in listed(names):
+            if place or "{place}" not in name:
+                for index, heading in enumerate(headings):
+                    if has_name(heading, name.replace("{place}", place)):
+                        columns.setdefault(role, []).append(Column(index, heading))
+    return columns
+
+
+def values_of(column: Column, body: Sequence[Row]) -> set[str]:
+    """Returns the distinct texts in the column."""
+    cells = {row[column.index] for row in body if column.index < len(row)}
+    return {texts.plain(cell).strip() for cell in cells} - {""}
+
+
+def meaning_of_column(column: Column, body: Sequence[Row]) -> Meaning | None:
+    """Returns the heading's meaning. The cells decide if the heading has several common meanings."""
+    meaning = meaning_of(column.name)
+    if meaning is None or meaning.role not in ("year", "copies", "received", "withdrawn", "in_stock", "id"):
+        return meaning
+    if meaning.fit >= Fit.UNCLEAR or not (values := values_of(column, body)):
+        return meaning
+    is_status = all(map(status_of, values))
+    has_numbers = any(value.lstrip("+-").replace(".", "", 1).isdecimal() for value in values)
+    match meaning.role:
+        case "year" if is_status and has_phrase(words_of(column.name), "published, veroffentlicht, publie"):
+            return Meaning("status")
+        case "copies" if is_status and not has_numbers:
+            return Meaning("in_stock")
+        case "received" if not has_numbers and len(column.name.split()) == 1:
+            # The column holds the dates of deliveries, or the kinds of delivery.
+            return None
+        case "withdrawn" if has_numbers and has_phrase(words_of(column.name), DATA.qualifiers["copies"].other):
+            # A column "Sold" with only 0 and 1 can be a flag or a count.
+            return Meaning("status", Fit.UNCLEAR) if is_status else Meaning("copies", Fit.OTHER)
+        case "in_stock" if has_numbers and not is_status:
+            return Meaning("copies", Fit.FALLBACK)
+        case "id" if not _are_own_ids(values):
+            return Meaning("sku", Fit.FALLBACK)
+    return meaning
+
+
+def _are_own_ids(values: Collection[str]) -> bool:
+    samples = {book.book_id for book in load_catalogue()}
+    return any(value.startswith("own-") for value in values) or 2 * len(samples.intersection(values)) >= len(values)

@@ -1,0 +1,112 @@
+"""Works out what one heading means, such as "Qty (received)" or "Einkaufspreis"."""
+
+import enum
+import functools
+import re
+from typing import Final
+
+import msgspec
+
+from bookstore.shop.book_lists.currencies import SHOP_CURRENCY, foreign_currency
+from bookstore.shop.book_lists.layouts import DATA, listed, name_key
+from utils.domain import spelling
+
+_BRACKETED: Final = re.compile(r"[(\[].*?[)\]]")
+# Matches the gap in "unitPrice", but not in the abbreviation "MwSt".
+_CAMEL_CASE: Final = re.compile(r"(?<=[a-z]{3})(?=[A-Z])")
+_TAX_RATE: Final = re.compile(r"\d+([.,]\d+)? ?%")
+_WORD: Final = re.compile(r"[^\W_]+|[%+]")
+# German and Estonian join a qualifier to the name, as in "Nettopreis" and "omahind".
+_COMPOUND: Final = re.compile(r"(?<=\w{3})(?=(?:preis|hind|menge|bestand|kogus)\b)")
+_CENTS: Final = "cents, cent, centimes, senti, sentides"
+
+
+class Fit(enum.IntEnum):
+    """How well a heading fits its role. A field is read from the columns that fit best."""
+
+    EXACT = enum.auto()
+    FALLBACK = enum.auto()
+    # The heading has an unknown qualifier, so the column may or may not hold the field.
+    UNCLEAR = enum.auto()
+    # The column holds a related value, such as a cost price or a price in another currency.
+    OTHER = enum.auto()
+
+
+class Meaning(msgspec.Struct, frozen=True):
+    """`rank` orders the names of one role."""
+
+    role: str
+    fit: Fit = Fit.EXACT
+    rank: int = 0
+
+
+_MEANINGS: Final = {
+    name_key(name): Meaning(role, fit, rank)
+    for fit, table in ((Fit.EXACT, DATA.names), (Fit.FALLBACK, DATA.fallback_names))
+    for role, names in table.items()
+    for rank, name in enumerate(listed(names))
+}
+
+
+@functools.lru_cache(maxsize=4096)
+def meaning_of(heading: str) -> Meaning | None:
+    """Returns None if the heading is not about a book's fields."""
+    exact = _MEANINGS.get(name_key(heading).rstrip("?"))
+    base = exact or _MEANINGS.get(name_key(_BRACKETED.sub("", heading).strip()).rstrip("?"))
+    if base and base.role == "copies" and heading.endswith("?"):
+        return Meaning("in_stock")
+    if base and base.role not in (*DATA.qualifiers, "received"):
+        return (
+            base if exact else Meaning(base.role, Fit.FALLBACK if base.role == "title" else base.fit, base.rank + 100)
+        )
+    if exact and not re.search(r"[%+]", heading) and not foreign_currency(heading):
+        return exact
+    words = words_of(heading)
+    for role, qualifiers in DATA.qualifiers.items():
+        if (base and base.role == role) or has_phrase(words, qualifiers.stems):
+            return _qualified(role, heading)
+    return Meaning("copies", Fit.UNCLEAR) if base else None
+
+
+def is_in_cents(heading: str) -> bool:
+    return has_phrase(words_of(heading), _CENTS)
+
+
+def words_of(text: str) -> str:
+    """Returns the text as lower-case words without accents, separated by single spaces."""
+    text = spelling.without_accents(_CAMEL_CASE.sub(" ", text))
+    return " ".join(_WORD.findall(text.casefold().replace("#", " number ")))
+
+
+def has_phrase(words: str, phrases: str) -> bool:
+    """Returns whether the result of `words_of` contains one of the comma-separated phrases."""
+    return _pattern(phrases).search(f"{words} | {_COMPOUND.sub(' ', words)}") is not None
+
+
+@functools.cache
+def _pattern(phrases: str) -> re.Pattern[str]:
+    longest_first = sorted(listed(phrases), key=len, reverse=True)
+    return re.compile(rf"\b(?:{'|'.join(longest_first) or '(?!)'})\b")
+
+
+def _qualified(role: str, heading: str) -> Meaning | None:
+    qualifiers = DATA.qualifiers[role]
+    words = words_of(SHOP_CURRENCY.pattern.sub(" ", _TAX_RATE.sub(" ", _CAMEL_CASE.sub(" ", heading))))
+    if role == "price" and has_phrase(words, "currency"):
+        return None if has_phrase(words, qualifiers.other) else Meaning("currency")
+    if has_phrase(words, qualifiers.unrelated):
+        return None
+    if has_phrase(words, qualifiers.other) or (role == "price" and currency_of(heading)):
+        return Meaning(role, Fit.OTHER)
+    harmless = f"{qualifiers.neutral}, {qualifiers.received}, {_CENTS if role == 'price' else ''}"
+    for spelled in (words, _COMPOUND.sub(" ", words)):
+        rest = _pattern(harmless).sub("", spelled).strip()
+        known = _MEANINGS.get(name_key(rest)) if rest.replace(" ", "").isalnum() else None
+        if not rest or (known and known.role == role):
+            return Meaning("received") if has_phrase(words, qualifiers.received) else known or Meaning(role)
+    return Meaning(role, Fit.UNCLEAR)
+
+
+def currency_of(heading: str) -> str:
+    """Returns the foreign currency that the heading names, or ""."""
+    return foreign_currency(_CAMEL_CASE.sub(" ", heading))

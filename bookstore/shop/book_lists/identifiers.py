@@ -1,0 +1,78 @@
+"""Parses ISBNs, barcodes and SKUs, and detects those that a spreadsheet has damaged. The parsers raise CellError."""
+
+import re
+from decimal import Decimal
+from typing import Final
+
+from stdnum import ean, isbn as isbn_numbers
+from stdnum.exceptions import ValidationError
+
+from bookstore.shop.book_lists import texts
+from bookstore.shop.book_lists.cells import Cell
+from bookstore.shop.book_lists.problems import CellError
+from utils.domain import spelling
+
+ISBN_PREFIXES: Final = ("978", "979")
+
+_EXPONENT: Final = re.compile(r"(\d)(?:[.,](\d+))?e\+?(\d{1,2})", re.IGNORECASE)
+# A spreadsheet shows 9.78161E+12, and saves that value as 9781610000000 if the column is then formatted as a number.
+_ROUNDED: Final = re.compile(r"97[89]\d{4}0{6}(?:[.,]0+)?")
+_ROUNDED_SKU: Final = re.compile(r"\d[.,]\d+E\+\d\d")
+# Matches an "ISBN" label, brackets and apostrophes around the number, and the ".0" and commas that spreadsheets add.
+_DECORATION: Final = re.compile(r"isbn(-?1[03](?!\d))?:?|\.0+$|[,'\[\]]", re.IGNORECASE)
+_LOST_DIGITS: Final = "has lost its last digits in a spreadsheet: format the column as text, and enter the number again"
+
+
+class NoIsbnError(CellError):
+    """A barcode is of another kind than an ISBN, such as a UPC or an ASIN."""
+
+
+def read_isbn(cell: Cell) -> str:
+    """Returns the ISBN, or another EAN, as 13 digits."""
+    digits = _digits(cell)
+    # Spreadsheets drop the leading zeros of an ISBN-10.
+    return _validated(digits.zfill(10) if len(digits) >= 7 else digits)
+
+
+def read_barcode(cell: Cell) -> str:
+    """Returns an ISBN or another EAN as 13 digits. Raises NoIsbnError unless the cell is a damaged ISBN."""
+    digits = _digits(cell)
+    try:
+        return _validated(digits.zfill(10) if len(digits) == 9 else digits)
+    except CellError:
+        if digits.startswith(ISBN_PREFIXES):
+            raise
+        raise NoIsbnError("is not an ISBN") from None
+
+
+def read_sku(cell: Cell) -> str:
+    sku = texts.line(cell)
+    if _ROUNDED_SKU.fullmatch(sku):
+        raise CellError(_LOST_DIGITS)
+    # Shopify puts an apostrophe before a number, so that spreadsheets treat the number as text.
+    return sku[1:] if sku.startswith("'") and sku[1:].isdecimal() else sku
+
+
+def _digits(cell: Cell) -> str:
+    text = spelling.code(texts.line(cell))
+    if found := _EXPONENT.fullmatch(text):
+        # The check digit is not proof, because one rounded number in ten passes it. Only a final 0 may be missing.
+        if len(found[2] or "") < min(int(found[3]), 11):
+            raise CellError(_LOST_DIGITS)
+        text = texts.plain(Decimal(text.replace(",", ".")))
+    if _ROUNDED.fullmatch(text):
+        raise CellError(_LOST_DIGITS)
+    digits = text if text.isdecimal() else spelling.compact(_DECORATION.sub("", text)).upper()
+    # A GTIN-14 is an EAN with a leading zero.
+    return digits.removeprefix("0") if len(digits) == 14 else digits
+
+
+def _validated(digits: str) -> str:
+    try:
+        if len(digits) == 13:
+            return str(ean.validate(digits))
+        if len(digits) == 10 and digits.strip("0"):
+            return str(isbn_numbers.validate(digits, convert=True))
+    except ValidationError:
+        pass
+    raise CellError("is not a valid ISBN: look for a wrong digit")

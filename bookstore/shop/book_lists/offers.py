@@ -1,0 +1,155 @@
+"""Reads what a record says about a sale: the price, the copies, and whether the book is for sale at all."""
+
+import datetime as dt
+import functools
+from decimal import ROUND_HALF_UP, Decimal
+from typing import Final
+
+import msgspec
+
+from bookstore.shop.book_lists import texts
+from bookstore.shop.book_lists.cells import Cell
+from bookstore.shop.book_lists.columns import Header
+from bookstore.shop.book_lists.currencies import SHOP_CURRENCY
+from bookstore.shop.book_lists.headings import is_in_cents
+from bookstore.shop.book_lists.layouts import status_of
+from bookstore.shop.book_lists.numbers import DecimalMark, read_number
+from bookstore.shop.book_lists.problems import CellError
+from bookstore.shop.book_lists.records import Entry, Record
+from utils.domain.order import QUANTITY_MAX
+
+PRICE_CENTS_MAX: Final = 1_000_000
+
+# The meaning of "yes" and "no" in each role.
+_FLAGS: Final = {
+    "status": {"yes": "for sale", "no": "not for sale"},
+    "withdrawn": {"yes": "not for sale"},
+    "in_stock": {"yes": "in stock", "no": "out of stock"},
+}
+
+
+class Offer(msgspec.Struct, frozen=True, gc=False):
+    """The fields have the same meanings as in BookRow."""
+
+    price_cents: int | None
+    copies: int | None
+    copies_added: int | None
+    copies_exported: int | None
+    for_sale: bool | None
+
+
+class OfferReader:
+    def __init__(self, header: Header, mark: DecimalMark | None, *, ignores_copies: bool = False) -> None:
+        self._ignores_copies = ignores_copies
+        self._mark = mark
+        self._is_foreign = header.layout.is_foreign
+        self._has_tracker = "tracker" in header.columns
+        prices = (column for role in ("price", "sale_price") for column in header.columns.get(role, ()))
+        self._in_cents = {column.index for column in prices if is_in_cents(column.name)}
+        self._today = dt.datetime.now().astimezone().date()
+
+    def read(self, record: Record) -> Offer:
+        statuses = _statuses(record)
+        problems = len(record.problems)
+        price_cents = self._price_cents(record)
+        copies = None if self._ignores_copies else self._copies(record, statuses.get("out of stock"))
+        added = record.first("received", self._delivery)
+        exported = record.first("exported", self._count)
+        if copies is not None and added is not None:
+            reason = "is a delivery, but the row also has a total: choose the column of either copies or received"
+            record.reject(record.cells["received"][0], reason)
+        if withdrawn := statuses.get("not for sale"):
+            # Drafts and sold books often have no valid price or stock, and they need neither.
+            if not record.is_strict:
+                del record.problems[problems:]
+                record.remark(withdrawn, "means that the book is not for sale", "The shop will not offer the book")
+            return Offer(price_cents, copies, added, exported, for_sale=False)
+        return Offer(price_cents, copies, added, exported, True if "for sale" in statuses else None)
+
+    def _price_cents(self, record: Record) -> int | None:
+        role = "sale_price" if "sale_price" in record.cells and self._is_sale_on(record) else "price"
+        if role not in record.cells:
+            return None
+        if "currency" in record.cells and sum(record.each("currency", _own_currency)) < len(record.cells["currency"]):
+            return None
+        entry = record.cells[role][0]
+        if role == "sale_price":
+            record.remark(entry, "is a sale price", "The shop keeps that price until you change it")
+        return record.parse(
+            entry, functools.partial(self._cents, factor=1 if entry[0].index in self._in_cents else 100)
+        )
+
+    def _is_sale_on(self, record: Record) -> bool:
+        starts, ends = record.first("sale_starts", _date), record.first("sale_ends", _date)
+        if (starts or self._today) <= self._today <= (ends or self._today):
+            return True
+        record.remark(record.cells["sale_price"][0], "is a sale price for other dates", "The regular price is used")
+        return False
+
+    def _cents(self, cell: Cell, factor: int) -> int:
+        exact = read_number(cell, self._mark) * factor
+        cents = int(exact.to_integral_value(ROUND_HALF_UP))
+        # A workbook formula can yield 13.6395, displayed as 13.64, so numeric cells are rounded. A text cell is rounded
+        # only to remove a floating-point error, as in 12.990000000000002.
+        is_computed = isinstance(cell, Decimal) and factor > 1
+        if abs(exact - cents) > Decimal("0.0001") and not is_computed:
+            raise CellError("has more than two decimals: round it" if factor > 1 else "is not a whole number of cents")
+        if not 1 <= cents <= PRICE_CENTS_MAX:
+            raise CellError(f"is not a price from 0.01 to {PRICE_CENTS_MAX // 100:,}")
+        return cents
+
+    def _copies(self, record: Record, out_of_stock: Entry | None) -> int | None:
+        if self._is_foreign and (text := record.text("copies").lstrip("'"))[:1] == "-" and text[1:].isdecimal():
+            record.remark(record.cells["copies"][0], "means that the book was oversold", "The stock is read as 0")
+            return 0
+        copies = record.first("copies", self._count)
+        if copies == 0 and self._has_tracker and "tracker" not in record.cells:
+            record.remark(record.cells["copies"][0], "is not a count, because stock is not tracked", "It is left out")
+            return None
+        if out_of_stock is None:
+            return copies
+        if copies:
+            record.reject(out_of_stock, f"means out of stock, but the row has {copies:,} in stock: correct one of them")
+        return None if "received" in record.cells else 0
+
+    def _count(self, cell: Cell) -> int:
+        if str(cell).strip(" '").startswith("+"):
+            raise CellError("looks like a delivery: write the total in stock, or choose the column as received")
+        return self._delivery(cell)
+
+    def _delivery(self, cell: Cell) -> int:
+        copies = read_number(cell, self._mark)
+        if copies != int(copies) or not 0 <= copies <= QUANTITY_MAX:
+            raise CellError(f"is not a number of copies from 0 to {QUANTITY_MAX:,}")
+        return int(copies)
+
+
+def _statuses(record: Record) -> dict[str, Entry]:
+    """Returns each status that the record states, with the first cell that states it."""
+    statuses: dict[str, Entry] = {}
+    for role, flags in _FLAGS.items():
+        for entry in record.cells.get(role, ()):
+            if status := record.parse(entry, _status):
+                statuses.setdefault(flags.get(status, status), entry)
+    if record.first("sold_on", texts.line) and status_of(record.text("sold_on")) != "no":
+        statuses.setdefault("not for sale", record.cells["sold_on"][0])
+    return statuses
+
+
+def _status(cell: Cell) -> str:
+    if status := status_of(texts.line(cell)):
+        return status
+    raise CellError('is not a known status: write "for sale" or "not for sale", or ignore the column with status=""')
+
+
+def _own_currency(cell: Cell) -> bool:
+    if not SHOP_CURRENCY.pattern.fullmatch(texts.line(cell)):
+        raise CellError(f"is not the shop's currency: convert the price to {SHOP_CURRENCY.name}")
+    return True
+
+
+def _date(cell: Cell) -> dt.date:
+    try:
+        return dt.date.fromisoformat(texts.line(cell)[:10])
+    except ValueError:
+        raise CellError("is not a clear date: write it as 2030-12-31") from None

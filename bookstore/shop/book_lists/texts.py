@@ -1,0 +1,151 @@
+"""Parses the cells that hold text, years and subjects. The parsers raise CellError."""
+
+import contextlib
+import datetime as dt
+import html
+import html.entities
+import re
+from decimal import Decimal
+from typing import Final
+
+import nh3
+
+from bookstore.shop.book_lists.cells import Cell
+from bookstore.shop.book_lists.problems import CellError, TooLongError
+from utils.domain import spelling
+from utils.domain.order import TITLE_LENGTH_MAX
+
+SUBJECTS_MAX: Final = 8
+SUBJECT_LENGTH_MAX: Final = 60
+# With these limits, a book's details fit in one database value even if JSON must escape every character.
+LENGTHS_MAX: Final = {
+    "title": TITLE_LENGTH_MAX, "author": 200, "description": 5_000, "id": 100, "sku": 64, "format": 60,
+    "condition": 200, "publisher": 200, "language": 60, "location": 100,
+}  # fmt: skip
+
+_CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
+# Excel saves letters that the file's encoding lacks as question marks: "Stanis?aw", or "????? ? ???".
+_LOST_LETTER: Final = re.compile(r"(.?)\?([^\W\d_])")
+_LOST_WORDS: Final = re.compile(r"\?[? ]*\?")
+# Wrongly decoded text is repaired only if the result is Western text. This keeps a correct "CAFÉ’S" unchanged.
+_WESTERN_TEXT: Final = re.compile(r"[\x00-\x7f\xa0-\xff\u2010-\u20ac]*")
+_YEAR: Final = re.compile(r"(?<!\d)(1\d{3}|20\d\d)(?!\d)")
+_COMPACT_DATE: Final = re.compile(r"(1\d{3}|20\d\d)[01]\d(?:[0-3]\d)?")
+_ANCIENT: Final = re.compile(r"(-?)(\d{1,4})(?:\.0+)?\s*(bce?)?", re.IGNORECASE)
+_BETWEEN_AUTHORS: Final = re.compile(r"[;|\n]|\s&\s")
+_BETWEEN_SUBJECTS: Final = re.compile(r"[;|,\n>]")
+# Matches a year that a spreadsheet formatted with a thousands separator, such as 1,862.
+_GROUPED_YEAR: Final = re.compile(r"([12])[.,' ](\d{3})")
+# CSV exports put an apostrophe before text that looks like a formula. See files.py.
+_ESCAPED_FORMULA: Final = re.compile(r"'+[=+\-@]")
+_BLOCKS: Final = "p|br|div|li|ul|ol|dl|dt|dd|h[1-6]|hr|blockquote|pre|table|tr|td|th|section|article"
+_BLOCK: Final = re.compile(rf"(?=</?(?:{_BLOCKS})[\s/>])", re.IGNORECASE)
+# A tag must have a known name and well-formed attributes, so that "a<b and c>d" and "vector<int>" remain text.
+_TAG: Final = re.compile(
+    rf"<!--|</?(?:{_BLOCKS}|a|b|i|u|em|strong|span|font|img|sub|sup|cite|meta|script|style|iframe)(?:\s*/?>|\s+[\w:-]+=)",
+    re.IGNORECASE,
+)
+# The semicolon is required, so that "R&D" and "cut&copy" remain text.
+_ENTITY: Final = re.compile(r"&(?:#\d{1,7}|#[xX][0-9a-fA-F]{1,6}|[a-zA-Z][a-zA-Z0-9]{1,31});")
+
+
+def plain(cell: Cell) -> str:
+    """Returns the cell's text. The number 1984.0 in a workbook becomes "1984"."""
+    return format(cell.normalize(), "f") if isinstance(cell, Decimal) and cell.is_finite() else str(cell)
+
+
+def without_entities(text: str) -> str:
+    """Replaces HTML character references such as "&amp;"."""
+    return _ENTITY.sub(_character, text) if "&" in text else text
+
+
+def _character(entity: re.Match[str]) -> str:
+    return html.unescape(entity[0]) if entity[0][1] == "#" else html.entities.html5.get(entity[0][1:], entity[0])
+
+
+def without_html(text: str) -> str:
+    """Returns the text that a browser would show for HTML, and any other text without its character references."""
+    if not _TAG.search(text):
+        # Some systems escape the HTML once more.
+        text = without_entities(text)
+        if not _TAG.search(text):
+            return text
+    return html.unescape(nh3.clean(_BLOCK.sub(" ", text).encode(errors="replace").decode(), tags=set()))
+
+
+def repair_mojibake(text: str) -> str:
+    """Repairs mojibake such as "BrontÃ«", which Excel saves after opening UTF-8 in another encoding."""
+    for encoding in ("cp1252", "cp1257"):
+        with contextlib.suppress(UnicodeError):
+            repaired = text.encode(encoding).decode()
+            if _WESTERN_TEXT.fullmatch(repaired):
+                return repaired
+    return text
+
+
+def line(cell: Cell) -> str:
+    """Returns the cell as one line of normalized text."""
+    text = cell if isinstance(cell, str) else plain(cell)
+    if _ESCAPED_FORMULA.match(text):
+        text = text[1:]
+    # Exports from fixed-width columns may be padded with NUL.
+    text = " ".join(spelling.line(text.rstrip("\0 ")).split())
+    if not text.isprintable() and _CONTROL.search(text):
+        raise CellError("has control characters")
+    return text
+
+
+def limited(text: str, field: str) -> str:
+    """Returns the text if it fits the field. Raises TooLongError."""
+    if len(text) > (length := LENGTHS_MAX[field]):
+        raise TooLongError(f"has more than {length:,} characters", text[: length - 1].rstrip() + "…")
+    return text
+
+
+def name(cell: Cell) -> str:
+    """Returns a title or a person's name."""
+    text = line(cell)
+    if "?" not in text:
+        return text
+    # A question mark between a lower-case and an upper-case letter, as in "Who?What?", is real punctuation.
+    lost = [after for before, after in _LOST_LETTER.findall(text) if not (before.islower() and after.isupper())]
+    if lost or _LOST_WORDS.match(text):
+        raise CellError("has a question mark for a letter that was lost: save the file as UTF-8, or type it again")
+    return text
+
+
+def authors(cell: Cell) -> str:
+    """Joins authors with commas. "Last, First" is reordered only in a list of several such names."""
+    names = [text for part in _BETWEEN_AUTHORS.split(plain(cell)) if (text := name(part))]
+    if len(names) > 1 and all(each.count(",") == 1 for each in names):
+        names = [" ".join(reversed(each.split(", "))) for each in names]
+    return ", ".join(names)
+
+
+def year(cell: Cell) -> int:
+    if isinstance(cell, dt.date):
+        return cell.year
+    text = line(cell)
+    if grouped := _GROUPED_YEAR.fullmatch(text):
+        text = grouped[1] + grouped[2]
+    if (ancient := _ANCIENT.fullmatch(text)) and 0 < (number := int(ancient[2])) <= 2100:
+        return -number if ancient[1] or ancient[3] else number
+    years = {date[1]} if (date := _COMPACT_DATE.fullmatch(text)) else set(_YEAR.findall(text))
+    if len(years) != 1:
+        raise CellError("is not a clear year with four digits")
+    return int(years.pop())
+
+
+def subjects(cell: Cell) -> list[str]:
+    return [subject for part in _BETWEEN_SUBJECTS.split(plain(cell)) if (subject := line(part))]
+
+
+def limited_subjects(found: list[str]) -> tuple[str, ...]:
+    """Returns the distinct subjects if they fit. Raises TooLongError."""
+    distinct = dict.fromkeys(found)
+    short = tuple(subject for subject in distinct if len(subject) <= SUBJECT_LENGTH_MAX)
+    if len(short) > SUBJECTS_MAX:
+        raise TooLongError(f"names more than {SUBJECTS_MAX} subjects", short[:SUBJECTS_MAX])
+    if len(short) < len(distinct):
+        raise TooLongError(f"has a subject of more than {SUBJECT_LENGTH_MAX} characters", short)
+    return short

@@ -1,0 +1,92 @@
+"""Resolves the products and variants of a shop system's export into one record for each item on sale."""
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from bookstore.shop.book_lists import texts
+from bookstore.shop.book_lists.cells import BrokenCell, Row
+from bookstore.shop.book_lists.columns import Column, Header
+from bookstore.shop.book_lists.headings import meaning_of
+from bookstore.shop.book_lists.records import Entry, Record, RecordMaker
+
+# A variant takes these roles from its product if it has no value of its own.
+_INHERITED: Final = (
+    "author", "year", "subjects", "description", "format", "condition", "publisher", "language", "location",
+)  # fmt: skip
+# An option or attribute provides one of these roles if it has the role's name, such as "Author".
+_FROM_OPTIONS: Final = (
+    "author", "isbn", "barcode", "year", "subjects", "format", "condition", "publisher", "language", "location",
+)  # fmt: skip
+# A row of a product without any of these roles only adds an image.
+_OF_AN_ITEM: Final = frozenset({"title", "price", "copies", "sku", "barcode", "option_value"})
+_NUMBER: Final = re.compile(r"\d+")
+
+
+class Variants:
+    """`sources` collects the columns of options that provided a role. Options never provide a `settled` role."""
+
+    def __init__(self, header: Header, maker: RecordMaker, settled: Iterable[str]) -> None:
+        self._keys = header.columns.get("key", ())
+        self._maker = maker
+        self._roles = set(_FROM_OPTIONS) - {*settled, *(("barcode",) if "isbn" in settled else ())}
+        self.sources: dict[str, dict[str, None]] = {}
+
+    def records(self, rows: Sequence[tuple[int, Row]]) -> Iterator[Record]:
+        products: dict[str, tuple[int, Row]] = {}
+        for number, row in rows:
+            for column in self._keys:
+                if column.index < len(row) and (key := texts.plain(row[column.index]).strip()):
+                    # WooCommerce refers to a product by its SKU, or as "id:17".
+                    products.setdefault(f"id:{key}" if column.name.casefold() == "id" else key, (number, row))
+        for number, row in rows:
+            record = self._maker.make(number, row)
+            found = products.get(record.text("parent"))
+            product = self._maker.make(*found) if found and found[0] != number else None
+            if record.text("kind") == "parent":
+                continue
+            if product and not record.cells.keys() & _OF_AN_ITEM:
+                continue
+            self._apply_options(record, product)
+            if product:
+                self._inherit(record, product)
+            if (product or record).text("kind") == "not a book":
+                record.notes.add(number, "the product is a gift card, a group or an external link, and is left out")
+            else:
+                yield record
+
+    def _inherit(self, variant: Record, product: Record) -> None:
+        # The first row of a Shopify product is itself a variant, so its options are not inherited.
+        if product.text("kind") == "parent":
+            self._apply_options(product, None)
+        for role in _INHERITED:
+            if role in product.cells:
+                variant.cells.setdefault(role, product.cells[role])
+        if "title" in product.cells:
+            variant.cells["title"] = product.cells["title"]
+        # A variant is for sale only if its product is for sale too.
+        variant.cells.setdefault("status", []).extend(product.cells.get("status", ()))
+        if variant.text("copies") == "parent":
+            reason = "means that the variations share one stock: give each variation its own number of copies"
+            variant.cells["copies"] = [(variant.cells["copies"][0][0], BrokenCell("parent", reason))]
+
+    def _apply_options(self, record: Record, product: Record | None) -> None:
+        """Moves each option to the role that its name stands for. A variant's other options are its format."""
+        if "option_value" not in record.cells:
+            return
+        entries = [*(product.cells.get("option_name", ()) if product else ()), *record.cells.get("option_name", ())]
+        names = {_number(column): str(name).strip() for column, name in entries}
+        formats: list[Entry] = []
+        for column, value in record.cells["option_value"]:
+            meaning = meaning_of(names.get(_number(column), ""))
+            role = meaning.role if meaning and meaning.role in _FROM_OPTIONS else ""
+            role = role or ("format" if "parent" in record.cells else "")
+            if role in self._roles:
+                self.sources.setdefault(role, {})[column.name] = None
+                (formats if role == "format" else record.cells.setdefault(role, [])).append((column, value))
+        if formats:
+            record.cells["format"] = [(formats[0][0], " / ".join(texts.plain(value) for _, value in formats))]
+
+
+def _number(column: Column) -> str:
+    return "".join(_NUMBER.findall(column.name))
