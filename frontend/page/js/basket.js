@@ -1,4 +1,7 @@
-// The basket's titles and quantities. They are kept in localStorage, so all tabs share them and they survive a restart.
+// The basket's lines. They are kept in localStorage, so all tabs share them and they survive a restart.
+//
+// A line has a `bookId`, a `quantity`, and the `title` that the book had when it was added. Earlier versions of this
+// page stored no id. Such a line is identified by its title until `identify` gives it an id.
 
 import { read, write } from "./storage.js";
 
@@ -7,8 +10,8 @@ const STORAGE_KEY = "bookstore.basket";
 const BOUGHT_MAX = 100;
 export const QUANTITY_MAX = 10_000;
 const FIRST_VISIT = [
-  { title: "Book A", quantity: 1 },
-  { title: "Book B", quantity: 2 },
+  { bookId: "book-a", title: "Book A", quantity: 1 },
+  { bookId: "book-b", title: "Book B", quantity: 2 },
 ];
 
 export class Basket extends EventTarget {
@@ -20,10 +23,21 @@ export class Basket extends EventTarget {
         this.dispatchEvent(new Event("change"));
       }
     });
+    // A page in the browser's back-forward cache misses the storage events.
+    addEventListener("pageshow", ({ persisted }) => persisted && this.dispatchEvent(new Event("change")));
   }
 
   get lines() {
     return stored().lines;
+  }
+
+  get bookIds() {
+    return this.lines.map((line) => line.bookId).filter(Boolean);
+  }
+
+  // The `items` of a checkout request.
+  get items() {
+    return this.lines.map(({ bookId, title, quantity }) => (bookId ? { bookId, quantity } : { name: title, quantity }));
   }
 
   get copies() {
@@ -32,22 +46,40 @@ export class Basket extends EventTarget {
 
   // A first visit starts with a sample basket. This removes the sample books that the shop does not sell.
   removeUnsold(isSold) {
-    if (read(STORAGE_KEY) === null && !FIRST_VISIT.every(({ title }) => isSold(title))) {
-      this.#change((basket) => (basket.lines = basket.lines.filter(({ title }) => isSold(title))));
+    if (read(STORAGE_KEY) === null && !FIRST_VISIT.every(isSold)) {
+      this.#change((basket) => (basket.lines = basket.lines.filter(isSold)));
     }
   }
 
-  quantityOf(title) {
-    return this.lines.find((line) => line.title === title)?.quantity ?? 0;
+  // `book` is a book or a line, here and in `set` and `add`.
+  quantityOf(book) {
+    return lineOf(stored(), book)?.quantity ?? 0;
+  }
+
+  // Whether the basket contains the book of an order's item.
+  contains(item) {
+    return Boolean(lineOfItem(stored(), item));
   }
 
   // A quantity of zero removes the book.
-  set(title, quantity) {
-    this.#change((basket) => setQuantity(basket, title, quantity));
+  set(book, quantity) {
+    this.#change((basket) => setQuantity(basket, book, quantity));
   }
 
-  add(title) {
-    this.set(title, this.quantityOf(title) + 1);
+  add(book) {
+    this.set(book, this.quantityOf(book) + 1);
+  }
+
+  // Gives an id to the line that has only this title. A line that already has the id is merged into it.
+  identify(title, bookId) {
+    this.#change((basket) => {
+      const [line, twin] = [lineOf(basket, { title }), lineOf(basket, { bookId })];
+      if (line) {
+        basket.lines = basket.lines.filter((other) => other !== twin);
+        line.bookId = bookId;
+        setQuantity(basket, line, line.quantity + (twin?.quantity ?? 0));
+      }
+    });
   }
 
   // Removes an approved order's books and keeps those added since. It is idempotent, so every tab may call it.
@@ -55,9 +87,11 @@ export class Basket extends EventTarget {
     this.#change((basket) => {
       if (!basket.bought.includes(orderId)) {
         basket.bought = [...basket.bought, orderId].slice(-BOUGHT_MAX);
-        for (const { name, quantity } of items) {
-          const line = basket.lines.find((line) => line.title === name);
-          setQuantity(basket, name, (line?.quantity ?? 0) - quantity);
+        for (const item of items) {
+          const line = lineOfItem(basket, item);
+          if (line) {
+            setQuantity(basket, line, line.quantity - item.quantity);
+          }
         }
       }
     });
@@ -72,14 +106,28 @@ export class Basket extends EventTarget {
   }
 }
 
-function setQuantity(basket, title, quantity) {
-  const line = basket.lines.find((line) => line.title === title);
+// Returns a text that identifies a line. No id contains a colon.
+export function keyOf({ bookId, title }) {
+  return bookId ?? `title:${title}`;
+}
+
+function lineOf(basket, book) {
+  return basket.lines.find((line) => keyOf(line) === keyOf(book));
+}
+
+// An item that was ordered by name matches its line even if the line has been given an id since then.
+function lineOfItem(basket, { bookId, name }) {
+  return basket.lines.find((line) => (bookId ? line.bookId === bookId : line.title === name));
+}
+
+function setQuantity(basket, book, quantity) {
+  const line = lineOf(basket, book);
   if (quantity <= 0) {
-    basket.lines = basket.lines.filter((line) => line.title !== title);
+    basket.lines = basket.lines.filter((other) => other !== line);
   } else if (line) {
     line.quantity = Math.min(quantity, QUANTITY_MAX);
   } else {
-    basket.lines.push({ title, quantity: Math.min(quantity, QUANTITY_MAX) });
+    basket.lines.push({ bookId: book.bookId, title: book.title, quantity: Math.min(quantity, QUANTITY_MAX) });
   }
 }
 

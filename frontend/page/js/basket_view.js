@@ -1,9 +1,11 @@
 // Shows the basket and its totals.
 
-import { QUANTITY_MAX } from "./basket.js";
-import { copies, money } from "./text.js";
+import { keyOf, QUANTITY_MAX } from "./basket.js";
+import { write } from "./cards.js";
+import { bookPath, copies, edition, money, nameOf } from "./text.js";
 
 export const SHIPPING_CENTS = { Standard: 0, Express: 499, "Next-Day": 999 };
+const LABELS = { ".quantity": "Copies of", ".less": "One copy fewer of", ".more-copies": "One more copy of", ".remove": "Remove" };
 
 const list = document.getElementById("basket");
 const template = document.getElementById("line-template");
@@ -12,14 +14,13 @@ export class BasketView {
   #basket;
   #books;
   #rowsMade = 0;
-  #pricesLoaded = false;
   #totalCents;
 
-  // `books.get(title)` returns a book, or undefined until the shop has sent its prices.
   constructor(basket, books) {
     this.#basket = basket;
     this.#books = books;
     basket.addEventListener("change", () => this.show());
+    books.addEventListener("change", () => this.show());
     for (const element of document.querySelectorAll("[data-shipping]")) {
       element.textContent = money(SHIPPING_CENTS[element.dataset.shipping]);
     }
@@ -35,18 +36,12 @@ export class BasketView {
     return this.#totalCents;
   }
 
-  // Call this once the catalogue has loaded. From then on, a title that is not in it is shown as no longer available.
-  showPrices() {
-    this.#pricesLoaded = true;
-    this.show();
-  }
-
   // Reuses the existing rows, so that a focused row keeps the focus.
   show() {
-    const rows = new Map(Array.from(list.children, (row) => [row.dataset.title, row]));
+    const rows = new Map(Array.from(list.children, (row) => [row.dataset.key, row]));
     this.#basket.lines.forEach((line, position) => {
-      const row = rows.get(line.title) ?? this.#row(line.title);
-      rows.delete(line.title);
+      const row = rows.get(keyOf(line)) ?? this.#row(line);
+      rows.delete(keyOf(line));
       this.#fill(row, line, position);
       if (list.children[position] !== row) {
         list.insertBefore(row, list.children[position] ?? null);
@@ -64,35 +59,41 @@ export class BasketView {
     this.#showTotals();
   }
 
-  #row(title) {
+  #row(line) {
     const row = template.content.firstElementChild.cloneNode(true);
-    row.dataset.title = title;
-    row.querySelector(".line-title").textContent = title;
+    row.dataset.key = keyOf(line);
     const error = row.querySelector(".field-error");
     const input = row.querySelector(".quantity");
     input.id = `copies-${this.#rowsMade++}`;
     error.id = `${input.id}-error`;
-    input.setAttribute("aria-label", `Copies of ${title}`);
     input.addEventListener("change", () => {
       // If the field does not contain a number, the previous quantity is restored.
       if (/^\s*\d+\s*$/.test(input.value)) {
-        this.#basket.set(title, Number(input.value));
+        this.#basket.set(line, Number(input.value));
       }
-      input.value = this.#basket.quantityOf(title);
+      input.value = this.#basket.quantityOf(line);
     });
-    const button = (selector, label, action) => {
-      const element = row.querySelector(selector);
-      element.setAttribute("aria-label", `${label} ${title}`);
-      element.addEventListener("click", action);
-    };
-    button(".less", "One copy fewer of", () => this.#basket.set(title, Math.max(1, this.#basket.quantityOf(title) - 1)));
-    button(".more-copies", "One more copy of", () => this.#basket.add(title));
-    button(".remove", "Remove", () => this.#basket.set(title, 0));
+    const onClick = (selector, action) => row.querySelector(selector).addEventListener("click", action);
+    onClick(".less", () => this.#basket.set(line, Math.max(1, this.#basket.quantityOf(line) - 1)));
+    onClick(".more-copies", () => this.#basket.add(line));
+    onClick(".remove", () => this.#basket.set(line, 0));
     return row;
   }
 
-  #fill(row, { title, quantity }, position) {
-    const book = this.#books.get(title);
+  #fill(row, line, position) {
+    const { quantity } = line;
+    const book = this.#books.ofLine(line);
+    const title = row.querySelector(".line-title");
+    write(title, (book ?? line).title);
+    if (book) {
+      title.href = bookPath(book.bookId);
+    } else {
+      title.removeAttribute("href");
+    }
+    write(row.querySelector(".edition"), edition(book ?? line));
+    for (const [selector, label] of Object.entries(LABELS)) {
+      row.querySelector(selector).setAttribute("aria-label", `${label} ${nameOf(book ?? line)}`);
+    }
     const input = row.querySelector(".quantity");
     if (document.activeElement !== input) {
       input.value = quantity;
@@ -100,7 +101,7 @@ export class BasketView {
     row.querySelector(".less").disabled = quantity <= 1;
     row.querySelector(".more-copies").disabled = quantity >= QUANTITY_MAX;
     row.querySelector(".line-price").textContent = book ? money(book.priceCents * quantity) : "";
-    const problem = book ? book.stock < quantity && shortage(book.stock) : this.#pricesLoaded && "No longer available";
+    const problem = book ? book.stock < quantity && shortage(book.stock) : book === null && "No longer available";
     const note = row.querySelector(".line-note");
     note.textContent = problem || (book ? `${money(book.priceCents)} each` : "");
     note.classList.toggle("warning", Boolean(problem));
@@ -110,15 +111,15 @@ export class BasketView {
 
   #showTotals() {
     const lines = this.#basket.lines;
-    const known = lines.length > 0 && this.#pricesLoaded;
-    const books = lines.reduce((sum, { title, quantity }) => sum + (this.#books.get(title)?.priceCents ?? 0) * quantity, 0);
+    const known = lines.length > 0 && lines.every((line) => this.#books.ofLine(line) !== undefined);
+    const books = lines.reduce((sum, line) => sum + (this.#books.ofLine(line)?.priceCents ?? 0) * line.quantity, 0);
     const shipping = SHIPPING_CENTS[document.querySelector("[name=shipping-method]:checked").value];
-    const write = (id, text) => (document.getElementById(id).textContent = text);
+    const show = (id, text) => write(document.getElementById(id), text);
     this.#totalCents = known ? books + shipping : undefined;
-    write("total-books", known ? money(books) : "–");
-    write("total-shipping", shipping ? money(shipping) : "free");
-    write("total", known ? money(books + shipping) : "–");
-    write("bar-summary", copies(this.#basket.copies) + (known ? ` · ${money(books + shipping)}` : ""));
+    show("total-books", known ? money(books) : "–");
+    show("total-shipping", shipping ? money(shipping) : "free");
+    show("total", known ? money(books + shipping) : "–");
+    show("bar-summary", copies(this.#basket.copies) + (known ? ` · ${money(books + shipping)}` : ""));
   }
 }
 

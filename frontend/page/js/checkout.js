@@ -87,7 +87,7 @@ export class Checkout {
         return;
       }
       // Another tab may have changed the basket in the meantime.
-      if (JSON.stringify(body.items) !== JSON.stringify(this.#items())) {
+      if (JSON.stringify(body.items) !== JSON.stringify(this.#basket.items)) {
         showProblem("Your basket has changed", "Nothing was ordered. Please review it and press “Place order” again.");
         return;
       }
@@ -118,7 +118,7 @@ export class Checkout {
       }
       if (state?.status === "Order Rejected") {
         this.#earlierOrders.showOutcome(order, state);
-      } else if (state && order.items.some(({ name }) => this.#basket.quantityOf(name))) {
+      } else if (state && order.items.some((item) => this.#basket.contains(item))) {
         pending = order;
       }
     }
@@ -223,7 +223,7 @@ export class Checkout {
         : { bankAccount: { iban: withoutSeparators($("iban").value) } };
     return {
       user: { name: $("name").value.trim(), contact: $("contact").value.trim() },
-      items: this.#items(),
+      items: this.#basket.items,
       billingAddress: {
         street: $("street").value.trim(),
         city: $("city").value.trim(),
@@ -238,10 +238,6 @@ export class Checkout {
       termsAndConditionsAccepted: $("terms").checked,
       ...describeDevice(),
     };
-  }
-
-  #items() {
-    return this.#basket.lines.map(({ title, quantity }) => ({ name: title, quantity }));
   }
 
   #showPaymentFields() {

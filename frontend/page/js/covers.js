@@ -1,4 +1,5 @@
-// Draws book covers. A book's subject selects the motif, and its title seeds the colours and all other details.
+// Shows book covers, and draws one for a book that has no image. A book's subject selects the motif of a drawn cover,
+// and its title seeds the colours and all other details.
 
 const SVG = "http://www.w3.org/2000/svg";
 const WIDTH = 120;
@@ -30,24 +31,39 @@ const MOTIFS = [
   [bars, ["music", "economics", "management", "craft", "operations", "memoir", "comedy"]],
 ];
 
-const drawn = new Map();
+// Shows the book's cover in `frame`. The frame has a fixed size, so nothing moves when the image arrives.
+export function showCover(frame, book) {
+  const shown = book.cover || book.title;
+  if (frame.dataset.shown === shown) {
+    return;
+  }
+  frame.dataset.shown = shown;
+  const draw = () => frame.replaceChildren(drawCover(book));
+  if (!book.cover) {
+    draw();
+    return;
+  }
+  // A book's own page arrives with the image, which may have failed to load before this script ran.
+  let image = frame.querySelector("img");
+  if (image?.getAttribute("src") !== book.cover) {
+    image = Object.assign(new Image(), { alt: "", loading: "lazy", decoding: "async", src: book.cover });
+    frame.replaceChildren(image);
+  } else if (image.complete && !image.naturalWidth) {
+    draw();
+  }
+  image.addEventListener("error", () => frame.contains(image) && draw());
+}
 
-export function drawCover({ title, subjects }) {
+function drawCover({ title, subjects = [] }) {
   const dice = diceOf(title);
   const [ground, ...inks] = PALETTES[dice(PALETTES.length)];
   const [motif] = MOTIFS.find(([, about]) => subjects.some((subject) => about.includes(subject))) ?? MOTIFS[1 + dice(MOTIFS.length - 1)];
-  const cover = element("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}` });
+  const cover = element("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, "aria-hidden": "true" });
   cover.append(element("path", { fill: ground, d: box(0, 0, WIDTH, HEIGHT) }));
   for (const [ink, d] of motif(dice)) {
     cover.append(element("path", { fill: [ground, ...inks][ink], d, "fill-rule": "evenodd" }));
   }
-  drawn.set(title, cover);
   return cover;
-}
-
-// Returns a copy of a cover that was drawn before, or "".
-export function coverOf(title) {
-  return drawn.get(title)?.cloneNode(true) ?? "";
 }
 
 // Each motif function returns its layers from back to front. A layer is a palette index and an SVG path.

@@ -11,7 +11,7 @@ const WHEN = new Intl.DateTimeFormat("en-IE", { dateStyle: "medium", timeStyle: 
 const section = document.getElementById("earlier-orders");
 // On a small screen the checkout is below the catalogue. Move earlier orders to the top, so that they are seen first.
 if (matchMedia("(max-width: 64rem)").matches) {
-  document.getElementById("catalogue").before(section);
+  document.querySelector("main").before(section);
 }
 
 export class EarlierOrders {

@@ -2,11 +2,13 @@
 
 import { Basket } from "./basket.js";
 import { BasketView } from "./basket_view.js";
+import { BookPage } from "./book_page.js";
+import { Books } from "./books.js";
 import { Catalogue } from "./catalogue.js";
 import { Checkout } from "./checkout.js";
 import { EarlierOrders } from "./earlier_orders.js";
 import { Recommendations } from "./recommendations.js";
-import { Search } from "./search.js";
+import { linkToSearch, Search } from "./search.js";
 import { configurationHint } from "./shop.js";
 
 const notice = Object.assign(document.createElement("p"), { className: "notice", hidden: true });
@@ -14,15 +16,23 @@ notice.setAttribute("role", "alert");
 document.getElementById("checkout").parentElement.before(notice);
 
 const basket = new Basket();
-const catalogue = new Catalogue(new Search(), basket);
-const basketView = new BasketView(basket, catalogue);
-const recommendations = new Recommendations(basket);
+const books = new Books(basket);
+if (document.getElementById("catalogue")) {
+  new Catalogue(new Search(), basket, books);
+} else {
+  linkToSearch();
+}
+if (document.getElementById("book")) {
+  new BookPage(basket, books);
+}
+const basketView = new BasketView(basket, books);
+const recommendations = new Recommendations(basket, books);
 // After an order completes, remove its books from the basket if it was approved, and reload the stock.
 const onComplete = (order, state) => {
   if (state.status === "Order Approved") {
     basket.takeOut(order.orderId, order.items);
   }
-  catalogue.refresh();
+  books.refresh();
 };
 const earlierOrders = new EarlierOrders(onComplete);
 const checkout = new Checkout(basket, () => basketView.totalCents, earlierOrders, (order, state) => {
@@ -30,15 +40,14 @@ const checkout = new Checkout(basket, () => basketView.totalCents, earlierOrders
   recommendations.showSuggested(state.suggestedBooks);
 });
 
-// The catalogue has loaded, so the prices are known and a failed recommendation request is worth retrying.
-catalogue.addEventListener("change", () => {
+// The shop has responded, so a failed recommendation request is worth retrying.
+books.addEventListener("change", () => {
   notice.hidden = true;
-  basket.removeUnsold((title) => catalogue.get(title));
-  basketView.showPrices();
+  basket.removeUnsold((line) => books.ofLine(line) !== null);
   recommendations.refresh();
 });
 basketView.show();
-catalogue.start().then(async () => {
+books.start().then(async () => {
   notice.textContent = await configurationHint();
   notice.hidden = !notice.textContent;
 });

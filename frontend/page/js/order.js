@@ -1,7 +1,7 @@
 // Stores this browser's orders until the customer has seen their outcomes.
 //
 // An order is stored with its idempotency key before it is sent. If the response is lost, the page looks the order up
-// by that key. Only titles and quantities are stored, never customer or card data. Each order has its own storage
+// by that key. Only its items are stored, never customer or card data. Each order has its own storage
 // entry, so that tabs do not overwrite each other's orders.
 
 import { getOutcome, getOrder, placeOrder, ShopError } from "./shop.js";

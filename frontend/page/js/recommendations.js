@@ -1,8 +1,9 @@
 // Shows recommendations for the basket and, after a checkout, the suggestions in the order's response.
 
-import { coverOf } from "./covers.js";
+import { showCover } from "./covers.js";
 import { button, element } from "./messages.js";
 import { recommendBooks } from "./shop.js";
+import { bookPath, edition, nameOf } from "./text.js";
 
 const LIMIT = 3;
 
@@ -10,31 +11,33 @@ const $ = (id) => document.getElementById(id);
 
 export class Recommendations {
   #basket;
-  #requestedTitles = "[]";
+  #books;
+  #requestedIds = "[]";
   #request = null;
 
-  constructor(basket) {
+  constructor(basket, books) {
+    this.#books = books;
     this.#basket = basket;
     basket.addEventListener("change", () => this.refresh());
   }
 
-  // Requests recommendations, unless the basket's titles are unchanged since the last request.
+  // Requests recommendations, unless the basket's books are unchanged since the last request.
   async refresh() {
-    const titles = this.#basket.lines.map((line) => line.title);
-    const requestedTitles = JSON.stringify(titles);
-    if (requestedTitles === this.#requestedTitles) {
+    const { bookIds } = this.#basket;
+    const requestedIds = JSON.stringify(bookIds);
+    if (requestedIds === this.#requestedIds) {
       return;
     }
-    this.#requestedTitles = requestedTitles;
+    this.#requestedIds = requestedIds;
     this.#request?.abort();
     const request = (this.#request = new AbortController());
     let books = [];
     try {
-      books = titles.length ? (await recommendBooks(titles, LIMIT, request.signal)).books : [];
+      books = bookIds.length ? await this.#withDetails((await recommendBooks(bookIds, LIMIT, request.signal)).books) : [];
     } catch {
       if (!request.signal.aborted) {
         // Make the next refresh retry.
-        this.#requestedTitles = null;
+        this.#requestedIds = null;
       }
     }
     if (request.signal.aborted) {
@@ -44,8 +47,14 @@ export class Recommendations {
   }
 
   // Shows the books suggested in an order's response.
-  showSuggested(books) {
-    this.#show($("recommendations"), books, $("recommended"));
+  async showSuggested(books) {
+    this.#show($("recommendations"), await this.#withDetails(books), $("recommended"));
+  }
+
+  // A recommendation has only an id, a title and an author. This adds the cover and the edition, if they can be loaded.
+  async #withDetails(books) {
+    await this.#books.load(books.map((book) => book.bookId));
+    return books.map((book) => this.#books.get(book.bookId) ?? book);
   }
 
   // Fills one of the two panels, and hides the other one if there are books to show.
@@ -60,11 +69,13 @@ export class Recommendations {
   }
 
   #item(book) {
-    const add = button("Add", () => this.#basket.add(book.title));
-    add.setAttribute("aria-label", `Add ${book.title} to the basket`);
-    const cover = element("div", "small-cover", coverOf(book.title));
-    cover.setAttribute("aria-hidden", "true");
-    const text = element("div", "", element("strong", "", book.title), element("span", "", book.author));
+    const add = button("Add", () => this.#basket.add(book));
+    add.setAttribute("aria-label", `Add ${nameOf(book)} to the basket`);
+    const cover = element("div", "small-cover");
+    showCover(cover, book);
+    const link = Object.assign(element("a", "", book.title), { href: bookPath(book.bookId) });
+    const about = [book.author, edition(book)].filter(Boolean).join(" · ");
+    const text = element("div", "", element("strong", "", link), element("span", "", about));
     return element("li", "", cover, text, add);
   }
 }

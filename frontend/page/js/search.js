@@ -1,15 +1,21 @@
 // The search field and its server-side results. The catalogue filters by words locally while the customer types. When
-// the typing pauses, this module also queries the server, which searches by meaning.
+// the typing pauses, this module also queries the server, which searches by meaning. The page's address
+// contains the search as `?q=`.
 
 import { searchBooks } from "./shop.js";
+import { read, write } from "./storage.js";
 
 const PAUSE_MS = 200;
 const FOUND_MAX = 20;
 // The limit if only part of the catalogue is loaded. It is higher because the local filter misses the other books.
 const FOUND_MAX_OF_PART = 50;
+// This key is in sessionStorage. It lets a book's page link back to the search of its own tab.
+const LAST_SEARCH_KEY = "bookstore.search";
 
 // Unicode normalization does not decompose these letters into a base letter and a diacritic.
 const PLAIN = { ł: "l", ø: "o", đ: "d", ð: "d", ħ: "h", ŧ: "t", ı: "i", æ: "ae", œ: "oe", ß: "ss", þ: "th" };
+
+const TITLE = document.title;
 
 const input = document.getElementById("search");
 
@@ -17,25 +23,45 @@ export class Search extends EventTarget {
   #found = [];
   #state = "idle";
   #request = null;
+  // While the customer keeps typing, the search replaces its history entry instead of adding one for each letter.
+  #isTyping = false;
   // Whether the whole catalogue is loaded.
-  isWhole = true;
+  isWhole = false;
 
   constructor() {
     super();
-    input.addEventListener("input", () => this.#search());
+    input.setAttribute("aria-controls", "book-list");
+    input.addEventListener("input", () => {
+      this.#search();
+      this.#showInAddress();
+      this.#isTyping = true;
+    });
+    input.addEventListener("blur", () => (this.#isTyping = false));
     input.addEventListener("keydown", (event) => {
       if (event.key === "ArrowDown" || event.key === "Enter") {
         event.preventDefault();
+        this.#isTyping = false;
         this.dispatchEvent(new Event("leave"));
       }
     });
+    addEventListener("popstate", () => {
+      this.#isTyping = false;
+      if (searchInAddress() !== this.text) {
+        input.value = searchInAddress();
+        this.#search();
+      }
+    });
+    addEventListener("pagehide", () => write(LAST_SEARCH_KEY, this.text, "sessionStorage"));
+    // The customer may have started typing before this script was loaded.
+    input.value ||= searchInAddress();
+    this.#search();
   }
 
   get text() {
     return input.value.trim();
   }
 
-  // The titles that the server found for the text, best first.
+  // The ids of the books that the server found for the text, best first.
   get found() {
     return this.#found;
   }
@@ -47,13 +73,22 @@ export class Search extends EventTarget {
 
   set(text) {
     input.value = text;
+    this.#isTyping = false;
     this.#search();
+    this.#showInAddress();
+  }
+
+  #showInAddress() {
+    if (this.text !== searchInAddress()) {
+      history[this.#isTyping ? "replaceState" : "pushState"](null, "", searchPath(this.text));
+    }
   }
 
   async #search() {
     this.#request?.abort();
     this.#request = null;
     const text = this.text;
+    document.title = text ? `${text} – ${TITLE}` : TITLE;
     // Keep showing the previous results until the new response arrives.
     this.#update(text ? "searching" : "idle", text ? this.#found : []);
     if (!text) {
@@ -72,7 +107,7 @@ export class Search extends EventTarget {
     }
     // Ignore the response if the text has changed in the meantime.
     if (!request.signal.aborted) {
-      this.#update(response.ranking, response.books.map((book) => book.title));
+      this.#update(response.ranking, response.books.map((book) => book.bookId));
     }
   }
 
@@ -81,6 +116,27 @@ export class Search extends EventTarget {
     this.#found = found;
     this.dispatchEvent(new Event("change"));
   }
+}
+
+// On a page without the book list, Enter opens the search results, and the link at the top leads to the last search.
+export function linkToSearch() {
+  input.addEventListener("keydown", ({ key, isComposing }) => {
+    if (key === "Enter" && !isComposing) {
+      location.assign(searchPath(input.value.trim()));
+    }
+  });
+  const text = read(LAST_SEARCH_KEY, "sessionStorage");
+  if (text) {
+    Object.assign(document.getElementById("back"), { href: searchPath(text), textContent: `Results for “${text}”` });
+  }
+}
+
+function searchInAddress() {
+  return (new URLSearchParams(location.search).get("q") ?? "").trim().slice(0, input.maxLength);
+}
+
+function searchPath(text) {
+  return text ? `/?${new URLSearchParams({ q: text })}` : "/";
 }
 
 // Lower-cases the text and strips diacritics, so that "stanislaw" finds "Stanisław". Punctuation becomes spaces,

@@ -4,7 +4,8 @@ const TIMEOUT_MS = 15_000;
 // The timeout of a probe for the orchestrator's address. A firewall may silently drop the request.
 const CONTACT_MS = 5_000;
 const QUERY_LENGTH_MAX = 200;
-const TITLES_MAX = 100;
+// The most ids that one request may contain.
+const IDS_MAX = 100;
 
 let origin = "";
 let finding = null;
@@ -37,10 +38,25 @@ export async function listBooks(offset, count) {
   return { books, total };
 }
 
-// Resolves with the books that have these titles and are for sale.
-export async function booksByTitle(titles) {
-  const query = new URLSearchParams(titles.slice(0, TITLES_MAX).map((title) => ["title", title]));
-  return titles.length ? (await request(`/books?${query}`)).books : [];
+// Resolves with the books that have these ids and are for sale.
+export async function booksById(bookIds) {
+  const books = [];
+  for (let from = 0; from < bookIds.length; from += IDS_MAX) {
+    books.push(...(await request(`/books?${idQuery(bookIds.slice(from))}`)).books);
+  }
+  return books;
+}
+
+// Resolves with the books for sale that an order for this title could mean.
+export async function booksByTitle(title) {
+  try {
+    return (await request(`/books?${new URLSearchParams({ title })}`)).books;
+  } catch (error) {
+    if (error.isFinal) {
+      return [];
+    }
+    throw error;
+  }
 }
 
 // Resolves with the matching books, best first, and the ranking that was used: "semantic" or "full-text".
@@ -48,9 +64,9 @@ export function searchBooks(text, limit, signal) {
   return request(`/books/search?${new URLSearchParams({ q: text.slice(0, QUERY_LENGTH_MAX), limit })}`, { signal });
 }
 
-// Resolves with recommendations for the titles in a basket, best first.
-export function recommendBooks(titles, limit, signal) {
-  const query = new URLSearchParams(titles.slice(0, TITLES_MAX).map((title) => ["title", title]));
+// Resolves with recommendations for the books with these ids, best first.
+export function recommendBooks(bookIds, limit, signal) {
+  const query = idQuery(bookIds);
   query.set("limit", limit);
   return request(`/books/recommendations?${query}`, { signal });
 }
@@ -73,6 +89,10 @@ export function getOutcome(key) {
 // The server waits up to `waitS` seconds for the order to complete.
 export function getOrder(orderId, waitS = 0) {
   return request(`/v2/orders/${encodeURIComponent(orderId)}`, waitS ? { headers: { Prefer: `wait=${waitS}` } } : {});
+}
+
+function idQuery(bookIds) {
+  return new URLSearchParams(bookIds.slice(0, IDS_MAX).map((bookId) => ["id", bookId]));
 }
 
 async function request(path, { signal, ...options } = {}) {
@@ -108,7 +128,7 @@ async function findOrigin() {
 }
 
 async function besideThePage() {
-  const { orchestratorPort } = await (await fetch("config.json", { signal: AbortSignal.timeout(TIMEOUT_MS) })).json();
+  const { orchestratorPort } = await (await fetch("/config.json", { signal: AbortSignal.timeout(TIMEOUT_MS) })).json();
   return `${location.protocol}//${location.hostname}:${orchestratorPort}`;
 }
 

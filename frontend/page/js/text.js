@@ -6,6 +6,25 @@ export function money(cents) {
   return EUROS.format(cents / 100);
 }
 
+export function bookPath(bookId) {
+  return `/book/${encodeURIComponent(bookId)}`;
+}
+
+// Returns what distinguishes two items with the same title, such as "Paperback, Used - Good". It may be empty.
+export function edition({ format, condition }) {
+  return [format, condition].filter(Boolean).join(", ");
+}
+
+// Returns the title and the edition, for the label of a button or a field.
+export function nameOf(book) {
+  return edition(book) ? `${book.title} (${edition(book)})` : book.title;
+}
+
+// Returns "" for year 0, which means unknown.
+export function year(value) {
+  return value < 0 ? `${-value} BC` : value ? String(value) : "";
+}
+
 export function copies(count) {
   return count === 1 ? "1 book" : `${count} books`;
 }

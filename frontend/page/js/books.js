@@ -1,0 +1,126 @@
+// The books that the page shows, by id, with current prices and stock. Only the first parts of the catalogue are
+// loaded, plus the books that a component needs, such as those in the basket or in the search results.
+
+import { booksById, booksByTitle, listBooks } from "./shop.js";
+
+const REFRESH_INTERVAL_MS = 3_000;
+const PART = 200;
+
+// Dispatches "change" when books have been loaded, and "unavailable" when a refresh has failed.
+export class Books extends EventTarget {
+  // The value is null for an id that is not for sale.
+  #books = new Map();
+  #needs = [];
+  #unknownTitles = new Set();
+  #basket;
+  // How many parts of the catalogue to load.
+  parts = 0;
+  // The books in those parts, in catalogue order.
+  listed = [];
+  // The number of books for sale. It is undefined until a part has been loaded.
+  total;
+
+  constructor(basket) {
+    super();
+    this.#basket = basket;
+    this.keepFresh(() => basket.bookIds);
+    basket.addEventListener("change", () => this.load(basket.bookIds));
+    document.addEventListener("visibilitychange", () => this.#refreshIfVisible());
+  }
+
+  get hasMoreParts() {
+    return this.parts * PART < this.total;
+  }
+
+  // Returns the book, or null if it is not for sale, or undefined if the shop has not answered yet.
+  get(bookId) {
+    return this.#books.get(bookId);
+  }
+
+  // Like `get`, for a line of the basket.
+  ofLine({ bookId, title }) {
+    return bookId ? this.get(bookId) : this.#unknownTitles.has(title) ? null : undefined;
+  }
+
+  // Every refresh will include the books whose ids `need()` returns.
+  keepFresh(need) {
+    this.#needs.push(need);
+  }
+
+  async start() {
+    await this.refresh();
+    setInterval(() => this.#refreshIfVisible(), REFRESH_INTERVAL_MS);
+  }
+
+  async refresh() {
+    const { parts } = this;
+    let books;
+    try {
+      const [loaded] = await Promise.all([
+        Promise.all(Array.from({ length: parts }, (_, part) => listBooks(part * PART, PART))),
+        this.#identifyLines(),
+      ]);
+      const listed = loaded.flatMap((part) => part.books);
+      books = new Map(listed.map((book) => [book.bookId, book]));
+      await fetchInto(books, this.#needed().filter((bookId) => !books.has(bookId)));
+      // Discard the response if the customer has asked for more parts in the meantime.
+      if (parts !== this.parts) {
+        return;
+      }
+      this.listed = listed;
+      this.total = loaded[0]?.total;
+    } catch {
+      this.dispatchEvent(new Event("unavailable"));
+      return;
+    }
+    // Keep the books that `load` has added during this refresh.
+    for (const bookId of this.#needed().filter((bookId) => !books.has(bookId) && this.#books.has(bookId))) {
+      books.set(bookId, this.#books.get(bookId));
+    }
+    this.#books = books;
+    this.dispatchEvent(new Event("change"));
+  }
+
+  // Fetches those of the books that are not loaded yet. If the request fails, the next refresh retries it.
+  async load(bookIds) {
+    const books = new Map();
+    await fetchInto(books, bookIds.filter((bookId) => !this.#books.has(bookId))).catch(() => {});
+    if (books.size) {
+      this.#books = new Map([...this.#books, ...books]);
+      this.dispatchEvent(new Event("change"));
+    }
+  }
+
+  #needed() {
+    return [...new Set(this.#needs.flatMap((need) => need()))];
+  }
+
+  // Finds the ids of basket lines that have only a title. Each title has its own request, because the response for a
+  // book whose title was corrected does not contain the old title.
+  async #identifyLines() {
+    const lines = this.#basket.lines.filter(({ bookId, title }) => !bookId && !this.#unknownTitles.has(title));
+    const found = await Promise.all(lines.map(({ title }) => booksByTitle(title)));
+    lines.forEach(({ title }, position) => {
+      if (found[position].length === 1) {
+        const [book] = found[position];
+        this.#books.set(book.bookId, book);
+        this.#basket.identify(title, book.bookId);
+      } else {
+        this.#unknownTitles.add(title);
+      }
+    });
+  }
+
+  #refreshIfVisible() {
+    if (document.visibilityState === "visible") {
+      this.refresh();
+    }
+  }
+}
+
+async function fetchInto(books, bookIds) {
+  const found = new Map((await booksById(bookIds)).map((book) => [book.bookId, book]));
+  for (const bookId of bookIds) {
+    books.set(bookId, found.get(bookId) ?? null);
+  }
+}
