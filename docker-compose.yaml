@@ -357,6 +357,7 @@ services:
       PORT: 5000
       ORDER_ID_KEY_FILE: /run/secrets/order_id_key
       CORS_ORIGINS: ${CORS_ORIGINS:-http://localhost:8080,http://127.0.0.1:8080}
+      SHOP_URL: ${SHOP_URL:-}
     volumes: [orchestrator_secrets:/run/secrets:ro, orchestrator_identity:/run/identity:ro]
     # The orchestrator calls the payment service only for /readyz and for an order's event history.
     networks: [page, verification, core, payments]

@@ -5,9 +5,10 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 10001 bookstore
 COPY frontend/nginx.conf /etc/nginx/nginx.conf
+COPY docker/frontend.sh /usr/local/bin/
 COPY frontend/page /srv/page
 USER bookstore
 EXPOSE 80
 # On SIGQUIT, nginx finishes the requests in flight. On SIGTERM it would drop them.
 STOPSIGNAL SIGQUIT
-CMD ["nginx", "-e", "/dev/stderr", "-g", "daemon off;"]
+CMD ["frontend.sh"]

@@ -1,7 +1,6 @@
-"""The HTTP server for the storefront's static files."""
+"""The HTTP server for the storefront outside containers."""
 
 import asyncio
-import re
 from pathlib import Path
 from typing import Final
 
@@ -15,22 +14,24 @@ from starlette.responses import JSONResponse
 from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
+from frontend.proxy import Proxy
 from utils.rpc.transport import listen
-from utils.web_page import PageHeaders
+from utils.web_page import HOST, PageHeaders
 
 PAGE: Final = Path(__file__).with_name("page")
 # Connections beyond this limit wait for a free slot.
 CONNECTIONS_MAX: Final = 128
 HEADER_TIMEOUT_MS: Final = 15_000
-# Only a Host header of this form is copied into the Content-Security-Policy.
-_HOST: Final = re.compile(r"([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]+)?")
+# The address at which a server is reached on its own machine, if it listens on every address.
+_LOOPBACK: Final = {"0.0.0.0": "127.0.0.1", "::": "localhost"}
 
 
-def page_app(orchestrator_port: int) -> Starlette:
-    """Serves the static files, and a config.json that tells the browser the orchestrator's port."""
+def page_app(orchestrator_port: int, proxy: Proxy) -> Starlette:
+    """Serves the static files, the proxy's paths, and a config.json that tells the browser the orchestrator's port."""
     routes = [
         Route("/config.json", lambda _: JSONResponse({"orchestratorPort": orchestrator_port})),
         Route("/healthz", lambda _: JSONResponse({"status": "ok"})),
+        *proxy.routes(),
         Mount("/", StaticFiles(directory=PAGE, html=True, follow_symlink=True)),
     ]
     headers = Middleware(PageHeaders, connect_to=lambda host: talks_to(host, orchestrator_port))
@@ -39,7 +40,7 @@ def page_app(orchestrator_port: int) -> Starlette:
 
 def talks_to(host: str, orchestrator_port: int) -> str:
     """Returns the CSP connect-src value: the page's origin and the orchestrator. `host` is the Host header."""
-    if not (named := _HOST.fullmatch(host)):
+    if not (named := HOST.fullmatch(host)):
         return "'self'"
     # A Content-Security-Policy cannot contain an IPv6 address.
     name = "*" if named[1].startswith("[") else named[1].lower()
@@ -52,8 +53,9 @@ class PageServer:
     def __init__(self, host: str, port: int, orchestrator_port: int) -> None:
         self.host = host
         self.port = _usable_port(host, port)
+        self._proxy = Proxy(_LOOPBACK.get(host, host), orchestrator_port, PAGE / "unavailable.html")
         self._server = Server(
-            page_app(orchestrator_port),
+            page_app(orchestrator_port, self._proxy),
             address=host,
             port=self.port,
             interface=Interfaces.ASGINL,
@@ -82,6 +84,7 @@ class PageServer:
         """Accepts no new connections, and waits for the requests in progress."""
         self._server.stop()  # type: ignore[no-untyped-call]
         await self._serving
+        await self._proxy.close()
 
 
 def _usable_port(host: str, port: int) -> int:

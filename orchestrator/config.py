@@ -1,6 +1,8 @@
+import re
 from dataclasses import dataclass
 
 from utils.config import ConfigError, variable
+from utils.web_page import HOST
 
 # ORDER_ID_KEY must be hard to guess, because anyone who knows it can compute order ids and fingerprints.
 ORDER_ID_KEY_LENGTH_MIN = 16
@@ -27,6 +29,8 @@ class OrchestratorConfig:
     port: int = variable("PORT", default=5000, minimum=1, maximum=65535)
     # The origins of the pages that may call this service from a browser.
     cors_origins: tuple[str, ...] = variable("CORS_ORIGINS", default=("http://localhost:8080", "http://127.0.0.1:8080"))
+    # The storefront's public address, for the links in book pages and the sitemap. The default is the request's host.
+    shop_url: str = variable("SHOP_URL", default="")
     # The maximum number of requests in flight. Each one uses a thread.
     http_threads: int = variable("HTTP_THREADS", default=256, minimum=4, maximum=1024)
     # The maximum number of requests in flight from one client IP address.
@@ -45,6 +49,8 @@ class OrchestratorConfig:
         """Raises ConfigError."""
         if len(self.order_id_key) < ORDER_ID_KEY_LENGTH_MIN:
             raise ConfigError(f"ORDER_ID_KEY must have at least {ORDER_ID_KEY_LENGTH_MIN} characters")
+        if self.shop_url and not re.fullmatch(f"https?://{HOST.pattern}/?", self.shop_url):
+            raise ConfigError("SHOP_URL must be an address without a path, such as https://books.example.org")
         for name, addresses in (
             ("ORDER_QUEUE", self.order_queue),
             ("ORDER_EXECUTOR", self.order_executor),

@@ -2,7 +2,8 @@
 
 The event loop first reads the whole request, within time and size limits, so a slow client holds a connection but no
 thread. The application then runs in a bounded thread pool, of which each client address may use only a share. If no
-thread is free, the request is refused after a short delay, which slows a flood down.
+thread is free, the request is refused after a short delay, which slows a flood down. Book pages and
+covers have separate threads (lanes.py).
 """
 
 import asyncio
@@ -13,6 +14,7 @@ from contextlib import contextmanager, suppress
 from typing import Any, Final
 from wsgiref.types import WSGIApplication, WSGIEnvironment
 
+from orchestrator.lanes import storefront_lanes
 from orchestrator.model.problems import BodyInvalid, BodyTooLarge, BodyTooSlow, Overloaded, Problem, TooManyRequests
 from orchestrator.wsgi import WsgiResponse, environ, run_app
 from utils.observe import metrics
@@ -58,6 +60,7 @@ class Edge:
         self._stream_thread = ThreadPoolExecutor(1, thread_name_prefix="stream")
         self._streams = 0
         self._is_closed = False
+        self._lanes = storefront_lanes()
         self._running: Counter[str] = Counter()
         self._large_bodies = 0
         # The number of requests in flight, including those whose body is still being read.
@@ -77,6 +80,8 @@ class Edge:
         self._is_closed = True
         await asyncio.to_thread(self._stream_thread.shutdown)
         await asyncio.to_thread(self._threads.shutdown)
+        for lane in self._lanes:
+            await lane.close()
 
     async def __call__(self, scope: dict[str, Any], receive: Receive, send: Send) -> None:
         """Handles one request as an ASGI 3 application. The scope must be of type "http"."""
@@ -148,6 +153,9 @@ class Edge:
         if scope["path"] == _LIVENESS_PATH:
             return run_app(self._app, variables)
         try:
+            for lane in self._lanes:
+                if scope["path"].startswith(lane.prefixes):
+                    return await lane.run(lambda: run_app(self._app, variables))
             with self._thread_slot(scope["client"][0]):
                 return await asyncio.get_running_loop().run_in_executor(self._threads, run_app, self._app, variables)
         except (TooManyRequests, Overloaded) as problem:

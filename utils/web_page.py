@@ -1,10 +1,15 @@
 """HTTP headers that every response to a browser gets."""
 
 import mimetypes
+import re
 from collections.abc import Callable, Mapping
+from typing import Final
 
 from starlette.datastructures import Headers, MutableHeaders
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+# Only a Host header of this form is copied into a response. The first group is the host without its port.
+HOST: Final = re.compile(r"([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]+)?")
 
 # Some systems map .js to an obsolete MIME type.
 mimetypes.add_type("text/javascript", ".js")

@@ -50,12 +50,36 @@ def test_the_page_shows_the_reason_for_a_rejection(compose: Compose, browser: Br
     page.context.close()
 
 
-@pytest.mark.parametrize("path", ["/", "/js/main.js", "/style.css", "/nowhere"])
+@pytest.mark.parametrize("path", ["/", "/js/main.js", "/style.css", "/nowhere", "/book/dune"])
 def test_nginx_sends_the_same_security_headers_as_the_local_server(compose: Compose, path: str) -> None:
     response = httpx.get(compose.page_url + path, timeout=10, trust_env=False)
     assert response.status_code == (404 if path == "/nowhere" else 200)
     expected = security_headers(talks_to("127.0.0.1:8080", 8081))
     assert {name: response.headers.get(name) for name in expected} == expected
+    assert response.headers["Cache-Control"] == "no-cache"
+
+
+def test_nginx_forwards_book_pages_covers_and_the_sitemap(compose: Compose) -> None:
+    with httpx.Client(base_url=compose.page_url, timeout=30, trust_env=False) as http:
+        assert f'<link rel="canonical" href="{compose.page_url}/book/dune">' in http.get("/book/dune").text
+        assert f"<loc>{compose.page_url}/book/dune</loc>" in http.get("/sitemap-1.xml").text
+        assert f"Sitemap: {compose.page_url}/sitemap.xml" in http.get("/robots.txt").text
+        cover = http.get("/covers/generated/dune.png")
+    assert (cover.headers["Content-Type"], cover.headers["Cache-Control"]) == ("image/png", "public, max-age=3600")
+
+
+def test_nginx_starts_without_the_orchestrator_and_finds_it_later(compose: Compose) -> None:
+    def status_of_a_book() -> int:
+        return httpx.get(f"{compose.page_url}/book/dune", timeout=30, trust_env=False).status_code
+
+    compose("stop", "orchestrator")
+    try:
+        docker("restart", compose.inspect()["frontend"]["Id"])
+        eventually(lambda: _is_open(compose), "nginx serves the files")
+        assert status_of_a_book() == 503
+    finally:
+        compose("start", "orchestrator")
+    eventually(lambda: status_of_a_book() == 200, "nginx reaches the orchestrator", 180)
 
 
 @pytest.mark.parametrize("host", ["shop.example:8080", "Shop", "[::1]:8080", "*", "shop;script-src", "shop'quoted'"])

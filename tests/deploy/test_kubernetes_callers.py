@@ -45,7 +45,7 @@ _GENERAL = {
 # These callers have no pod. The lab's container exists only in compose.
 _ELSEWHERE = {permissions.OPERATOR, permissions.LAB}
 # These connections do not use gRPC, so the table of permitted gRPC callers does not list them.
-_TO_POSTGRES = {("order-queue", "postgres"), ("suggestions", "postgres")}
+_WITHOUT_GRPC = {("order-queue", "postgres"), ("suggestions", "postgres"), ("frontend", "orchestrator")}
 
 
 def allowed_by_the_table() -> set[tuple[str, str]]:
@@ -99,7 +99,7 @@ def _peers(listed: Sequence[Object], everybody: tuple[Pod, ...]) -> list[Pod]:
 
 @everywhere
 def test_network_policies_match_the_table_of_callers(directory: Path) -> None:
-    assert allowed_by_policies(directory) == allowed_by_the_table() | _TO_POSTGRES
+    assert allowed_by_policies(directory) == allowed_by_the_table() | _WITHOUT_GRPC
 
 
 @everywhere

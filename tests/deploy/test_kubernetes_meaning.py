@@ -107,8 +107,9 @@ def test_each_process_has_the_same_settings_as_in_compose(directory: Path) -> No
         there = configuration(process, pod.environment)
         here = configuration(process, compose_environment(process, pod))
         different = {name for name in here if there[name] != here[name]}
-        # The CORS origins may differ from docker-compose.yaml, because a kustomize overlay sets the storefront's URL.
-        assert different - differences(process) <= ({"cors_origins"} if directory != BASE else set()), pod.host
+        # These settings may differ from docker-compose.yaml, because a kustomize overlay sets the storefront's URL.
+        public = {"cors_origins", "shop_url"} if directory != BASE else set()
+        assert different - differences(process) <= public, pod.host
 
 
 @everywhere
@@ -158,11 +159,17 @@ def test_every_address_leads_to_a_pod_or_service(directory: Path) -> None:
         address
         for pod in pods(directory)
         for name, value in pod.environment.items()
-        if name not in {"CORS_ORIGINS", "GOOGLE_API_BASE_URL"}
+        if name not in {"CORS_ORIGINS", "SHOP_URL", "GOOGLE_API_BASE_URL"}
         for address in re.findall(r"[\w.-]+:\d+", value)
     }
     assert len(named) > 10
     assert named <= known
+
+
+@everywhere
+def test_the_address_that_nginx_forwards_to_leads_to_the_orchestrator(directory: Path) -> None:
+    (address,) = re.findall(r"set \\\$orchestrator (\S+);", (ROOT / "docker/frontend.sh").read_text())
+    assert address.replace("$domain", "") in reachable(directory)
 
 
 @everywhere

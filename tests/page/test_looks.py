@@ -57,7 +57,20 @@ def rejected(page: Page) -> None:
     expect_rejected(page, "Tell us your name.")
 
 
-STATES = (initial_state, whole_catalogue, empty_basket, search_without_match, approved, rejected)
+def book_page(page: Page) -> None:
+    page.locator("#book-list").get_by_role("link", name="Harry Potter", exact=True).click()
+    expect(page.locator("#similar .book").first).to_be_visible()
+
+
+def unknown_book(page: Page) -> None:
+    page.goto(f"{page.url}book/necronomicon")
+    expect(page.get_by_role("heading", name="We cannot find this book")).to_be_visible()
+    expect(page.locator("#total")).to_have_text(re.compile("€"))
+
+
+STATES = (
+    initial_state, whole_catalogue, empty_basket, search_without_match, approved, rejected, book_page, unknown_book,
+)  # fmt: skip
 
 
 @pytest.fixture(params=SCREENS)

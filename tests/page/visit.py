@@ -17,7 +17,10 @@ class Shop(Protocol):
 
 
 def open_shop(browser: Browser, system: Shop, basket: dict[str, int] | None = None, **options: Any) -> Page:
-    """Opens the storefront in a new browser context and waits for the books. `basket` maps titles to quantities."""
+    """Opens the storefront in a new browser context and waits for the books.
+
+    `basket` maps titles to quantities. It is stored without ids, as earlier versions of the page stored it.
+    """
     page = new_page(browser, **options)
     if basket is not None:
         lines = json.dumps([{"title": title, "quantity": quantity} for title, quantity in basket.items()])

@@ -37,6 +37,7 @@ configMapGenerator:
       - GOOGLE_API_BASE_URL=
       - GOOGLE_MODEL=gemini-flash-lite-latest
       - CORS_ORIGINS=http://localhost:8080,http://127.0.0.1:8080
+      - SHOP_URL=
 patches:
   - path: contained.yaml
     target: {kind: StatefulSet|Deployment}

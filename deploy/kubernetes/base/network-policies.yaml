@@ -27,6 +27,18 @@ spec:
   ingress:
     - ports: [{port: page}, {port: rest}]
 ---
+# The frontend forwards the requests for book pages, covers and the sitemap.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: frontend}
+spec:
+  podSelector: {matchLabels: {app: frontend}}
+  policyTypes: [Egress]
+  egress:
+    - to:
+        - podSelector: {matchExpressions: [{key: app, operator: In, values: [orchestrator]}]}
+      ports: [{port: 5000}]
+---
 # The generative AI providers' APIs are on the public internet, so allow HTTPS to non-private addresses.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -191,7 +203,12 @@ kind: NetworkPolicy
 metadata: {name: orchestrator}
 spec:
   podSelector: {matchLabels: {app: orchestrator}}
-  policyTypes: [Egress]
+  policyTypes: [Ingress, Egress]
+  # The frontend keeps its access if an overlay restricts the policy "customers".
+  ingress:
+    - from:
+        - podSelector: {matchExpressions: [{key: app, operator: In, values: [frontend]}]}
+      ports: [{port: 5000}]
   egress:
     - to:
         - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-executor, fraud-detection]}]}

@@ -47,10 +47,12 @@ books.addEventListener("change", () => {
   recommendations.refresh();
 });
 basketView.show();
-books.start().then(async () => {
+const showHint = async () => {
   notice.textContent = await configurationHint();
   notice.hidden = !notice.textContent;
-});
+};
+books.addEventListener("unavailable", showHint, { once: true });
+books.start();
 checkout.resume();
 earlierOrders.showLinked();
 

@@ -1,4 +1,7 @@
-"""A fake orchestrator with scripted responses. It serves utils/api/bookstore.yaml over real HTTP, with CORS."""
+"""A fake orchestrator with scripted responses. It serves utils/api/bookstore.yaml over real HTTP, with CORS.
+
+The real `Pages` renders the book pages from the fake's catalogue.
+"""
 
 import contextlib
 import json
@@ -9,6 +12,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
+from flask import Flask
+
+from orchestrator.model.problems import BookNotFound
+from orchestrator.pages import Pages
 from utils.catalogue import CatalogueBook, load_catalogue
 
 # A fixed number of books, so that adding sample books does not affect these tests.
@@ -60,10 +67,12 @@ class FakeOrchestrator:
     order_states: list[dict[str, Any]] = field(default_factory=lambda: [PENDING, APPROVED])
     stock: dict[str, int] = field(default_factory=dict)
     posted: list[Posted] = field(default_factory=list)
-    # The titles found for each query. Any other query finds nothing.
+    # The image at each path below /covers/.
+    covers: dict[str, bytes] = field(default_factory=dict)
+    # The keys of the books found for each query. Any other query finds nothing.
     found: dict[str, list[str]] = field(default_factory=dict)
     ranking: str = "semantic"
-    # The titles recommended for any basket, except those that are in the basket.
+    # The keys of the books recommended for any basket, except those that are in the basket.
     recommended: list[str] = field(default_factory=list)
     searches: list[str] = field(default_factory=list)
     baskets: list[list[str]] = field(default_factory=list)
@@ -85,9 +94,12 @@ class FakeOrchestrator:
     def start(self) -> None:
         """Listens on a free port the first time, and on the same port after a restart."""
         fake = self
+        pages = Flask(__name__)
+        pages.register_blueprint(Pages(self, "").blueprint())
 
         class Handler(_Handler):
             orchestrator = fake
+            app = pages
 
         self._server = ThreadingHTTPServer(("127.0.0.1", self.port), Handler)
         self._server.daemon_threads = True
@@ -103,29 +115,38 @@ class FakeOrchestrator:
 
     def books(self, query: dict[str, list[str]]) -> dict[str, Any]:
         offset, limit = (int(query.get(name, [default])[0]) for name, default in (("offset", "0"), ("limit", "200")))
-        part = (
-            [book for book in self.catalogue if book.title in query["title"]]
-            if "title" in query
-            else self.catalogue[offset:]
-        )
+        if "id" in query:
+            part = [book for book in self.catalogue if book.book_id in query["id"]]
+        elif "title" in query:
+            part = [book for book in self.catalogue if book.key in query["title"]]
+        else:
+            part = self.catalogue[offset : offset + limit]
+        return {"staleMs": 20, "total": len(self.catalogue), "books": [self._entry(book) for book in part]}
+
+    def book(self, book_id: str) -> dict[str, Any]:
+        for book in self.catalogue:
+            if book.book_id == book_id:
+                editions = [other for other in self.catalogue if other.title == book.title and other is not book]
+                return {**self._entry(book), "editions": [self._entry(other) for other in editions]}
+        raise BookNotFound("We do not sell a book with this id.")
+
+    def book_ids(self, offset: int, limit: int) -> tuple[list[str], int]:
+        return [book.book_id for book in self.catalogue[offset : offset + limit]], len(self.catalogue)
+
+    def _entry(self, book: CatalogueBook) -> dict[str, Any]:
+        same = ("title", "author", "year", "subjects", "description", "isbn", "format", "condition", "publisher")
         return {
-            "staleMs": 20,
-            "total": len(self.catalogue),
-            "books": [
-                {
-                    "bookId": book.book_id,
-                    "title": book.title,
-                    "author": book.author,
-                    "year": book.year,
-                    "subjects": list(book.subjects),
-                    "description": book.description,
-                    "priceCents": book.price_cents,
-                    "stock": self.stock.get(book.title, book.stock),
-                    "version": 1,
-                }
-                for book in part[:limit]
-            ],
+            **{name: getattr(book, name) for name in (*same, "language")},
+            "bookId": book.book_id,
+            "cover": book.cover and f"/covers/{book.cover}.webp",
+            "priceCents": book.price_cents,
+            "stock": self.stock.get(book.key, book.stock),
+            "version": 1,
         }
+
+    def _named(self, keys: list[str]) -> list[dict[str, str]]:
+        books = {book.key: book for book in (*load_catalogue(), *self.catalogue)}
+        return [{"bookId": books[key].book_id, "title": books[key].title, "author": books[key].author} for key in keys]
 
     def search(self, query: str) -> tuple[int, dict[str, Any]]:
         self.searches.append(query)
@@ -133,13 +154,13 @@ class FakeOrchestrator:
             self.held[query].wait(20)
         if self.guide_unavailable:
             return 503, refusal("unavailable", "Search and recommendations are temporarily unavailable.")
-        return 200, {"books": _named(self.found.get(query, [])), "ranking": self.ranking}
+        return 200, {"books": self._named(self.found.get(query, [])), "ranking": self.ranking}
 
-    def recommend(self, titles: list[str], limit: int) -> tuple[int, dict[str, Any]]:
-        self.baskets.append(titles)
+    def recommend(self, book_ids: list[str], limit: int) -> tuple[int, dict[str, Any]]:
+        self.baskets.append(book_ids)
         if self.guide_unavailable:
             return 503, refusal("unavailable", "Search and recommendations are temporarily unavailable.")
-        books = _named([title for title in self.recommended if title not in titles][:limit])
+        books = [book for book in self._named(self.recommended) if book["bookId"] not in book_ids][:limit]
         return 200, {"books": books, "source": "vectors"}
 
     def outcome(self, key: str) -> tuple[int, dict[str, Any]]:
@@ -154,15 +175,9 @@ class FakeOrchestrator:
         return self.order_states.pop(0) if len(self.order_states) > 1 else self.order_states[0]
 
 
-def _named(titles: list[str]) -> list[dict[str, str]]:
-    books = {book.title: book for book in load_catalogue()}
-    return [
-        {"bookId": book.book_id, "title": book.title, "author": book.author} for book in map(books.__getitem__, titles)
-    ]
-
-
 class _Handler(BaseHTTPRequestHandler):
     orchestrator: FakeOrchestrator
+    app: Flask
     # HTTP/1.0 closes each connection after one request, so none stays open after `stop`.
     protocol_version = "HTTP/1.0"
 
@@ -180,7 +195,12 @@ class _Handler(BaseHTTPRequestHandler):
         elif url.path == "/books/search":
             self._respond(*self.orchestrator.search(query["q"][0]))
         elif url.path == "/books/recommendations":
-            self._respond(*self.orchestrator.recommend(query["title"], int(query["limit"][0])))
+            self._respond(*self.orchestrator.recommend(query["id"], int(query["limit"][0])))
+        elif url.path.startswith(("/book/", "/sitemap", "/robots.txt")):
+            page = self.app.test_client().get(self.path, headers=dict(self.headers))
+            self._send(page.status_code, page.data, dict(page.headers))
+        elif image := self.orchestrator.covers.get(url.path):
+            self._send(200, image, {"Content-Type": "image/webp", "Cache-Control": "max-age=60"})
         elif self.path == f"/v2/orders/{ORDER_ID}":
             self._respond(200, self.orchestrator.order())
         elif url.path.startswith("/v2/orders/"):
@@ -210,17 +230,16 @@ class _Handler(BaseHTTPRequestHandler):
         super().end_headers()
 
     def _respond(self, status: int, body: dict[str, Any]) -> None:
+        self._send(status, json.dumps(body).encode(), {"Content-Type": "application/json"})
+
+    def _send(self, status: int, body: bytes, headers: dict[str, str]) -> None:
         # The browser may have cancelled the request.
         with contextlib.suppress(ConnectionError):
-            self._send(status, body)
-
-    def _send(self, status: int, body: dict[str, Any]) -> None:
-        encoded = json.dumps(body).encode()
-        self.send_response(status)
-        self.send_header("Content-Type", "application/json")
-        self.send_header("Content-Length", str(len(encoded)))
-        self.end_headers()
-        self.wfile.write(encoded)
+            self.send_response(status)
+            for name, value in {**headers, "Content-Length": str(len(body))}.items():
+                self.send_header(name, value)
+            self.end_headers()
+            self.wfile.write(body)
 
     def log_message(self, format: str, *args: Any) -> None:  # noqa: A002 (the base class's name)
         """Suppresses the request log."""

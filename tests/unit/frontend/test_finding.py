@@ -124,6 +124,23 @@ def test_keyboard_leads_from_the_search_to_the_books_and_stays_there(page: Page,
     expect(status(page)).to_have_attribute("role", "status")
 
 
+def test_searches_have_addresses_and_the_back_button_undoes_each_one(page: Page, url: str) -> None:
+    type_without_a_pause(page, "jane eyre")
+    expect(page).to_have_url(f"{url}?q=jane+eyre")
+    subject = page.locator("#subjects").get_by_role("button", name="science fiction")
+    subject.click()
+    expect(page).to_have_url(f"{url}?q=science+fiction")
+    page.reload()
+    expect(subject).to_have_attribute("aria-pressed", "true")
+    expect(page).to_have_title("science fiction – Bookstore")
+    page.go_back()
+    expect(search(page)).to_have_value("jane eyre")
+    expect(shown(page)).to_have_text(["Jane Eyre"])
+    page.go_back()
+    expect(page).to_have_url(url)
+    expect(shown(page)).to_have_count(24)
+
+
 def test_recommendations_follow_the_basket_and_exclude_its_books(page: Page, shop: FakeOrchestrator) -> None:
     expect(recommended(page)).to_be_hidden()
     shop.recommended = ["Dune", "Foundation", "Jane Eyre", "1984"]
@@ -135,12 +152,12 @@ def test_recommendations_follow_the_basket_and_exclude_its_books(page: Page, sho
     # The focus stays among the recommendations.
     expect(recommended(page).get_by_role("button").first).to_be_focused()
     expect(page.locator(".line-title")).to_have_text(["Book B", "Foundation"])
-    # Changing a quantity does not change the titles, so no new recommendations are requested.
+    # Changing a quantity does not change the books, so no new recommendations are requested.
     page.get_by_role("button", name="One more copy of Foundation").click()
     for title in ("Book B", "Foundation"):
         page.get_by_role("button", name=f"Remove {title}").click()
     expect(recommended(page)).to_be_hidden()
-    assert shop.baskets[-3:] == [["Book B"], ["Book B", "Foundation"], ["Foundation"]]
+    assert shop.baskets[-3:] == [["book-b"], ["book-b", "foundation"], ["foundation"]]
 
 
 def test_unavailable_recommendations_leave_no_gap_and_recover(

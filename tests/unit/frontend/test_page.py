@@ -63,7 +63,7 @@ def test_order_has_every_field_of_the_contract(page: Page, shop: FakeOrchestrato
     expect(hook(page, "alert-success")).to_be_visible()
     (posted,) = shop.posted
     assert re.fullmatch(r"[0-9a-f]{32}", posted.key)
-    assert posted.body["items"] == [{"name": "Book A", "quantity": 1}, {"name": "Book B", "quantity": 2}]
+    assert posted.body["items"] == [{"bookId": "book-a", "quantity": 1}, {"bookId": "book-b", "quantity": 2}]
     card = posted.body["creditCard"]
     assert (card["number"], card["cvv"]) == ("4111111111111111", "123")
     month, year = map(int, card["expirationDate"].split("/"))
@@ -94,8 +94,8 @@ def test_what_the_customer_chooses_is_what_is_ordered(page: Page, shop: FakeOrch
     assert body["user"]["name"] == "Grace Hopper"
     assert body["shippingMethod"] == "Express"
     assert body["items"] == [
-        {"name": "Book B", "quantity": 3},
-        {"name": "One Hundred Years of Solitude", "quantity": 1},
+        {"bookId": "book-b", "quantity": 3},
+        {"bookId": "one-hundred-years-of-solitude", "quantity": 1},
     ]
 
 
@@ -240,7 +240,7 @@ def test_digits_are_enough_for_the_expiry_date_and_an_emptied_field_keeps_its_bo
     press(page)
     expect(hook(page, "alert-success")).to_be_visible()
     assert shop.posted[0].body["creditCard"]["expirationDate"] == "12/34"
-    assert shop.posted[0].body["items"][0] == {"name": "Book A", "quantity": 1}
+    assert shop.posted[0].body["items"][0] == {"bookId": "book-a", "quantity": 1}
 
 
 @pytest.mark.parametrize(

@@ -18,6 +18,7 @@ from frontend import server as module
 from frontend.server import PAGE, PageServer, talks_to
 from tests.support.plain_socket import answered
 from tests.support.waiting import TIMEOUT_S
+from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from tests.unit.frontend.serving import served
 from utils.web_page import security_headers
 
@@ -91,7 +92,37 @@ def test_container_serves_the_same_page_with_the_same_security_headers() -> None
     assert json.loads((PAGE / "config.json").read_text()) == {"orchestratorPort": 8081}
     sent = dict(re.findall(r'add_header (\S+) "(.*)" always;', NGINX.read_text()))
     # nginx derives connect-src from the request's Host header, in the variable $talks_to.
-    assert sent == {**security_headers("$talks_to"), "Cache-Control": "no-cache"}
+    assert {name: sent[name] for name in sent.keys() - {"Cache-Control"}} == security_headers("$talks_to")
+    # A second Content-Security-Policy from the orchestrator would block the page's calls to the REST API.
+    assert set(re.findall(r"proxy_hide_header (\S+);", NGINX.read_text())) == security_headers("").keys()
+
+
+def test_book_pages_and_covers_come_from_the_orchestrator(url: str, shop: FakeOrchestrator) -> None:
+    shop.covers["/covers/a.webp"] = b"image"
+    with httpx.Client(base_url=url, trust_env=False) as http:
+        page = http.get("/book/dune?from=mail", headers={"Host": "shop.example", "X-Forwarded-Proto": "https"})
+        cover = http.get("/covers/a.webp")
+        statuses = [
+            http.head(path).status_code for path in ("/sitemap.xml", "/sitemap-1.xml", "/robots.txt", "/book/x")
+        ]
+    assert '<link rel="canonical" href="https://shop.example/book/dune">' in page.text
+    guards = security_headers(talks_to("shop.example", shop.port))
+    assert {name: page.headers[name] for name in guards} == guards
+    assert (cover.content, cover.headers["Content-Type"]) == (b"image", "image/webp")
+    assert cover.headers["Cache-Control"] == "max-age=60"
+    assert statuses == [200, 200, 200, 404]
+
+
+def test_files_are_served_and_book_pages_apologise_while_the_orchestrator_is_down(
+    url: str, shop: FakeOrchestrator
+) -> None:
+    shop.stop()
+    with httpx.Client(base_url=url, trust_env=False) as http:
+        page = http.get("/book/dune")
+        assert (page.status_code, http.get("/").status_code) == (503, 200)
+        assert "The shop is temporarily unavailable" in page.text
+        shop.start()
+        assert http.get("/book/dune").status_code == 200
 
 
 def test_unchanged_file_is_not_sent_again(http: httpx.Client) -> None:

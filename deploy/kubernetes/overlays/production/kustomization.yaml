@@ -14,6 +14,7 @@ configMapGenerator:
     behavior: merge
     literals:
       - CORS_ORIGINS=http://shop.example.org:8080
+      - SHOP_URL=http://shop.example.org:8080
 # Run two orchestrators, each with its own verification services, so that one can take orders while the other is down.
 replicas:
   - {name: orchestrator, count: 2}

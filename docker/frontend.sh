@@ -1,0 +1,16 @@
+#!/bin/sh
+# Starts nginx. nginx does not read resolv.conf when it resolves a name at run time, so this script passes it on.
+set -eu
+
+name_servers=$(awk '$1 == "nameserver" && $2 !~ /%/ { printf "%s ", ($2 ~ /:/ ? "[" $2 "]" : $2) }' /etc/resolv.conf)
+# nginx applies no search domains. In a pod, the first one is that of the pod's namespace.
+domain=
+if [ -n "${KUBERNETES_SERVICE_HOST:-}" ]; then
+    domain=$(awk '$1 == "search" { print "." $2; exit }' /etc/resolv.conf)
+fi
+
+cat >/tmp/orchestrator.conf <<END
+resolver ${name_servers:-127.0.0.1} valid=2s ipv6=off;
+set \$orchestrator orchestrator$domain:5000;
+END
+exec nginx -e /dev/stderr -g "daemon off;"

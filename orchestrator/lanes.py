@@ -1,0 +1,55 @@
+"""Separate threads for the requests that the storefront's web server forwards.
+
+All of those requests come from one address, so the limit per address would treat every visitor as the same client.
+They wait in line for a few threads of their own instead, and never use a thread that an order needs. The web server
+limits each visitor.
+"""
+
+import asyncio
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Final, TypeVar
+
+from orchestrator.model.problems import Overloaded
+
+_T = TypeVar("_T")
+
+WAITING_MAX: Final = 512
+# The wait and the request that follows must both end within the drain timeout at shutdown.
+WAIT_S: Final = 2.0
+_BUSY: Final = "The shop is too busy to process this request. Please try again."
+
+
+class Lane:
+    """A thread pool with a bounded queue, for the paths that start with one of `prefixes`. Use it from one loop."""
+
+    def __init__(self, name: str, prefixes: tuple[str, ...], threads: int) -> None:
+        self.prefixes = prefixes
+        self._threads = ThreadPoolExecutor(threads, thread_name_prefix=name)
+        self._free = asyncio.Semaphore(threads)
+        self._waiting = 0
+
+    async def run(self, work: Callable[[], _T]) -> _T:
+        """Raises Overloaded if the queue is full or no thread becomes free in time."""
+        if self._waiting >= WAITING_MAX:
+            raise Overloaded(_BUSY)
+        self._waiting += 1
+        try:
+            async with asyncio.timeout(WAIT_S):
+                await self._free.acquire()
+        except TimeoutError:
+            raise Overloaded(_BUSY) from None
+        finally:
+            self._waiting -= 1
+        try:
+            return await asyncio.get_running_loop().run_in_executor(self._threads, work)
+        finally:
+            self._free.release()
+
+    async def close(self) -> None:
+        await asyncio.to_thread(self._threads.shutdown)
+
+
+def storefront_lanes() -> tuple[Lane, ...]:
+    """Pages need only the CPU. Covers have their own lane, because they may wait for the suggestions service."""
+    return Lane("page", ("/book/", "/sitemap", "/robots.txt"), threads=2), Lane("cover", ("/covers/",), threads=8)

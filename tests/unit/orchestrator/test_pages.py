@@ -1,0 +1,137 @@
+"""What a link preview or a search engine reads: book pages, the sitemap and robots.txt."""
+
+import html
+import json
+import re
+from typing import Any
+
+import msgspec
+import pytest
+from defusedxml import ElementTree
+from flask import Flask
+from flask.testing import FlaskClient
+
+from orchestrator import pages
+from orchestrator.config import OrchestratorConfig
+from orchestrator.model.problems import ComponentUnavailable
+from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
+from utils.catalogue import CatalogueBook
+from utils.config import ConfigError, from_environment
+
+BARE = CatalogueBook("own-1", "Kelp", "", 0, 123_450, 0, (), "")
+FULL = CatalogueBook(
+    "own-1", "Kelp", "Mari Tamm", 2019, 650, 2, ("sea",), "A diver's year.", isbn="9780340960196", format="Paperback",
+    condition="Used - Like New", publisher="Tide Press", language="English", cover="abc",
+)  # fmt: skip
+
+
+def client(*books: CatalogueBook, shop_url: str = "") -> FlaskClient:
+    app = Flask(__name__)
+    app.register_blueprint(pages.Pages(FakeOrchestrator(catalogue=books), shop_url).blueprint())
+    return app.test_client()
+
+
+def open_graph(page: str) -> dict[str, str]:
+    return {name: html.unescape(text) for name, text in re.findall(r'<meta property="(.*?)" content="(.*?)">', page)}
+
+
+def json_ld(page: str) -> Any:
+    (text,) = re.findall(r'<script type="application/ld\+json">(.*?)</script>', page)
+    return json.loads(text)
+
+
+def addresses(xml: str) -> list[str]:
+    return [loc.text for loc in ElementTree.fromstring(xml).iter("{http://www.sitemaps.org/schemas/sitemap/0.9}loc")]
+
+
+def test_a_preview_has_the_title_the_price_and_the_cover() -> None:
+    tags = open_graph(client(FULL).get("/book/own-1", headers={"Host": "shop.example:8080"}).text)
+    assert tags["og:title"] == "Kelp"
+    assert tags["og:description"] == "€6.50 · Mari Tamm · Paperback, Used - Like New · A diver's year."
+    assert tags["og:url"] == "http://shop.example:8080/book/own-1"
+    assert tags["og:image"] == "http://shop.example:8080/covers/abc.webp"
+    assert (tags["product:price:amount"], tags["product:price:currency"]) == ("6.50", "EUR")
+
+
+def test_a_search_engine_reads_a_book_with_an_offer() -> None:
+    product = json_ld(client(FULL).get("/book/own-1").text)
+    assert (product["@type"], product["name"], product["isbn"]) == (["Book", "Product"], "Kelp", "9780340960196")
+    assert (product["author"]["name"], product["bookFormat"]) == ("Mari Tamm", "https://schema.org/Paperback")
+    assert product["offers"] == {
+        "@type": "Offer",
+        "url": "http://localhost/book/own-1",
+        "price": "6.50",
+        "priceCurrency": "EUR",
+        "availability": "https://schema.org/InStock",
+        "itemCondition": "https://schema.org/UsedCondition",
+    }
+
+
+def test_unknown_attributes_are_left_out_and_the_cover_is_generated() -> None:
+    page = client(BARE).get("/book/own-1").text
+    product = json_ld(page)
+    assert product.keys() == {"@context", "@type", "name", "url", "image", "offers"}
+    assert product["image"] == "http://localhost/covers/generated/own-1.png"
+    assert product["offers"]["availability"] == "https://schema.org/OutOfStock"
+    assert '<span class="price">€1,234.50</span>' in page
+    assert 'class="attributes"' not in page
+
+
+def test_the_bookseller_s_text_stays_text() -> None:
+    text = "</script><marquee a='\"'>{{ 7 * 7 }} & <!--"
+    fields = ("title", "author", "description", "format", "condition", "publisher", "language")
+    book = msgspec.structs.replace(FULL, subjects=(text,), **dict.fromkeys(fields, text))
+    page = client(book, msgspec.structs.replace(book, book_id="own-2")).get("/book/own-1").text
+    assert "<marquee" not in page
+    assert "'\"'" not in page
+    assert json_ld(page)["name"] == open_graph(page)["og:title"] == text
+
+
+@pytest.mark.parametrize("path", ["/book/own-2", "/book/", "/book/own-1/more"])
+def test_an_unknown_book_gets_a_page_of_the_shop(path: str) -> None:
+    response = client(FULL).get(path)
+    assert (response.status_code, response.mimetype) == (404, "text/html")
+    assert "We cannot find this book" in response.text
+    assert 'class="masthead"' in response.text
+
+
+def test_a_crawler_is_asked_to_return_while_the_catalogue_loads(monkeypatch: pytest.MonkeyPatch) -> None:
+    def loading(*_: object) -> None:
+        raise ComponentUnavailable("Prices have not been loaded yet.")
+
+    monkeypatch.setattr(FakeOrchestrator, "book", loading)
+    response = client(FULL).get("/book/own-1")
+    assert (response.status_code, response.headers["Retry-After"]) == (503, "2")
+    assert "Prices have not been loaded yet." in response.text
+
+
+def test_the_sitemap_lists_every_book_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pages, "SITEMAP_PART", 2)
+    shop = client(*(msgspec.structs.replace(BARE, book_id=name) for name in "abc"), shop_url="https://shop.example/")
+    assert "Sitemap: https://shop.example/sitemap.xml\n" in shop.get("/robots.txt").text
+    parts = [addresses(shop.get(part).text) for part in addresses(shop.get("/sitemap.xml").text)]
+    assert parts == [
+        ["https://shop.example/", "https://shop.example/book/a", "https://shop.example/book/b"],
+        ["https://shop.example/book/c"],
+    ]
+    assert shop.get("/sitemap-3.xml").status_code == 404
+
+
+def test_an_empty_shop_has_a_valid_sitemap() -> None:
+    (part,) = addresses(client().get("/sitemap.xml").text)
+    assert addresses(client().get(part).text) == ["http://localhost/"]
+
+
+@pytest.mark.parametrize("host", ["shop.example/other", "user@shop.example", "shop example"])
+def test_a_malformed_host_is_never_copied_into_a_link(host: str) -> None:
+    response = client(FULL).get("/robots.txt", environ_overrides={"HTTP_HOST": host})
+    assert response.status_code == 400
+    assert host not in response.text
+
+
+@pytest.mark.parametrize("shop_url", ["shop.example", "https://shop.example/books", "ftp://shop.example"])
+def test_shop_url_must_be_an_origin(shop_url: str) -> None:
+    services = ("TRANSACTION_VERIFICATION", "FRAUD_DETECTION", "SUGGESTIONS", "PAYMENT_SERVICE")
+    required = dict.fromkeys((*services, "ORDER_QUEUE", "ORDER_EXECUTOR", "DB_NODES"), "host:1")
+    with pytest.raises(ConfigError, match="SHOP_URL must be an address without a path"):
+        from_environment(OrchestratorConfig, {**required, "ORDER_ID_KEY": "k" * 16, "SHOP_URL": shop_url})
