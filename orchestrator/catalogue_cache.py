@@ -36,6 +36,8 @@ class CatalogueCache:
         catalogue = loaded.catalogue
         if part.ids:
             entries = [entry for book_id in part.ids for entry in catalogue.with_id(book_id)]
+        elif part.keys:
+            entries = [entry for key in part.keys for entry in catalogue.with_key(key)]
         elif part.titles:
             share = LIMIT_MAX // len(part.titles)
             entries = [entry for title in part.titles for entry in catalogue.with_title(title, share)]

@@ -21,6 +21,7 @@ from orchestrator.covers import Covers
 from orchestrator.deadline import ShutdownDeadline
 from orchestrator.discovery import Discovery
 from orchestrator.identity import Identities
+from orchestrator.pages import Pages
 from orchestrator.routes import Routes
 from orchestrator.verification import Verification
 from utils.catalogue import sample_books
@@ -70,4 +71,5 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     routes = Routes(checkout, catalogue, Discovery(guide, finder), histories, prober, finder=finder)
     images = stack.enter_context(closing(CoverClient(runtime, config.suggestions)))
     covers = Covers(images.image, catalogue.book)
-    return create_app(routes, covers.blueprint(), cors_origins=config.cors_origins), stack
+    pages = Pages(catalogue, config.shop_url)
+    return create_app(routes, covers.blueprint(), pages.blueprint(), cors_origins=config.cors_origins), stack

@@ -17,14 +17,17 @@ class Part(msgspec.Struct, frozen=True):
     limit: int = LIMIT_MAX
     titles: tuple[str, ...] = ()
     ids: tuple[str, ...] = ()
+    keys: tuple[str, ...] = ()
 
 
-def part_of(offsets: Sequence[str], limits: Sequence[str], titles: Sequence[str], ids: Sequence[str]) -> Part | None:
+def part_of(
+    offsets: Sequence[str], limits: Sequence[str], titles: Sequence[str], ids: Sequence[str], keys: Sequence[str] = ()
+) -> Part | None:
     """Parses the query-string parameters. Returns None if there are none. Raises QueryInvalid."""
-    if sum(map(bool, (offsets or limits, titles, ids))) > 1:
-        raise QueryInvalid("id and title cannot be combined with each other, or with offset or limit.")
-    if titles or ids:
-        return Part(titles=_texts_of("title", titles), ids=_texts_of("id", ids))
+    if sum(map(bool, (offsets or limits, titles, ids, keys))) > 1:
+        raise QueryInvalid("id, title and originalTitle cannot be combined with each other, or with offset or limit.")
+    if titles or ids or keys:
+        return Part(titles=_texts_of("title", titles), ids=_texts_of("id", ids), keys=_texts_of("originalTitle", keys))
     if not (offsets or limits):
         return None
     return Part(number_of("offset", offsets, 0, 0, OFFSET_MAX), number_of("limit", limits, LIMIT_MAX, 1, LIMIT_MAX))

@@ -152,7 +152,7 @@ class Routes:
         return Response(shiviz_response(history), mimetype="text/plain")
 
     def list_books(self) -> Response:
-        part = part_of(*(request.args.getlist(name) for name in ("offset", "limit", "title", "id")))
+        part = part_of(*(request.args.getlist(name) for name in ("offset", "limit", "title", "id", "originalTitle")))
         if part is None:
             return Response(self._cache.all_books(), mimetype="application/json")
         return json_response(self._cache.books(part))

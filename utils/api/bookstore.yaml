@@ -270,6 +270,13 @@ paths:
           in: query
           description: Returns only the books with these ids. It cannot be combined with other parameters.
           schema: {type: array, maxItems: 100, items: {type: string, minLength: 1, maxLength: 200}}
+        - name: originalTitle
+          in: query
+          description: |
+            Returns the first book that the shop added under each of these titles, if that book is still for sale. A
+            client that has saved a title gets that book's id, even after the title was corrected or reused. It cannot
+            be combined with other parameters.
+          schema: {type: array, maxItems: 100, items: {type: string, minLength: 1, maxLength: 200}}
       responses:
         "200":
           description: The books that are for sale, in the order of the catalogue.

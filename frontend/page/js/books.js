@@ -1,7 +1,7 @@
 // The books that the page shows, by id, with current prices and stock. Only the first parts of the catalogue are
 // loaded, plus the books that a component needs, such as those in the basket or in the search results.
 
-import { booksById, booksByTitle, listBooks } from "./shop.js";
+import { bookByOriginalTitle, booksById, listBooks } from "./shop.js";
 
 const REFRESH_INTERVAL_MS = 3_000;
 const PART = 200;
@@ -99,10 +99,10 @@ export class Books extends EventTarget {
   // book whose title was corrected does not contain the old title.
   async #identifyLines() {
     const lines = this.#basket.lines.filter(({ bookId, title }) => !bookId && !this.#unknownTitles.has(title));
-    const found = await Promise.all(lines.map(({ title }) => booksByTitle(title)));
+    const found = await Promise.all(lines.map(({ title }) => bookByOriginalTitle(title)));
     lines.forEach(({ title }, position) => {
-      if (found[position].length === 1) {
-        const [book] = found[position];
+      const book = found[position];
+      if (book) {
         this.#books.set(book.bookId, book);
         this.#basket.identify(title, book.bookId);
       } else {

@@ -47,13 +47,13 @@ export async function booksById(bookIds) {
   return books;
 }
 
-// Resolves with the books for sale that an order for this title could mean.
-export async function booksByTitle(title) {
+// Resolves with the book that was first sold under this title, or with null if that book is not for sale.
+export async function bookByOriginalTitle(originalTitle) {
   try {
-    return (await request(`/books?${new URLSearchParams({ title })}`)).books;
+    return (await request(`/books?${new URLSearchParams({ originalTitle })}`)).books[0] ?? null;
   } catch (error) {
     if (error.isFinal) {
-      return [];
+      return null;
     }
     throw error;
   }

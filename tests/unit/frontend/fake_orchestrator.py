@@ -117,8 +117,8 @@ class FakeOrchestrator:
         offset, limit = (int(query.get(name, [default])[0]) for name, default in (("offset", "0"), ("limit", "200")))
         if "id" in query:
             part = [book for book in self.catalogue if book.book_id in query["id"]]
-        elif "title" in query:
-            part = [book for book in self.catalogue if book.key in query["title"]]
+        elif "originalTitle" in query:
+            part = [book for book in self.catalogue if book.key in query["originalTitle"]]
         else:
             part = self.catalogue[offset : offset + limit]
         return {"staleMs": 20, "total": len(self.catalogue), "books": [self._entry(book) for book in part]}

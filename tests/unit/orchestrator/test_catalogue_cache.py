@@ -119,6 +119,13 @@ def test_the_cache_picks_up_added_renamed_and_removed_books(shop: Shop) -> None:
     assert shop.cache.book(own_book_id("Emma"))["title"] == "Ulysses"
 
 
+def test_an_original_title_means_the_first_book_even_after_a_correction_or_a_removal(shop: Shop) -> None:
+    shop.database.add("Dnue", title="Dune")
+    shop.database.add("Kelp", removed=True)
+    shop.database.add("Kelp [1]", title="Kelp")
+    assert shop.titles(part_of((), (), (), (), ("Dnue", "Kelp", "Book A"))) == ["Dune", "Book A"]
+
+
 def test_a_book_with_unreadable_details_is_not_listed(shop: Shop) -> None:
     shop.database.add("Solaris")
     shop.follower.refresh()
