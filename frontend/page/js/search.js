@@ -51,7 +51,10 @@ export class Search extends EventTarget {
         this.#search();
       }
     });
-    addEventListener("pagehide", () => write(LAST_SEARCH_KEY, this.text, "sessionStorage"));
+    // "pageshow" also fires when the browser restores this page from its back-forward cache.
+    const remember = () => write(LAST_SEARCH_KEY, this.text, "sessionStorage");
+    addEventListener("pageshow", remember);
+    this.addEventListener("change", remember);
     // The customer may have started typing before this script was loaded.
     input.value ||= searchInAddress();
     this.#search();

@@ -366,6 +366,8 @@ def test_keyboard_alone_is_enough(browser: Browser, url: str, shop: FakeOrchestr
     expect(page.get_by_role("link", name="Skip to basket and checkout")).to_be_focused()
     page.keyboard.press("Enter")
     page.keyboard.press("Tab")
+    expect(page.locator("#basket").get_by_role("link", name="Book A")).to_be_focused()
+    page.keyboard.press("Tab")
     focused = page.evaluate("document.activeElement.getAttribute('aria-label')")
     assert focused == "Copies of Book A"
     hook(page, "terms-accepted").press("Space")
