@@ -40,7 +40,7 @@ def add_parser(commands: Commands) -> None:
         "--if-version", type=int, help="write only if the key has this version; 0 means that it must not exist"
     )
     take = actions.add_parser("take", help="take copies of a book from the stock")
-    take.add_argument("title")
+    take.add_argument("title", help="the id, SKU, ISBN or title of the book")
     take.add_argument("copies", type=int)
     actions.add_parser("status", help="show each node's role, last applied index and reservations")
 

@@ -1,31 +1,42 @@
-"""Lists, adds, edits and removes books, and adjusts their stock."""
+"""Lists, adds, edits and removes books, and adjusts their stock.
 
-import asyncio
+The `name` of a book is its id, SKU, ISBN or title. An unknown name raises NotFoundError. A name that fits several books
+raises InvalidInputError, whose message lists them.
+"""
+
+import contextlib
+import hashlib
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Final, TypedDict, Unpack
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final, TypedDict, TypeVar, Unpack
 
+import msgspec
 from msgspec.structs import replace
 
 from bookstore.shop import storage
-from bookstore.shop.book_lists.changes import Change, Comparison, ShopBook, merged
-from bookstore.shop.book_lists.problems import CellError
-from bookstore.shop.book_lists.rows import BookRow, read_fields, read_isbn
+from bookstore.shop.book_lists import names
+from bookstore.shop.book_lists.changes import Comparison
+from bookstore.shop.book_lists.rows import read_fields
+from bookstore.shop.book_lists.shop_book import Change, ShopBook
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
-from utils.catalogue.details import encode
+from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
+from bookstore.shop.lookup import find_book, search
+from utils.catalogue.details import DETAIL_FIELDS, BookDetails
 from utils.db_client import keys
-from utils.db_client.client import DatabaseClient
-from utils.domain import spelling
-from utils.rpc.errors import PermissionDenied, Unimplemented
+from utils.db_client.client import Operation
+from utils.domain.order import QUANTITY_MAX
 
-# Each book uses three of the database's 100,000 keys.
-BOOKS_MAX: Final = 30_000
-_BULK_TIMEOUT_S: Final = 30.0
-# A book has at most 3,000 characters of text, so a batch stays below the request limit of 1 MiB.
-_BATCH_BOOKS: Final = 40
-_CONCURRENT_BATCHES: Final = 4
-_MATCHES_NAMED: Final = 20
+__all__ = [
+    "BOOKS_MAX", "BookFields", "StockChange", "add_book", "change_stock", "check_limit", "edit_book", "get_book",
+    "list_books", "remove_book", "restore_book", "search", "set_covers", "take_copies",
+]  # fmt: skip
+
+# Sample books are not counted. Each book uses three of the database's 1,000,000 keys.
+BOOKS_MAX: Final = 200_000
+_REFERENCE_PREFIX: Final = "stock-change:"
+_OWN_ID: Final = re.compile(r"own-[0-9a-f]{24}")
+_ATTEMPTS: Final = 5
+_T = TypeVar("_T")
 
 
 class BookFields(TypedDict, total=False):
@@ -35,118 +46,194 @@ class BookFields(TypedDict, total=False):
     copies: str
     author: str
     isbn: str
+    sku: str
+    format: str
+    condition: str
+    publisher: str
+    language: str
+    location: str
     year: str
     subjects: str
     description: str
 
 
+class StockChange(msgspec.Struct, frozen=True):
+    """`book` has the stock after the change. `is_repeat` is True if an earlier call had already applied the change."""
+
+    book: ShopBook
+    is_repeat: bool
+
+
 def list_books(shop: Shop, *, include_removed: bool = False) -> list[ShopBook]:
     """Returns the books, sorted by title."""
-    books = storage.read_inventory(shop).books
-    return [book for book in books if include_removed or not book.details.removed]
+    books = (book for book in storage.read_inventory(shop).books if include_removed or not book.details.removed)
+    return sorted(books, key=lambda book: book.title)
 
 
-def search(books: Sequence[ShopBook], query: str) -> list[ShopBook]:
-    """Returns the books whose title, author and ISBN together contain every word of the query."""
-    # Splitting at dots lets "J.R.R." match "J. R. R.".
-    words = [isbn] if (isbn := _isbn(query)) else re.split(r"[\s.-]+", spelling.without_accents(query).casefold())
-    texts = (spelling.without_accents(f"{b.title} {b.details.author} {b.details.isbn}").casefold() for b in books)
-    return [book for book, text in zip(books, texts, strict=True) if all(word in text for word in words)]
-
-
-def get_book(shop: Shop, name: str) -> ShopBook:
-    """Finds a book by title, ISBN or part of its title. Raises NotFoundError, or InvalidInputError if several match."""
-    books, isbn = list_books(shop), _isbn(name)
-    found = [book for book in books if name == book.title or isbn == book.details.isbn]
-    found = found or [book for book in books if spelling.key(name) in spelling.key(book.title)]
-    if not found:
-        raise NotFoundError(f"no book is called “{name}”")
-    if len(found) > 1:
-        raise InvalidInputError(f"several books match: {', '.join(f'“{b.title}”' for b in found[:_MATCHES_NAMED])}")
-    return found[0]
+def get_book(shop: Shop, name: str, *, include_removed: bool = False) -> ShopBook:
+    """Finds a book by its name, or by a part of its title if no book has that name."""
+    book = _find(shop, name, partial=True)
+    return book if include_removed else _on_sale(book)
 
 
 def add_book(shop: Shop, title: str, **fields: Unpack[BookFields]) -> ShopBook:
     """Adds a book, which needs `price` and `copies`. Raises RefusedError if the shop already sells it."""
-    compared = compare(shop, [read_fields({"title": title, **fields})])
-    if compared.problems:
-        raise InvalidInputError(f"“{title}” {compared.problems[0].message}")
-    if not any(change.is_new for change in compared.changes):
-        raise RefusedError(f"the shop already sells “{title}”")
-    write_changes(shop, compared.changes)
-    return compared.changes[0].after
+    row = read_fields({"title": title, **fields})
+    # Without a condition, the book is a new copy, and must not be taken for a used one.
+    stated = replace(row, condition=row.condition or "New")
+
+    def add() -> ShopBook:
+        inventory = storage.read_inventory(shop)
+        compared = Comparison([stated], inventory.books, other_keys=inventory.other_keys, again=True, restore=True)
+        if compared.problems:
+            raise InvalidInputError(f"“{title}” {compared.problems[0].message}")
+        change = next(iter(compared.changes), None)
+        if change is None or not change.is_new:
+            sold = change.before.describe() if change and change.before else f"“{title}”"
+            raise RefusedError(f"the shop already sells {sold}: a separate item needs its own SKU, condition or format")
+        change = replace(change, after=change.after.with_details(condition=row.condition))
+        check_limit(inventory.books, [change])
+        storage.Writer(shop, inventory.identities_version).write([change], storage.PUBLISH)
+        return change.after
+
+    return _retry_conflicts(add)
 
 
-def edit_book(shop: Shop, name: str, **fields: Unpack[BookFields]) -> Change:
-    """Applies the non-empty fields to the book from `get_book`. The result has `after == before` if none differ."""
-    book = get_book(shop, name)
-    # Pass a placeholder title: `read_fields` requires a title, but `merged` ignores it.
-    change = Change(book, merged(book, read_fields({"title": "unused", **fields})))
-    if change.after != book:
-        write_changes(shop, [change])
-    return change
+def edit_book(shop: Shop, name: str, *, title: str | None = None, **fields: Unpack[BookFields]) -> Change:
+    """Changes the given fields of a book. An empty value clears an optional field.
+
+    As in `get_book`, a part of the title suffices. The result has `after == before` if no value differs.
+    """
+    given: Mapping[str, object] = fields if title is None else {"title": title, **fields}
+    filled = {field: text for field, text in given.items() if str(text).strip()}
+    row = read_fields({"title": "unused", **filled})
+    values = {field: getattr(row, "price_cents" if field == "price" else field) for field in filled}
+    if empty := [field for field in given if field not in DETAIL_FIELDS and values.get(field) in (None, "")]:
+        raise InvalidInputError(f"a book must have a value for {' and '.join(empty)}")
+    details = {
+        field: values.get(field) or getattr(BookDetails(), field) for field in given.keys() - {"price", "copies"}
+    }
+    sku = names.sku_key(row.sku)
+
+    def edit() -> Change:
+        inventory = storage.read_inventory(shop)
+        book = find_book(inventory.books, name, partial=True)
+        for other in inventory.books if sku else ():
+            if names.sku_key(other.details.sku) == sku and other.key != book.key:
+                raise RefusedError(f"that SKU belongs to {other.describe()}")
+        price_cents, copies = values.get("price", book.price_cents), values.get("copies", book.copies)
+        change = Change(book, replace(book.with_details(**details), price_cents=price_cents, copies=copies))
+        if change.after != book:
+            storage.Writer(shop, inventory.identities_version).write([change], storage.PUBLISH)
+        return change
+
+    return _retry_conflicts(edit)
 
 
 def remove_book(shop: Shop, name: str) -> ShopBook:
-    """Stops selling the book that `get_book` finds. Existing orders still refer to it."""
-    book = get_book(shop, name)
-    write_changes(shop, [Change(book, replace(book, details=replace(book.details, removed=True)))])
-    return book
+    """Stops selling a book. Existing orders still refer to it. Raises NotFoundError if it is already removed."""
+    book = _on_sale(_find(shop, name))
+    _set_details(shop, [(book, {"removed": True})])
+    return book.with_details(removed=True)
+
+
+def restore_book(shop: Shop, name: str) -> ShopBook:
+    """Puts a removed book back on sale, with its price and stock. Raises RefusedError if it is already on sale."""
+    book = _find(shop, name, prefer_removed=True)
+    if not book.details.removed:
+        raise RefusedError(f"“{book.title}” is already on sale")
+    _set_details(shop, [(book, {"removed": False})])
+    return book.with_details(removed=False)
 
 
 def set_covers(shop: Shop, covers: Sequence[tuple[ShopBook, str]]) -> None:
     """Gives each book the cover with that digest, or no cover for "". Pass books from `get_book` or `list_books`."""
-    changes = {book.key: Change(book, book.with_details(cover=digest)) for book, digest in covers}
-    for batch in storage.batches(change for change in changes.values() if change.after != change.before):
-        storage.Writer(shop).write(batch, storage.PUBLISH)
+    _set_details(shop, [(book, {"cover": digest}) for book, digest in covers])
+
+
+def change_stock(shop: Shop, name: str, difference: int, *, reference: str = "") -> StockChange:
+    """Adds or takes copies atomically. Raises RefusedError if too few unreserved copies exist.
+
+    A change with a `reference`, such as the number of a delivery note, is applied to the book at most once. Such a call
+    can be repeated after UnavailableError.
+    """
+    if not 1 <= abs(difference) <= QUANTITY_MAX:
+        raise InvalidInputError(f"the stock can change by 1 to {QUANTITY_MAX:,} copies, not by {difference:,}")
+    book = _find(shop, name)
+    marker = _REFERENCE_PREFIX + hashlib.sha256(msgspec.json.encode([book.key, reference])).hexdigest()[:32]
+    # The marker holds text, because the database stores no negative integers.
+    signed = f"{difference:+}"
+    if reference and (applied := storage.read_entry(shop, marker)):
+        if applied.value != signed:
+            raise RefusedError(f"“{reference}” has already changed the stock of “{book.title}” by {applied.value}")
+        return StockChange(book, is_repeat=True)
+    if difference > 0 and book.copies + difference > QUANTITY_MAX:
+        raise RefusedError(f"“{book.title}” has {book.copies:,} copies, and a book can have {QUANTITY_MAX:,}")
+    once = [Operation(marker, put=signed, expected_version=0)] if reference else []
+    try:
+        storage.transact(shop, [*once, Operation(keys.stock_key(book.key), add=difference)], [book])
+    except storage.ConflictError:
+        return change_stock(shop, book.book_id, difference, reference=reference)
+    except UnavailableError as error:
+        check = f"The stock was {book.copies}: check it before you repeat the change. A reference makes repeats safe"
+        advice = "Repeat it with the same reference, which applies it only once" if reference else check
+        message = f"{error}. The change may have been applied. {advice}"
+        raise UnavailableError(message, code=error.code, argument="reference") from error
+    copies = book.copies + difference
+    # The change has succeeded, so a failure of this read must not invite a retry.
+    with contextlib.suppress(UnavailableError):
+        copies = int(shop.run(shop.database.read, keys.stock_key(book.key), timeout_s=TIMEOUT_S).value)
+    return StockChange(replace(book, copies=copies), is_repeat=False)
 
 
 def take_copies(shop: Shop, title: str, copies: int) -> int:
-    """Atomically lowers the stock and returns the rest. Raises RefusedError if too few unreserved copies exist."""
+    """Atomically lowers the stock and returns the rest. Raises RefusedError if too few unreserved copies exist.
+
+    `title` is the name of a book, or a key with a stock that is not in the catalogue.
+    """
+    with contextlib.suppress(NotFoundError):
+        title = _find(shop, title).key
     return shop.run(shop.database.decrement_stock, title, copies, timeout_s=TIMEOUT_S)
 
 
-def compare(shop: Shop, rows: Sequence[BookRow]) -> Comparison:
-    """Returns what the rows would change. Raises RefusedError if the catalogue would exceed BOOKS_MAX."""
-    books = list_books(shop, include_removed=True)
-    compared = Comparison(rows, books)
-    if len(books) + sum(change.before is None for change in compared.changes) > BOOKS_MAX:
-        raise RefusedError(f"this would exceed the shop's limit of {BOOKS_MAX:,} books")
-    return compared
+def check_limit(books: Sequence[ShopBook], changes: Sequence[Change]) -> None:
+    """Raises RefusedError if the changes would take the catalogue beyond BOOKS_MAX."""
+    added = sum(change.before is None for change in changes)
+    if added and added + sum(not book.sample_id for book in books) > BOOKS_MAX:
+        raise RefusedError(f"this would exceed the shop's limit of {BOOKS_MAX:,} books, which includes removed books")
 
 
-def write_changes(shop: Shop, changes: Sequence[Change], on_progress: Callable[[int], None] = lambda _: None) -> None:
-    """Writes in batches, and reports the number of books written so far. After an error, a retry writes the rest."""
-    batches = [changes[start : start + _BATCH_BOOKS] for start in range(0, len(changes), _BATCH_BOOKS)]
-    for start in range(0, len(batches), _CONCURRENT_BATCHES):
-        values = [dict(_changed_values(batch)) for batch in batches[start : start + _CONCURRENT_BATCHES]]
-        shop.run(lambda group: asyncio.gather(*(_write(shop.database, batch) for batch in group)), values)
-        on_progress(min(len(changes), (start + _CONCURRENT_BATCHES) * _BATCH_BOOKS))
-    # Services reload book details only when DETAILS_CHANGED is written, so all new books appear together.
-    shop.run(shop.database.write, keys.DETAILS_CHANGED, 1, timeout_s=_BULK_TIMEOUT_S)
+def _find(shop: Shop, name: str, *, partial: bool = False, prefer_removed: bool = False) -> ShopBook:
+    if _OWN_ID.fullmatch(name) and (book := storage.read_book(shop, name)):
+        return book
+    return find_book(storage.read_inventory(shop).books, name, partial=partial, prefer_removed=prefer_removed)
 
 
-async def _write(database: DatabaseClient, values: Mapping[str, int | str]) -> None:
-    try:
-        await database.write_all(values, timeout_s=_BULK_TIMEOUT_S)
-    except (Unimplemented, PermissionDenied):
-        # During a rolling upgrade, the primary may still run a version without WriteAll.
-        for key, value in values.items():
-            await database.write(key, value, timeout_s=_BULK_TIMEOUT_S)
+def _on_sale(book: ShopBook) -> ShopBook:
+    if book.details.removed:
+        raise NotFoundError(f"“{book.title}” was already removed")
+    return book
 
 
-def _changed_values(changes: Sequence[Change]) -> Iterator[tuple[str, int | str]]:
-    for before, after in ((change.before, change.after) for change in changes):
-        if before is None or before.details != after.details:
-            yield keys.details_key(after.title), encode(after.details)
-        if before is None or before.copies != after.copies:
-            yield keys.stock_key(after.title), after.copies
-        if before is None or before.price_cents != after.price_cents:
-            yield keys.price_key(after.title), after.price_cents
+def _set_details(shop: Shop, updates: Sequence[tuple[ShopBook, Mapping[str, object]]]) -> None:
+    """Sets fields of BookDetails. A book that has changed since it was read is read again."""
+    fields = {book.key: values for book, values in updates}
+    planned = {book.key: Change(book, book.with_details(**values)) for book, values in updates}
+
+    def write(batch: list[Change]) -> None:
+        try:
+            storage.Writer(shop).write(batch, storage.PUBLISH)
+        except storage.ConflictError:
+            books = [storage.with_current_details(shop, change.after) for change in batch]
+            batch[:] = [Change(book, book.with_details(**fields[book.key])) for book in books]
+            raise
+
+    for batch in storage.batches(change for change in planned.values() if change.after != change.before):
+        _retry_conflicts(write, batch)
 
 
-def _isbn(text: str) -> str | None:
-    try:
-        return read_isbn(text)
-    except CellError:
-        return None
+def _retry_conflicts(attempt: Callable[..., _T], *arguments: object) -> _T:
+    for _ in range(_ATTEMPTS - 1):
+        with contextlib.suppress(storage.ConflictError):
+            return attempt(*arguments)
+    return attempt(*arguments)

@@ -1,25 +1,55 @@
-"""Imports a book list in three steps: `read_list`, `preview_import` and `apply_import`."""
+"""Imports a book list in three steps: `read_list`, `preview_import` and `apply_import`.
 
+Each list has a progress key, which is named after a digest of its rows. Every batch advances that key by
+compare-and-set in the same transaction. An interrupted import therefore resumes exactly, and a repeat is recognised.
+"""
+
+import datetime as dt
+import hashlib
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import IO, Final
 
 import msgspec
 
-from bookstore.shop import catalogue
-from bookstore.shop.book_lists.changes import Change
+from bookstore.shop import catalogue, storage
+from bookstore.shop.book_lists.changes import Comparison
 from bookstore.shop.book_lists.problems import RowProblem
-from bookstore.shop.book_lists.rows import BookRows, read_rows
+from bookstore.shop.book_lists.rows import BookRow, BookRows, read_rows
+from bookstore.shop.book_lists.shop_book import Change
 from bookstore.shop.book_lists.tables import read_tables
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import RefusedError
+from bookstore.shop.errors import RefusedError, UnavailableError
+from utils.db_client.client import Operation
 from utils.observe.counters import BOOKS_WITHOUT_VECTOR
 from utils.pb.introspection_pb2 import GetCountersRequest
 
+# The number is the version of the stored format `_Progress`.
+_PROGRESS_PREFIX: Final = "import:1:"
 _POLL_INTERVAL_S: Final = 1.0
 # The suggestions service detects newly imported books within this time.
 _DETECTION_DELAY_S: Final = 5.0
 OnProgress = Callable[[int], None]
+
+
+class _Progress(msgspec.Struct, frozen=True):
+    rows_done: int = 0
+    # A resumed import keeps the options with which it was started.
+    again: bool = False
+    restore: bool = False
+    written_at: str = ""
+
+
+class _Plan(msgspec.Struct, frozen=True):
+    """What `apply_import` writes, and the versions that it expects."""
+
+    writes: Sequence[Change]
+    positions: Mapping[str, int]
+    rows: int
+    progress: _Progress
+    progress_key: str
+    progress_version: int
+    identities_version: int
 
 
 class ImportPreview(msgspec.Struct, frozen=True):
@@ -29,28 +59,120 @@ class ImportPreview(msgspec.Struct, frozen=True):
     unchanged: int
     problems: Sequence[RowProblem]
     notes: Sequence[str]
+    # A few warnings about the list as a whole, such as that it was already imported.
+    warnings: Sequence[str]
+    # True if the list was already imported, and a repeat would change the stock or put a book on sale.
+    needs_again: bool
+    plan: _Plan
 
 
-def read_list(file: IO[bytes], *, sheet: str | None = None, encoding: str | None = None) -> BookRows:
-    """Parses a CSV, TSV, Excel or JSON file. Raises InvalidInputError if the file as a whole is unusable."""
-    return read_rows(read_tables(file, encoding), sheet)
+def read_list(
+    file: IO[bytes],
+    *,
+    sheet: str | None = None,
+    encoding: str | None = None,
+    columns: Mapping[str, str] | None = None,
+    defaults: Mapping[str, str] | None = None,
+) -> BookRows:
+    """Parses a CSV, TSV, Excel, JSON or ONIX file. Raises InvalidInputError if the file as a whole is unusable.
+
+    `columns` maps a field to the header to use, and `defaults` maps a field to the text for its empty cells.
+    """
+    return read_rows(read_tables(file, encoding), sheet, columns=columns or {}, defaults=defaults or {})
 
 
-def preview_import(shop: Shop, rows: BookRows) -> ImportPreview:
-    """Returns what the import would change, without writing anything."""
-    compared = catalogue.compare(shop, rows.rows)
+def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: bool = False) -> ImportPreview:
+    """Returns what the import would change, without writing anything.
+
+    `again` confirms the copies of a list that was already imported or looks outdated. `restore` puts the removed books
+    in the list back on sale. Raises RefusedError if the catalogue would grow beyond its limit.
+    """
+    key, total = _progress_key(rows.rows), len(rows.rows)
+    entry = storage.read_entry(shop, key)
+    stored = msgspec.json.decode(str(entry.value), type=_Progress) if entry else _Progress()
+    progress, warnings, is_repeat = _Progress(0, again, restore), [], False
+    if entry and stored.rows_done < total:
+        progress = _Progress(stored.rows_done, again or stored.again, restore or stored.restore)
+        warnings.append(f"An interrupted import of this list resumes after {stored.rows_done:,} of {total:,} rows.")
+    elif entry and total:
+        warnings.append(f"This list was already imported on {stored.written_at}.")
+        is_repeat = not again
+    inventory = storage.read_inventory(shop)
+    compared = Comparison(
+        rows.rows,
+        inventory.books,
+        other_keys=inventory.other_keys,
+        again=progress.again,
+        restore=progress.restore,
+        rows_done=progress.rows_done,
+        layout=rows.layout,
+    )
+    catalogue.check_limit(inventory.books, compared.changes)
     problems = sorted((*rows.problems, *compared.problems), key=lambda problem: problem.row)
-    return ImportPreview(compared.changes, compared.unchanged, problems, [*rows.notes, *compared.notes])
+    notes = [*rows.notes, *compared.notes]
+    if problems and any(row.copies_added for row in rows.rows):
+        warnings.append("If you skip rows of a delivery, import them later from a file without the other rows.")
+    if compared.counts_ignored:
+        warnings.append(f"Outdated counts that are not applied: {compared.counts_ignored:,}.")
+    writes = compared.writes
+    if is_repeat:
+        # A repeat stays marked as complete, because a resumed import would be allowed to change the stock.
+        progress = msgspec.structs.replace(stored, rows_done=total)
+        writes = [_without_count(change) for change in compared.changes]
+    version = entry.version if entry else 0
+    plan = _Plan(writes, compared.positions, total, progress, key, version, inventory.identities_version)
+    needs_again = is_repeat and _changes_stock(compared, restore=restore)
+    return ImportPreview(compared.changes, compared.unchanged, problems, notes, warnings, needs_again, plan)
 
 
 def apply_import(
     shop: Shop, preview: ImportPreview, *, skip_problems: bool = False, on_progress: OnProgress = lambda _: None
 ) -> None:
-    """Writes the changes, and reports the number of books written so far. After an error, repeat the import."""
+    """Writes the changes, and reports the number of changed books so far.
+
+    After an error, preview and apply the list once more to resume. The message says whether to omit `again` then.
+    """
+    check_import(preview, skip_problems=skip_problems)
+    plan = preview.plan
+    writer, version = storage.Writer(shop, plan.identities_version), plan.progress_version
+
+    def write(changes: Sequence[Change], rows_done: int, *others: Operation) -> None:
+        nonlocal version
+        now = f"{dt.datetime.now(dt.UTC):%Y-%m-%d at %H:%M} UTC"
+        progress = msgspec.structs.replace(plan.progress, rows_done=rows_done, written_at=now)
+        writer.write(
+            changes, Operation(plan.progress_key, msgspec.json.encode(progress).decode(), None, version), *others
+        )
+        version += 1
+
+    advice = "Nothing is lost: repeat the command to resume"
+    try:
+        if plan.progress.again and plan.progress.rows_done < plan.rows:
+            # Once this is stored, the import can resume without `again`, which would apply a completed list twice.
+            write([], plan.progress.rows_done)
+            advice += ", but without --again"
+        *first, last = list(storage.batches(plan.writes)) or [[]]
+        changed = 0
+        for batch in first:
+            write(batch, max(plan.progress.rows_done, plan.positions[batch[-1].after.key]))
+            changed += sum(change.is_visible for change in batch)
+            on_progress(changed)
+        write(last, plan.rows, storage.PUBLISH)
+    except (UnavailableError, storage.ConflictError) as error:
+        raise type(error)(f"{error}. {advice}", code=error.code) from error
+    on_progress(len(preview.changes))
+
+
+def check_import(preview: ImportPreview, *, skip_problems: bool = False) -> None:
+    """Raises RefusedError if `apply_import` would refuse the preview."""
+    if preview.needs_again:
+        raise RefusedError(
+            "nothing was changed, because this list was already imported, and a repeat could put sold copies back "
+            "or count a delivery twice",
+            argument="again",
+        )
     if preview.problems and not skip_problems:
         raise RefusedError("nothing was imported, because some rows have problems", argument="skip_problems")
-    # Call write_changes even if nothing changed, so that it publishes any books that an interrupted import wrote.
-    catalogue.write_changes(shop, preview.changes, on_progress)
 
 
 def wait_until_indexed(shop: Shop, on_progress: Callable[[int, int], None] = lambda _done, _total: None) -> None:
@@ -64,3 +186,23 @@ def wait_until_indexed(shop: Shop, on_progress: Callable[[int, int], None] = lam
         total = max(total, left)
         on_progress(total - left, total)
         time.sleep(_POLL_INTERVAL_S)
+
+
+def _changes_stock(compared: Comparison, *, restore: bool) -> bool:
+    is_any_restored = not restore and any(change.is_new for change in compared.changes)
+    return is_any_restored or compared.counts_ignored > 0 or any(change.copies_added for change in compared.changes)
+
+
+def _without_count(change: Change) -> Change:
+    """Keeps the count of the most recent import, which a repeated list must not replace with an older one."""
+    counted = change.before.details.counted if change.before else None
+    return Change(change.before, change.after.with_details(counted=counted))
+
+
+def _progress_key(rows: Sequence[BookRow]) -> str:
+    """Ignores row numbers and empty cells, so the same list has the same key in another file format."""
+    digest = hashlib.sha256()
+    for row in rows:
+        cells = msgspec.structs.asdict(row).items()
+        digest.update(msgspec.json.encode({k: v for k, v in cells if k != "row" and v not in (None, "", ())}))
+    return _PROGRESS_PREFIX + digest.hexdigest()[:32]

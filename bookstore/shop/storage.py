@@ -28,15 +28,11 @@ _BATCH_BYTES: Final = 750_000
 
 
 class ConflictError(RefusedError):
-    """Another writer changed the database entry `key` after it was read. The transaction had no effect."""
-
-    def __init__(self, key: str) -> None:
-        super().__init__("another command changed the catalogue at the same time: repeat this command")
-        self.key = key
+    """Another writer changed the catalogue after it was read. The transaction had no effect."""
 
 
 class Inventory(msgspec.Struct, frozen=True):
-    """All books, including removed ones. `other_keys` are in use, but not by a book of the catalogue."""
+    """All books, including removed ones. A new book must avoid their keys, and also `other_keys`."""
 
     books: Sequence[ShopBook]
     other_keys: frozenset[str]
@@ -66,22 +62,27 @@ def read_inventory(shop: Shop) -> Inventory:
         for key, price in prices.items()
         if key in stock and (key in details or not key.startswith(keys.LAB_EDITION))
     ]
-    other_keys = frozenset({*details, *prices, *stock}.difference(book.key for book in books))
+    other_keys = frozenset({*details, *prices, *stock}.difference(book.key for book in books).union(samples()))
     return Inventory(books, other_keys, identities.version if identities else 0)
 
 
 def read_book(shop: Shop, book_id: str) -> ShopBook | None:
-    """Finds a book by its id without reading the details of the other books."""
+    """Finds one of the shop's own books by its id, without reading the details of the other books."""
     prices = _read_all(shop, keys.PRICE_PREFIX)
-    sample_key = next((key for key, sample in samples().items() if sample.book_id == book_id), None)
-    key = next((key for key in prices if key == sample_key or own_book_id(key) == book_id), None)
+    key = next((key for key in prices if own_book_id(key) == book_id), None)
     if key is None or (stock := read_entry(shop, keys.stock_key(key))) is None:
         return None
     details = read_entry(shop, keys.details_key(key))
     return _book(key, details, prices[key], stock, has_samples=samples().keys() <= prices.keys())
 
 
-def operations_of(change: Change) -> list[Operation]:
+def with_current_details(shop: Shop, book: ShopBook) -> ShopBook:
+    stored = read_entry(shop, keys.details_key(book.key))
+    details, version = _details(book.key, stored)
+    return msgspec.structs.replace(book, details=details, details_version=version)
+
+
+def _operations_of(change: Change) -> list[Operation]:
     """Writes the stock as a difference, so that a sale after the book was read is not undone."""
     before, after = change.before, change.after
     if after.details_version is None:
@@ -122,7 +123,7 @@ class Writer:
 
     def write(self, changes: Sequence[Change], *others: Operation) -> None:
         """Applies everything atomically. Raises ConflictError, or RefusedError if too few copies are left."""
-        operations = [*others, *(operation for change in changes for operation in operations_of(change))]
+        operations = [*others, *(operation for change in changes for operation in _operations_of(change))]
         claims = any(c.before is None or c.after.details.sku not in ("", c.before.details.sku) for c in changes)
         if claims:
             operations.append(Operation(_IDENTITIES_KEY, put=1, expected_version=self._identities_version))
@@ -144,7 +145,7 @@ def transact(shop: Shop, operations: Sequence[Operation], books: Iterable[ShopBo
         except FailedPrecondition as error:
             reason, key = error.metadata.get("reason"), error.metadata.get("key", "")
             if reason == "version_conflict":
-                raise ConflictError(key) from error
+                raise ConflictError("another command changed the catalogue at the same time") from error
             if reason == "too_few_copies":
                 book = next(book for book in books if keys.stock_key(book.key) == key)
                 stock = await shop.database.read(key, timeout_s=TIMEOUT_S)
@@ -167,16 +168,15 @@ def _book(
 ) -> ShopBook:
     # In a shop without samples, an earlier version may have given a sample's key to one of the shop's own books.
     sample = samples().get(key) if has_samples or stored is None else None
-    details: BookDetails | None = details_of(sample) if sample else BookDetails()
-    if stored is not None:
-        details = decode(key, str(stored.value))
-    return ShopBook(
-        key,
-        # The version describes the stored JSON only, and must not make equal details differ.
-        msgspec.structs.replace(details, version=1) if details else BookDetails(),
-        int(price.value),
-        int(stock.value),
-        sample.book_id if sample else "",
-        None if details is None else stored.version if stored else 0,
-        price.version,
-    )
+    details, version = _details(key, stored)
+    sample_id = sample.book_id if sample else ""
+    return ShopBook(key, details, int(price.value), int(stock.value), sample_id, version, price.version)
+
+
+def _details(key: str, stored: DatabaseEntry | None) -> tuple[BookDetails, int | None]:
+    if stored is None:
+        return details_of(samples()[key]) if key in samples() else BookDetails(), 0
+    if (details := decode(key, str(stored.value))) is None:
+        return BookDetails(), None
+    # The format version describes the stored JSON only, and must not make equal details differ.
+    return msgspec.structs.replace(details, version=1), stored.version

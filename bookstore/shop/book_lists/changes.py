@@ -1,147 +1,151 @@
 """Compares a book list with the catalogue to find new books, changed books and rows that must be rejected."""
 
-import re
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Final
+from collections.abc import Collection, Sequence
 
-import msgspec
+from msgspec.structs import replace
 
+from bookstore.shop.book_lists import names
+from bookstore.shop.book_lists.matching import BookIndex, MatchError, corrected_title
 from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.rows import BookRow
-from bookstore.shop.book_lists.shop_book import Change, ShopBook
-from utils.catalogue.details import DETAIL_FIELDS, BookDetails
-from utils.domain import spelling
-from utils.domain.order import TITLE_LENGTH_MAX
-
-__all__ = ["Change", "Comparison", "ShopBook", "merged"]
-
-# Titles are compared without punctuation, except + and #: C, C++ and C# are different books.
-_PUNCTUATION: Final = re.compile(r"[^\w+#]+")
-
-
-class BookIndex:
-    """Finds a book by its ISBN, else by its title and author."""
-
-    def __init__(self, books: Iterable[ShopBook]) -> None:
-        self._by_isbn: dict[str, ShopBook] = {}
-        self._by_title: dict[str, list[ShopBook]] = {}
-        for book in books:
-            self.add(book)
-
-    def add(self, book: ShopBook) -> None:
-        if book.details.isbn:
-            self._by_isbn[book.details.isbn] = book
-        self._by_title.setdefault(_key(book.title), []).append(book)
-
-    def find(self, row: BookRow) -> Sequence[ShopBook]:
-        """Returns the books that the row may refer to, or none if the book is new."""
-        if row.isbn and (found := self._by_isbn.get(row.isbn)):
-            return [found]
-        if not row.title:
-            return []
-        # The book may be listed as "Title (Author)" or "Title (ISBN)" because another book has the plain title.
-        names = {_key(title) for title in _titles(row)} if row.author or row.isbn else {_key(row.title)}
-        same = [book for name in names for book in self._by_title.get(name, ())]
-        return [book for book in same if _may_match(row, book)]
-
-    def with_title(self, title: str) -> Sequence[ShopBook]:
-        """Returns the books with this title, by any author."""
-        return self._by_title.get(_key(title), ())
-
-    def free_title(self, row: BookRow) -> str | None:
-        """Returns an unused title for the row, appending the author or ISBN if needed. Returns None if none is free."""
-        free = (title for title in _titles(row) if _key(title) not in self._by_title and len(title) <= TITLE_LENGTH_MAX)
-        return next(free, None)
+from bookstore.shop.book_lists.shop_book import Change, ShopBook, suffixed_key
+from utils.catalogue.details import DETAIL_FIELDS, BookDetails, own_book_id
+from utils.domain.order import QUANTITY_MAX
 
 
 class Comparison:
-    """The changes that the rows would make to a catalogue. Nothing is written."""
+    """The changes that the rows would make to a catalogue. Nothing is written.
 
-    def __init__(self, rows: Sequence[BookRow], shop: Iterable[ShopBook]) -> None:
-        self._known = BookIndex(shop)
-        self._rows_by_title: dict[str, int] = {}
+    New books avoid `other_keys`. `again` applies a count even if it looks outdated. `restore` puts the removed books
+    among the rows back on sale. `rows_done` skips the rows that an interrupted import has already written. `layout`
+    names the kind of file in messages.
+    """
+
+    def __init__(
+        self,
+        rows: Sequence[BookRow],
+        shop: Sequence[ShopBook],
+        *,
+        other_keys: Collection[str] = (),
+        again: bool = False,
+        restore: bool = False,
+        rows_done: int = 0,
+        layout: str = "",
+    ) -> None:
+        self._index = BookIndex(shop, rows)
+        self._other_keys, self._again, self._restore, self._layout = other_keys, again, restore, layout
+        self._rows_by_key: dict[str, int] = {}
+        self._left_out = 0
         self.changes: list[Change] = []
+        # `writes` also has the changes that only record a count. `positions` tells, for each book key in `writes`, how
+        # many rows are done once that book is written.
+        self.writes: list[Change] = []
+        self.positions: dict[str, int] = {}
         self.problems: list[RowProblem] = []
         self.notes: list[str] = []
         self.unchanged = 0
-        for row in rows:
-            self._compare(row)
+        # The number of rows whose count was not applied because it looks outdated.
+        self.counts_ignored = 0
+        # Rows that are not for sale come last, so that a sold copy does not withdraw a similar copy that is on sale.
+        for position, row in enumerate(sorted(rows, key=lambda row: row.for_sale is False), 1):
+            try:
+                if position > rows_done:
+                    self._record(position, self._plan(row))
+                elif book := self._index.find(row):
+                    self._rows_by_key.setdefault(book.key, row.row)
+            except MatchError as error:
+                if position > rows_done:
+                    self.problems.append(RowProblem(row.row, "", str(error)))
+        if self._left_out:
+            rows_are = "1 row is" if self._left_out == 1 else f"{self._left_out:,} rows are"
+            self.notes.insert(0, f"{rows_are} left out because the status is not “for sale”.")
 
-    def _compare(self, row: BookRow) -> None:
-        found = self._known.find(row)
-        if len(found) > 1:
-            self._reject(row, f"could be {' or '.join(map(_describe, found))}: add the author or the ISBN")
-        elif found and (earlier := self._rows_by_title.get(found[0].title)):
-            self._reject(row, f"is the same book as row {earlier}: keep one row for it")
-        elif found:
-            self._change(row, found[0])
-        elif missing := _missing(row):
-            others = "".join(f". The shop has {_describe(book)}" for book in self._known.with_title(row.title)[:1])
-            self._reject(row, f"is not in the shop, and a new book needs {missing}{others}")
+    def _plan(self, row: BookRow) -> Change | None:
+        before = self._index.find(row)
+        earlier = self._rows_by_key.get(before.key) if before else None
+        if row.for_sale is False:
+            if before is None or earlier is not None:
+                self._left_out += 1
+                return None
+            after = before.with_details(removed=True)
+        elif earlier is not None:
+            raise MatchError(f"is the same book as row {earlier}: keep one row for it, or give each row its own SKU")
         else:
-            self._add(row)
+            after = self._updated(row, before) if before else self._new(row)
+        self._rows_by_key[after.key] = row.row
+        return Change(before, after)
 
-    def _reject(self, row: BookRow, message: str) -> None:
-        self.problems.append(RowProblem(row.row, "", message))
-
-    def _change(self, row: BookRow, before: ShopBook) -> None:
-        self._rows_by_title[before.title] = row.row
-        after = merged(before, row)
-        if after == before:
-            self.unchanged += 1
-        else:
-            self.changes.append(Change(before, after))
-
-    def _add(self, row: BookRow) -> None:
-        title = self._known.free_title(row)
-        if title is None:
-            self._reject(row, f"has the title “{row.title}” of another book: give it a different title")
+    def _record(self, position: int, change: Change | None) -> None:
+        if change is None:
             return
-        if title != row.title:
-            self.notes.append(f"Row {row.row}: another book is called “{row.title}”, so this one is sold as “{title}”.")
-        book = merged(ShopBook(title, BookDetails(), 0, 0), row)
-        self._known.add(book)
-        self._rows_by_title[title] = row.row
-        self.changes.append(Change(None, book))
+        if change.is_visible:
+            self.changes.append(change)
+            self._index.put(change.after)
+        else:
+            self.unchanged += 1
+        if change.after != change.before:
+            self.writes.append(change)
+            self.positions[change.after.key] = position
+
+    def _new(self, row: BookRow) -> ShopBook:
+        copies = row.copies if row.copies_added is None else row.copies_added
+        similar = self._index.similar(row)
+        needed = {"a title": row.title or None, "a price": row.price_cents, "copies": copies}
+        if missing := [name for name, value in needed.items() if value is None]:
+            lacks = f", which this {self._layout} record lacks" if self._layout else ""
+            others = f". The shop has {similar.describe()}" if similar else ""
+            raise MatchError(f"is not in the shop, and a new book needs {' and '.join(missing)}{lacks}{others}")
+        assert copies is not None
+        _check_stock(copies)
+        if similar:
+            self.notes.append(f"Row {row.row} is added as a separate item beside {similar.describe()}.")
+        book = ShopBook(self._free_key(row), BookDetails(counted=row.copies), 0, copies)
+        return _with_cells(book, row, title=row.title)
+
+    def _free_key(self, row: BookRow) -> str:
+        # In another shop's export, a later row may have the id that the plain title would give to this row's book.
+        key = row.title if row.book_id in ("", own_book_id(row.title)) else suffixed_key(row.title)
+        while key in self._index.by_key or key in self._other_keys:
+            key = suffixed_key(row.title)
+        return key
+
+    def _updated(self, row: BookRow, book: ShopBook) -> ShopBook:
+        stays_removed = book.details.removed and not (row.for_sale or self._restore)
+        after = _with_cells(self._with_stock(row, book), row, title=corrected_title(row, book), removed=stays_removed)
+        if stays_removed:
+            self.notes.append(f"Row {row.row}: “{book.title}” was removed, and stays off sale (--restore).")
+        elif not row.condition and not row.sku and not row.book_id and names.condition_key(book.details.condition):
+            self.notes.append(f"Row {row.row} has no condition, and is taken for {book.describe()}.")
+        return after
+
+    def _with_stock(self, row: BookRow, book: ShopBook) -> ShopBook:
+        if row.copies_added is not None:
+            _check_stock(book.copies + row.copies_added)
+            return replace(book, copies=book.copies + row.copies_added)
+        if row.copies is None or row.copies == row.copies_exported:
+            return book
+        if row.copies != book.copies and not self._again:
+            if row.copies == book.details.counted:
+                self.counts_ignored += 1
+                self.notes.append(
+                    f"Row {row.row}: the stock of “{book.title}” stays at {book.copies}, because it has changed since "
+                    f"an earlier import stated the same count of {row.copies} (--again)."
+                )
+                return book
+            if row.copies_exported not in (None, book.copies):
+                raise MatchError(
+                    f"sets the copies of “{book.title}” to {row.copies}, but the stock has gone from "
+                    f"{row.copies_exported} to {book.copies} since the export: export again, or confirm with --again"
+                )
+        return replace(book.with_details(counted=row.copies), copies=row.copies)
 
 
-def merged(book: ShopBook, row: BookRow) -> ShopBook:
+def _with_cells(book: ShopBook, row: BookRow, **details: object) -> ShopBook:
     """Returns the book updated from the row. Empty cells keep the book's current values."""
-    new = {name: value for name in DETAIL_FIELDS if (value := getattr(row, name))}
-    details = msgspec.structs.replace(book.details, removed=False, **new)
-    return ShopBook(
-        book.key,
-        details,
-        book.price_cents if row.price_cents is None else row.price_cents,
-        book.copies if row.copies is None else row.copies,
-    )
+    details |= {name: value for name in DETAIL_FIELDS if (value := getattr(row, name))}
+    return replace(book.with_details(**details), price_cents=row.price_cents or book.price_cents)
 
 
-def _describe(book: ShopBook) -> str:
-    isbn = f", ISBN {book.details.isbn}" if book.details.isbn else ""
-    return f"“{book.title}” by {book.details.author or 'an unknown author'}{isbn}"
-
-
-def _missing(row: BookRow) -> str:
-    needed: Mapping[str, object] = {"a title": row.title or None, "a price": row.price_cents, "copies": row.copies}
-    return " and ".join(name for name, value in needed.items() if value is None)
-
-
-def _titles(row: BookRow) -> list[str]:
-    return [row.title, *(f"{row.title} ({more})" for more in (row.author, row.isbn) if more)]
-
-
-def _may_match(row: BookRow, book: ShopBook) -> bool:
-    if row.isbn and book.details.isbn:
-        return row.isbn == book.details.isbn
-    return not row.author or not book.details.author or _author_key(row.author) == _author_key(book.details.author)
-
-
-def _key(title: str) -> str:
-    return _PUNCTUATION.sub("", spelling.without_accents(title).casefold())
-
-
-def _author_key(author: str) -> str:
-    """Returns the same key for "Tolkien, J.R.R." and "JRR Tolkien"."""
-    words = re.split(r"[\W_]+", spelling.without_accents(author).casefold())
-    return "".join(sorted(word for word in words if word != "and"))
+def _check_stock(copies: int) -> None:
+    if not 0 <= copies <= QUANTITY_MAX:
+        raise MatchError(f"would leave {copies:,} copies, but a book has from 0 to {QUANTITY_MAX:,}")

@@ -1,9 +1,22 @@
 """A book as the bookseller sees it, and a change to it."""
 
+import re
+import secrets
+from typing import Final
+
 import msgspec
 from msgspec.structs import replace
 
 from utils.catalogue.details import BookDetails, own_book_id
+from utils.domain.order import TITLE_LENGTH_MAX
+
+_KEY_SUFFIX: Final = re.compile(r" \[[0-9a-f]{8}\]$")
+
+
+def suffixed_key(title: str) -> str:
+    """Returns a key for a new book whose title is already the key of another book."""
+    suffix = f" [{secrets.token_hex(4)}]"
+    return title[: TITLE_LENGTH_MAX - len(suffix)].rstrip() + suffix
 
 
 class ShopBook(msgspec.Struct, frozen=True, gc=False):
@@ -22,6 +35,11 @@ class ShopBook(msgspec.Struct, frozen=True, gc=False):
     @property
     def title(self) -> str:
         return self.details.title or self.key
+
+    @property
+    def original_title(self) -> str:
+        """The title with which the book was added. A very long title may be shortened."""
+        return _KEY_SUFFIX.sub("", self.key) if self.details.title else self.key
 
     @property
     def book_id(self) -> str:
@@ -49,9 +67,18 @@ class Change(msgspec.Struct, frozen=True, gc=False):
     after: ShopBook
 
     @property
+    def is_visible(self) -> bool:
+        """False if the change at most records the count that an import stated."""
+        return self.before is None or self.before.with_details(counted=self.after.details.counted) != self.after
+
+    @property
     def is_new(self) -> bool:
         """Whether the change puts the book on sale, for the first time or again."""
         return self.before is None or (self.before.details.removed and not self.after.details.removed)
+
+    @property
+    def is_withdrawal(self) -> bool:
+        return self.before is not None and self.after.details.removed and not self.before.details.removed
 
     @property
     def copies_added(self) -> int:

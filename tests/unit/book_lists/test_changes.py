@@ -1,15 +1,17 @@
-"""Rows are matched to the catalogue by ISBN, else by title and author. Importing an export changes nothing."""
+"""Rows are matched to the catalogue by id, SKU, ISBN, or title and author. Importing an export changes nothing."""
 
 import io
 from collections.abc import Sequence
+from typing import Any
 
-import msgspec
 import pytest
 from hypothesis import given, settings, strategies as st
+from msgspec.structs import replace
 
-from bookstore.shop.book_lists.changes import Change, Comparison, ShopBook
+from bookstore.shop.book_lists.changes import Comparison
 from bookstore.shop.book_lists.files import export_books
 from bookstore.shop.book_lists.rows import BookRow, read_rows
+from bookstore.shop.book_lists.shop_book import Change, ShopBook
 from bookstore.shop.book_lists.tables import FileTable, FileTables, read_tables
 from utils.catalogue.details import BookDetails
 
@@ -17,6 +19,8 @@ SOLARIS = ShopBook("Solaris", BookDetails("Stanisław Lem", 1961, ("space",), "A
 EMMA = ShopBook("Emma", BookDetails("Jane Austen"), 700, 1)
 POEMS = ShopBook("Poems", BookDetails("W. B. Yeats"), 900, 2)
 SHOP = (SOLARIS, EMMA, POEMS)
+ISBN = SOLARIS.details.isbn
+USED = replace(SOLARIS, key="Solaris [0000000a]", copies=1).with_details(title="Solaris", sku="U1", condition="Good")
 
 
 def row(number: int = 2, title: str = "", author: str = "", isbn: str = "", copies: int | None = None) -> BookRow:
@@ -38,7 +42,7 @@ def after(changes: Comparison) -> list[ShopBook]:
 )
 def test_restocking_needs_the_title_or_the_isbn(known: BookRow) -> None:
     (change,) = Comparison([known], SHOP).changes
-    assert change == Change(SOLARIS, msgspec.structs.replace(SOLARIS, copies=7))
+    assert change == Change(SOLARIS, replace(SOLARIS.with_details(counted=7), copies=7))
 
 
 def test_an_author_may_be_written_in_another_way() -> None:
@@ -46,28 +50,123 @@ def test_an_author_may_be_written_in_another_way() -> None:
     assert found.title == "Solaris"
 
 
-def test_a_book_with_the_title_of_another_one_is_sold_under_a_longer_title() -> None:
+def test_a_book_with_the_title_of_another_one_is_sold_under_that_title_with_its_own_id() -> None:
     rows = [row(2, "Poems", "W. H. Auden", copies=1), row(3, "Poems", "Yeats, W.B.", copies=2)]
     first = Comparison(rows, SHOP)
-    assert [book.title for book in after(first)] == ["Poems (W. H. Auden)", "Poems"]
-    assert "is sold as “Poems (W. H. Auden)”" in first.notes[0]
-    again = Comparison(rows, [SOLARIS, *after(first)])
+    auden, yeats = after(first)
+    assert (auden.title, yeats.title, yeats.book_id) == ("Poems", "Poems", POEMS.book_id)
+    assert auden.book_id != yeats.book_id
+    assert "is added as a separate item beside “Poems” by W. B. Yeats" in first.notes[0]
+    again = Comparison(rows, [SOLARIS, auden, yeats])
     assert (again.changes, again.unchanged, again.notes) == ([], 2, [])
-    assert after(Comparison([row(title="POEMS", author="W. H. Auden", copies=1)], SHOP))[0].title != "POEMS"
+
+
+def test_the_key_of_a_second_book_with_the_longest_title_is_not_too_long() -> None:
+    books = after(Comparison([row(2, "x" * 200, "Ann", copies=1), row(3, "x" * 200, "Bob", copies=1)], ()))
+    assert [(len(book.key), book.title) for book in books] == [(200, "x" * 200)] * 2
+
+
+@pytest.mark.parametrize("key", ["Poems (W. H. Auden)", f"Poems ({ISBN})"])
+def test_a_book_that_an_earlier_version_gave_a_longer_title_still_matches(key: str) -> None:
+    stored = ShopBook(key, BookDetails("W. H. Auden", isbn=ISBN), 1_000, 2)
+    (found,) = after(Comparison([row(2, "Poems", "W. H. Auden", ISBN, copies=9)], [POEMS, stored]))
+    assert (found.key, found.copies) == (key, 9)
+
+
+@pytest.mark.parametrize(
+    ("shop", "cells", "matched"),
+    [
+        ([SOLARIS], {"sku": "S1"}, SOLARIS),
+        ([SOLARIS], {"condition": "New", "format": "Paperback"}, SOLARIS),
+        ([SOLARIS], {"condition": "Good"}, None),
+        ([SOLARIS.with_details(sku="S1")], {"sku": "S2"}, None),
+        ([SOLARIS.with_details(format="Hardcover")], {"format": "Paperback"}, None),
+        ([SOLARIS.with_details(format="Hardcover")], {"format": "hardback"}, SOLARIS),
+        ([USED], {"condition": "New"}, None),
+        ([USED], {}, USED),
+        ([SOLARIS, USED], {}, SOLARIS),
+        ([SOLARIS, USED], {"condition": "Used - Good"}, USED),
+        ([SOLARIS, USED], {"sku": "u1", "condition": "Poor"}, USED),
+        ([SOLARIS, USED], {"book_id": USED.book_id}, USED),
+        ([SOLARIS, USED], {"sku": "U2", "condition": "Good"}, None),
+    ],
+)
+def test_a_different_sku_condition_or_format_is_a_different_item(
+    shop: list[ShopBook], cells: dict[str, Any], matched: ShopBook | None
+) -> None:
+    (change,) = Comparison([BookRow(2, "Solaris", "", ISBN, 300, 2, **cells)], shop).changes
+    assert (change.before and change.before.key, change.after.title) == (matched and matched.key, "Solaris")
+
+
+def test_only_one_row_can_give_its_sku_to_a_book_without_one() -> None:
+    rows = [BookRow(2, "Solaris", "", ISBN, 300, 1, sku=sku) for sku in ("S1", "S2")]
+    assert [change.is_new for change in Comparison(rows, SHOP).changes] == [False, True]
+
+
+@pytest.mark.parametrize(
+    "cells", [{"title": "Eden"}, {"isbn": "9780571311576"}, {"title": "Emma", "book_id": EMMA.book_id}]
+)
+def test_the_sku_of_another_book_is_refused(cells: dict[str, Any]) -> None:
+    (problem,) = Comparison([BookRow(2, sku="U1", **cells)], [EMMA, USED]).problems
+    assert "has the SKU of “Solaris”" in problem.message
+
+
+@pytest.mark.parametrize(
+    ("stored", "stated", "result"),
+    [
+        ("The Slat Ledger", "The Salt Ledger", "The Salt Ledger"),
+        ("Dnue", "Dune", "Dune"),
+        ("The Salt Ledger", "THE SALT LEDGER", "The Salt Ledger"),
+        ("The Salt Ledger", "Salt Ledger, The", "The Salt Ledger"),
+        ("The Salt Ledger: A Novel", "The Salt Ledger", "The Salt Ledger: A Novel"),
+        ("The Salt Ledger", "The Salt Ledger (Harbour, #1)", "The Salt Ledger"),
+        ("The Salt Ledger, Book 1", "The Salt Ledger, Book 2", None),
+        ("The Salt Ledger II", "The Salt Ledger III", None),
+        ("The Salt Ledger: Part A", "The Salt Ledger: Part B", None),
+        ("Programming in C", "Programming in C#", None),
+        ("Dune", "Dune Messiah", None),
+    ],
+)
+def test_a_known_isbn_corrects_a_typo_and_refuses_another_title(stored: str, stated: str, result: str | None) -> None:
+    compared = Comparison([row(title=stated, isbn=ISBN, copies=9)], [replace(SOLARIS, key=stored)])
+    assert [change.after.title for change in compared.changes] == ([result] if result else [])
+    assert [stored in problem.message for problem in compared.problems] == ([] if result else [True])
+
+
+def test_a_row_with_the_id_may_change_the_title_completely() -> None:
+    (book,) = after(Comparison([BookRow(2, "Persuasion", book_id=EMMA.book_id)], SHOP))
+    assert (book.title, book.book_id) == ("Persuasion", EMMA.book_id)
+
+
+@pytest.mark.parametrize("isbn", [ISBN, ""])
+def test_an_old_list_neither_undoes_a_correction_nor_adds_the_book_again(isbn: str) -> None:
+    corrected = replace(SOLARIS, key="Solrais").with_details(title="Solaris")
+    (book,) = after(Comparison([row(title="Solrais", isbn=isbn, copies=9)], [corrected]))
+    assert (book.key, book.title) == ("Solrais", "Solaris")
+
+
+def test_the_export_of_another_shop_gives_each_book_its_own_row_again() -> None:
+    rows = [
+        BookRow(2, b.title, "", ISBN, 300, 1, book_id=b.book_id, condition=b.details.condition) for b in (USED, SOLARIS)
+    ]
+    again = Comparison(rows, after(Comparison(rows, ())))
+    assert (again.problems, again.unchanged) == ([], 2)
 
 
 def test_another_edition_is_another_book() -> None:
     (change,) = Comparison([row(title="Solaris", author="Stanisław Lem", isbn="9780571311576", copies=1)], SHOP).changes
     assert change.is_new
-    assert change.after.title == "Solaris (Stanisław Lem)"
+    assert change.after.title == "Solaris"
 
 
 @pytest.mark.parametrize(
     ("rows", "message"),
     [
+        ([BookRow(2, "Eden", isbn=ISBN)], "has the ISBN of “Solaris” by Stanisław Lem"),
+        ([BookRow(2, "Emma", copies_added=-2)], "would leave -1 copies"),
         ([row(title="Dune")], "is not in the shop, and a new book needs a price and copies"),
         ([BookRow(2, "Poems", "Yeats", copies=3)], "needs a price. The shop has “Poems” by W. B. Yeats"),
-        ([row(title="Solaris", isbn="9780571311576", copies=1)], "by Stanisław Lem, ISBN 9780156027601"),
+        ([row(title="Solaris", isbn="9780571311576", copies=1)], "by Stanisław Lem (ISBN 9780156027601"),
         ([row(isbn="9780441172719", author="Frank Herbert", copies=1)], "needs a title"),
         ([row(2, "Emma", copies=1), row(3, "emma", "Jane Austen", copies=2)], "is the same book as row 2"),
         (
@@ -85,14 +184,38 @@ def test_a_rejected_row_is_reported_with_its_number(rows: Sequence[BookRow], mes
 def test_a_title_alone_does_not_choose_between_two_books() -> None:
     other = ShopBook("POEMS", BookDetails("W. H. Auden"), 900, 2)
     (problem,) = Comparison([row(title="poems", copies=1)], [*SHOP, other]).problems
-    assert "“Poems” by W. B. Yeats or “POEMS” by W. H. Auden" in problem.message
+    assert (
+        f"“Poems” by W. B. Yeats (id {POEMS.book_id}) or “POEMS” by W. H. Auden (id {other.book_id})" in problem.message
+    )
 
 
-def test_importing_a_removed_book_restores_it() -> None:
-    removed = msgspec.structs.replace(EMMA, details=msgspec.structs.replace(EMMA.details, removed=True))
-    (change,) = Comparison([row(title="Emma", copies=4)], [removed]).changes
-    assert change.is_new
-    assert change.after == msgspec.structs.replace(EMMA, copies=4)
+@pytest.mark.parametrize(("for_sale", "restore"), [(None, False), (True, False), (None, True)])
+def test_only_a_status_or_the_flag_restores_a_removed_book(for_sale: bool | None, restore: bool) -> None:
+    rows = [BookRow(2, "Emma", price_cents=800, for_sale=for_sale)]
+    compared = Comparison(rows, [EMMA.with_details(removed=True)], restore=restore)
+    stays_removed = not (for_sale or restore)
+    assert after(compared) == [replace(EMMA.with_details(removed=stays_removed), price_cents=800)]
+    assert compared.notes == ["Row 2: “Emma” was removed, and stays off sale (--restore)."] * stays_removed
+
+
+def test_a_row_that_is_not_for_sale_withdraws_its_book_unless_another_row_offers_it() -> None:
+    sold = [BookRow(2, title, price_cents=100, copies=1, for_sale=False) for title in ("Emma", "Poems", "Dune")]
+    compared = Comparison([*sold, row(5, "Poems", copies=2)], SHOP)
+    assert after(compared) == [EMMA.with_details(removed=True)]
+    assert compared.notes == ["2 rows are left out because the status is not “for sale”."]
+
+
+@pytest.mark.parametrize(
+    ("cell", "exported", "again", "copies"),
+    [(7, 7, False, 5), (7, 7, True, 5), (9, 5, False, 9), (9, 7, False, None), (9, 7, True, 9)],
+)
+def test_an_export_sets_the_stock_only_if_the_cell_was_edited_and_nothing_was_sold_since(
+    cell: int, exported: int, again: bool, copies: int | None
+) -> None:
+    rows = [BookRow(2, "Solaris", price_cents=1, copies=cell, copies_exported=exported)]
+    compared = Comparison(rows, SHOP, again=again)
+    assert [change.after.copies for change in compared.changes] == ([copies] if copies else [])
+    assert ["from 7 to 5 since the export" in each.message for each in compared.problems] == [True] * (not copies)
 
 
 texts = st.text(st.characters(codec="utf-8", exclude_categories=("Cs", "Cn", "Co")), max_size=20)
@@ -114,5 +237,5 @@ def test_importing_an_export_changes_nothing(ending: str, cells: list[tuple[str,
 
 
 def test_a_text_that_looks_like_a_formula_stays_text() -> None:
-    evil = msgspec.structs.replace(EMMA, key="=1+1")
+    evil = replace(EMMA, key="=1+1")
     assert "\n'=1+1," in export_books([evil], ".csv").decode("utf-8-sig")

@@ -2,7 +2,7 @@
 
 import sys
 import tracemalloc
-from collections.abc import Mapping
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -10,7 +10,8 @@ from stdnum import ean
 
 from bookstore.shop import imports
 from bookstore.shop.connection import Shop
-from utils.db_client.client import DatabaseClient, DatabaseEntry
+from utils.db_client.client import DatabaseClient, DatabaseEntry, Operation
+from utils.rpc.errors import NotFound
 
 FEW, MANY = 100, 1_000
 # The tolerance allows for the fixed overhead of importing a book list.
@@ -22,22 +23,23 @@ class FakeDatabase(DatabaseClient):
         self.calls = 0
         self.values = 0
 
+    async def read(self, key: str, *, timeout_s: float) -> DatabaseEntry:
+        raise NotFound(key)
+
     async def read_all(self, prefix: str, *, timeout_s: float) -> tuple[DatabaseEntry, ...]:
         return ()
 
-    async def write_all(self, values: Mapping[str, int | str], *, timeout_s: float) -> None:
+    async def transact(self, operations: Sequence[Operation], *, timeout_s: float) -> None:
         self.calls += 1
-        self.values += len(values)
-
-    async def write(self, key: str, value: int | str, *, expected_version: int | None = None, timeout_s: float) -> int:
-        return 1
+        self.values += sum(operation.key.startswith(("book:", "price:", "stock:")) for operation in operations)
 
 
 def import_books(folder: Path, books: int) -> FakeDatabase:
     file, database = folder / f"{books}.csv", FakeDatabase()
     if not file.exists():
+        # All books have the same title, which is the worst case for matching.
         isbns = (f"978{number:09d}" for number in range(books))
-        rows = (f"Été {isbn},Zoë {isbn},{isbn}{ean.calc_check_digit(isbn)},12.50,{books}" for isbn in isbns)
+        rows = (f"Été,Zoë {isbn},{isbn}{ean.calc_check_digit(isbn)},12.50,{books}" for isbn in isbns)
         file.write_text("\n".join(["Title,Author,ISBN,Price,Copies", *rows]))
     with Shop() as shop, file.open("rb") as opened:
         shop.database = database

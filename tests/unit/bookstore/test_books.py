@@ -1,126 +1,82 @@
-"""Catalogue and import operations, and what `bookstore books` prints."""
+"""Operations on single books, and what `bookstore books` prints for them."""
 
-import argparse
-import io
-from collections.abc import Iterator, Mapping
-from pathlib import Path
+from collections.abc import Awaitable, Callable
+from typing import Any
 
 import pytest
 
-from bookstore.cli import books
-from bookstore.shop import catalogue, connection, imports
+from bookstore.shop import catalogue
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
-from utils.db_client.client import DatabaseClient, DatabaseEntry
-from utils.db_client.keys import DETAILS_CHANGED, details_key, price_key, stock_key
-from utils.rpc.errors import Unavailable, Unimplemented
+from db_node.database_machine import Transact, Write
+from db_node.keyspace import Operation
+from db_node.remembered_requests import RequestId
+from tests.unit.bookstore.local_database import Fault, LocalDatabase, lose_request, lose_response, run
+from utils.catalogue import load_catalogue
+from utils.catalogue.details import BookDetails, own_book_id
+from utils.db_client.keys import DETAILS_PREFIX, details_key, price_key, stock_key
 
-SOLARIS = "Title,Price,Copies\nSolaris,12.50,5\n"
-
-
-class FakeDatabase(DatabaseClient):
-    """An in-memory database. If `is_dying` is set, `write` fails. If `is_old` is set, `write_all` is unimplemented."""
-
-    def __init__(self) -> None:
-        self.values: dict[str, int | str] = {}
-        self.is_dying = False
-        self.is_old = False
-
-    async def read_all(self, prefix: str, *, timeout_s: float) -> tuple[DatabaseEntry, ...]:
-        return tuple(DatabaseEntry(key, value, 1) for key, value in self.values.items() if key.startswith(prefix))
-
-    async def write_all(self, values: Mapping[str, int | str], *, timeout_s: float) -> None:
-        if self.is_old:
-            raise Unimplemented("WriteAll")
-        self.values |= values
-
-    async def write(self, key: str, value: int | str, *, expected_version: int | None = None, timeout_s: float) -> int:
-        if self.is_dying:
-            raise Unavailable("no node leads")
-        self.values[key] = value
-        return 1
-
-    async def aclose(self) -> None:
-        pass
+pytestmark = pytest.mark.usefixtures("shop")
+Output = pytest.CaptureFixture[str]
+HOBBIT = "9780261102217"
 
 
-@pytest.fixture
-def database(monkeypatch: pytest.MonkeyPatch) -> FakeDatabase:
-    database = FakeDatabase()
-    monkeypatch.setattr(connection, "DatabaseClient", lambda _nodes, credentials: database)
-    return database
+def add(shop: Shop, title: str = "Kelp", **fields: str) -> str:
+    """Adds a book with 5 copies, and returns its id."""
+    return catalogue.add_book(shop, title, **{"price": "12.50", "copies": "5", **fields}).book_id  # type: ignore[misc]
 
 
-@pytest.fixture
-def shop(database: FakeDatabase) -> Iterator[Shop]:
-    with Shop(database_nodes=["fake:1"]) as shop:
-        yield shop
+def after(action: Callable[[], object]) -> Fault:
+    """Runs the action between a command's read and its write."""
+
+    async def fault(apply: Callable[[], Awaitable[Any]]) -> Any:
+        action()
+        return await apply()
+
+    return fault
 
 
-def run(folder: Path, *arguments: str) -> None:
-    parser = argparse.ArgumentParser()
-    books.add_parser(parser.add_subparsers())
-    books.run(folder, parser.parse_args(["books", "--nodes", "fake:1", *arguments]))
-
-
-def preview(shop: Shop, text: str) -> imports.ImportPreview:
-    return imports.preview_import(shop, imports.read_list(io.BytesIO(text.encode())))
-
-
-def test_repeating_an_interrupted_import_publishes_the_books(shop: Shop, database: FakeDatabase) -> None:
-    database.is_dying = True
-    with pytest.raises(UnavailableError):
-        imports.apply_import(shop, preview(shop, SOLARIS))
-    assert details_key("Solaris") in database.values
-    assert DETAILS_CHANGED not in database.values
-    database.is_dying = False
-    imports.apply_import(shop, preview(shop, SOLARIS))
-    assert DETAILS_CHANGED in database.values
-
-
-def test_books_are_imported_while_the_primary_is_not_upgraded_yet(shop: Shop, database: FakeDatabase) -> None:
-    database.is_old = True
-    imports.apply_import(shop, preview(shop, SOLARIS))
-    written = {key: database.values[key] for key in (stock_key("Solaris"), price_key("Solaris"), DETAILS_CHANGED)}
-    assert written == {stock_key("Solaris"): 5, price_key("Solaris"): 1250, DETAILS_CHANGED: 1}
-    assert details_key("Solaris") in database.values
-
-
-def test_the_list_shows_titles_verbatim_and_hides_the_labs_books(
-    tmp_path: Path, database: FakeDatabase, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_the_list_shows_titles_verbatim_and_hides_the_labs_books(database: LocalDatabase, capsys: Output) -> None:
     for title in ("Solaris [paperback] :books:", "Lab Edition 1a2b"):
-        database.values |= {price_key(title): 1250, stock_key(title): 5}
-    run(tmp_path, "list")
+        database.seed(title)
+    run("books", "list")
     shown = capsys.readouterr().out
     assert "Solaris [paperback] :books:" in shown
     assert "Lab Edition" not in shown
 
 
+def test_the_list_shows_what_tells_copies_apart_and_can_show_removed_books(shop: Shop, capsys: Output) -> None:
+    used = add(shop, sku="U1", condition="Good")
+    catalogue.remove_book(shop, add(shop, "Dulse"))
+    run("books", "list")
+    assert capsys.readouterr().out.splitlines()[1].split() == ["Kelp", "€12.50", "5", "U1", "Good", used]
+    run("books", "list", "--removed")
+    assert [line.split()[0] for line in capsys.readouterr().out.splitlines()] == ["title", "Dulse", "1"]
+
+
 @pytest.mark.parametrize("words", ["J.R.R. Tolkien", "978-0-261-10221-7", "0-261-10221-4", "hobbit"])
 def test_search_accepts_any_spelling_of_author_and_isbn(shop: Shop, words: str) -> None:
-    book = catalogue.add_book(
-        shop, "The Hobbit", price="12.50", copies="5", author="J. R. R. Tolkien", isbn="9780261102217"
-    )
-    assert catalogue.search(catalogue.list_books(shop), words) == [book]
+    book_id = add(shop, "A Hobbit", author="J. R. R. Tolkien", isbn=HOBBIT)
+    assert [book.book_id for book in catalogue.search(catalogue.list_books(shop), words)] == [book_id]
 
 
-def test_a_book_can_be_edited_by_its_isbn_10(shop: Shop, database: FakeDatabase) -> None:
-    catalogue.add_book(shop, "The Hobbit", price="12.50", copies="5", isbn="9780261102217")
-    catalogue.edit_book(shop, "0-261-10221-4", copies="7")
-    assert database.values[stock_key("The Hobbit")] == 7
+@pytest.mark.parametrize("name", ["0-261-10221-4", "h-1", "a hobbit", "Hobb", own_book_id("A Hobbit")])
+def test_a_book_is_edited_by_its_isbn_sku_title_or_id(shop: Shop, database: LocalDatabase, name: str) -> None:
+    add(shop, "A Hobbit", isbn=HOBBIT, sku="H-1")
+    catalogue.edit_book(shop, name, copies="7")
+    assert database.value(stock_key("A Hobbit")) == 7
 
 
-def test_a_book_called_total_can_be_added_and_edited(shop: Shop, database: FakeDatabase) -> None:
-    catalogue.add_book(shop, "Total", price="12,50 €", copies="5")
+def test_a_book_called_total_can_be_added_and_edited(shop: Shop, database: LocalDatabase) -> None:
+    add(shop, "Total", price="12,50 €")
     catalogue.edit_book(shop, "Total", copies="7")
-    assert (database.values[price_key("Total")], database.values[stock_key("Total")]) == (1250, 7)
+    assert (database.value(price_key("Total")), database.value(stock_key("Total"))) == (1250, 7)
 
 
 def test_invalid_duplicate_and_removed_books_raise_distinct_errors(shop: Shop) -> None:
     with pytest.raises(InvalidInputError, match="needs a price"):
         catalogue.add_book(shop, "Solaris", copies="5")
-    catalogue.add_book(shop, "Solaris", price="12.50", copies="5")
+    add(shop, "Solaris")
     with pytest.raises(RefusedError, match="already sells"):
         catalogue.add_book(shop, "solaris", price="1", copies="1")
     with pytest.raises(InvalidInputError, match="price: “ask” is not a number"):
@@ -130,30 +86,144 @@ def test_invalid_duplicate_and_removed_books_raise_distinct_errors(shop: Shop) -
         catalogue.get_book(shop, "Solaris")
 
 
-def test_an_import_with_problems_is_refused_unless_they_are_skipped(shop: Shop, database: FakeDatabase) -> None:
-    planned, progress = preview(shop, SOLARIS + "Dune,ask,1\n"), []
-    with pytest.raises(RefusedError):
-        imports.apply_import(shop, planned)
-    assert not database.values
-    imports.apply_import(shop, planned, skip_problems=True, on_progress=progress.append)
-    assert ([book.title for book in catalogue.list_books(shop)], progress) == (["Solaris"], [1])
-
-
-def test_the_command_adds_hints_to_errors(tmp_path: Path, database: FakeDatabase) -> None:
-    file = tmp_path / "books.csv"
-    file.write_text(SOLARIS + "Brontë,1,1\n")
-    with pytest.raises(SystemExit, match=r"specify its encoding \(--encoding\)"):
-        run(tmp_path, "import", str(file), "--encoding", "ascii")
-    with pytest.raises(SystemExit, match="cannot be written: No such file"):
-        run(tmp_path, "export", str(tmp_path / "nowhere" / "books.csv"))
-    database.is_dying = True
-    with pytest.raises(SystemExit, match="repeat the command to resume"):
-        run(tmp_path, "import", str(file), "--yes")
-
-
-def test_an_edit_reports_a_description_that_is_the_word_none(
-    tmp_path: Path, shop: Shop, capsys: pytest.CaptureFixture[str]
-) -> None:
-    catalogue.add_book(shop, "Solaris", price="12.50", copies="5")
-    run(tmp_path, "edit", "Solaris", "--description", "none", "--copies", "0", "--year", "1961")
+def test_an_edit_reports_a_description_that_is_the_word_none(shop: Shop, capsys: Output) -> None:
+    add(shop, "Solaris")
+    run("books", "edit", "Solaris", "--description", "none", "--copies", "0", "--year", "1961")
     assert capsys.readouterr().out == "changed: “Solaris”: copies 5 → 0, year none → 1961, new description\n"
+
+
+def test_every_attribute_is_shown_and_every_optional_one_can_be_cleared(shop: Shop, capsys: Output) -> None:
+    optional = {
+        "author": "Ann Lee", "isbn": HOBBIT, "sku": "K-1", "format": "Paperback", "condition": "Good",
+        "publisher": "Gull Press", "language": "English", "location": "Shelf 4", "year": "1999",
+        "subjects": "sea; food", "description": "Seaweed.",
+    }  # fmt: skip
+    run("books", "add", "Kelp", "--price=3", "--copies=1", *(f"--{name}={text}" for name, text in optional.items()))
+    assert capsys.readouterr().out.endswith(f"SKU K-1, id {own_book_id('Kelp')}) is now on sale.\n")
+    run("books", "show", "K-1")
+    shown = dict(line.split(maxsplit=1) for line in capsys.readouterr().out.splitlines())
+    required = {"id": own_book_id("Kelp"), "title": "Kelp", "price": "€3.00", "copies": "1", "status": "on sale"}
+    assert shown == required | optional
+    run("books", "edit", "Kelp", *(f"--{name}=" for name in optional))
+    assert catalogue.get_book(shop, "Kelp").details == BookDetails(counted=1)
+    with pytest.raises(SystemExit, match="must have a value for title and price"):
+        run("books", "edit", "Kelp", "--title=", "--price=")
+
+
+def test_a_corrected_title_keeps_the_id_and_the_stock(shop: Shop, capsys: Output) -> None:
+    book_id = add(shop, "The Slat Ledger")
+    run("books", "edit", "The Slat Ledger", "--title", "The Salt Ledger")
+    run("db", "take", "The Salt Ledger", 2)
+    assert capsys.readouterr().out.splitlines() == [
+        "changed: “The Slat Ledger”: title The Slat Ledger → The Salt Ledger",
+        "3 copies of The Salt Ledger are left",
+    ]
+    assert [(book.title, book.book_id) for book in catalogue.list_books(shop)] == [("The Salt Ledger", book_id)]
+
+
+def test_removing_a_book_twice_does_not_remove_another(shop: Shop) -> None:
+    add(shop, "Kelp")
+    add(shop, "Kelp Harvest")
+    run("books", "remove", "Kelp")
+    with pytest.raises(SystemExit, match="“Kelp” was already removed"):
+        run("books", "remove", "Kelp")
+    with pytest.raises(SystemExit, match="no book is called “Harvest”; these titles contain it:\n  “Kelp Harvest”"):
+        run("books", "remove", "Harvest")
+    assert catalogue.edit_book(shop, "kelp", price="1").after.title == "Kelp"
+    assert [book.title for book in catalogue.list_books(shop)] == ["Kelp Harvest"]
+    run("books", "restore", "Kelp")
+    assert [book.title for book in catalogue.list_books(shop)] == ["Kelp", "Kelp Harvest"]
+
+
+def test_an_ambiguous_name_gets_the_candidates_with_their_ids(shop: Shop) -> None:
+    used, new = add(shop, isbn=HOBBIT, condition="Poor"), add(shop, isbn=HOBBIT)
+    for name in ("Kelp", HOBBIT):
+        with pytest.raises(InvalidInputError, match=f"Poor, ISBN {HOBBIT}, id {used}.*\n.*id {new}"):
+            catalogue.remove_book(shop, name)
+
+
+def test_an_id_is_found_without_reading_the_details_of_all_books(shop: Shop, database: LocalDatabase) -> None:
+    book_id = add(shop)
+    database.prefixes_read.clear()
+    assert catalogue.change_stock(shop, book_id, -1).book.copies == 4
+    assert DETAILS_PREFIX not in database.prefixes_read
+
+
+def test_a_sample_keeps_its_id_and_a_new_book_never_takes_its_key(shop: Shop, database: LocalDatabase) -> None:
+    sample = load_catalogue()[0]
+    own = add(shop, sample.title, author="Someone Else")
+    for book in load_catalogue():
+        database.seed(book.key)
+    edited = catalogue.edit_book(shop, sample.book_id, title="Renamed").after
+    assert (edited.book_id, edited.details.author) == (sample.book_id, sample.author)
+    assert catalogue.get_book(shop, sample.title).book_id == own
+
+
+def test_an_sku_stays_unique_even_if_two_commands_assign_it_concurrently(shop: Shop, database: LocalDatabase) -> None:
+    add(shop, "Kelp")
+    add(shop, "Dulse")
+    rival = (Operation(details_key("Dulse"), '{"sku":"s1"}'), Operation("books:identities", 1))
+    database.faults = [after(lambda: database.apply(Transact(rival, RequestId("rival", 1))))]
+    with pytest.raises(RefusedError, match="that SKU belongs to “Dulse”"):
+        catalogue.edit_book(shop, "Kelp", sku="S1")
+
+
+def test_a_cover_does_not_undo_an_edit_that_came_after_the_book_was_read(shop: Shop) -> None:
+    book = catalogue.get_book(shop, add(shop))
+    catalogue.edit_book(shop, "Kelp", author="Ann Lee")
+    catalogue.set_covers(shop, [(book, "c0ffee")])
+    details = catalogue.get_book(shop, "Kelp").details
+    assert (details.author, details.cover) == ("Ann Lee", "c0ffee")
+
+
+def test_details_from_a_newer_version_are_not_overwritten(shop: Shop, database: LocalDatabase) -> None:
+    database.seed("Kelp")
+    database.apply(Write(details_key("Kelp"), '{"version":99}', None, RequestId("newer", 1)))
+    with pytest.raises(RefusedError, match="use the newest version"):
+        catalogue.edit_book(shop, "Kelp", author="Ann Lee")
+
+
+def test_a_sale_during_an_edit_of_the_copies_survives(shop: Shop, database: LocalDatabase) -> None:
+    add(shop)
+    database.faults = [after(lambda: database.sell("Kelp"))]
+    catalogue.edit_book(shop, "Kelp", copies="8")
+    assert database.value(stock_key("Kelp")) == 7
+
+
+def test_the_stock_changes_by_a_difference_but_not_below_the_reserved_copies(
+    shop: Shop, database: LocalDatabase, capsys: Output
+) -> None:
+    add(shop, isbn=HOBBIT)
+    run("books", "stock", HOBBIT, "+5")
+    run("books", "stock", HOBBIT, "-1")
+    assert capsys.readouterr().out == "“Kelp” has 10 copies.\n“Kelp” has 9 copies.\n"
+    database.reserve("Kelp", 2)
+    with pytest.raises(SystemExit, match="9 in stock, of which orders have reserved 2"):
+        run("books", "stock", "Kelp", "-8")
+    with pytest.raises(SystemExit, match="a book can have 10,000"):
+        run("books", "stock", "Kelp", "+9999")
+    with pytest.raises(SystemExit):
+        run("books", "stock", "Kelp", "5")
+    assert "is not a difference such as +5 or -1" in capsys.readouterr().err
+    with pytest.raises(SystemExit, match="the number of copies must be from 1"):
+        run("db", "take", "Kelp", -5)
+
+
+@pytest.mark.parametrize("fault", [lose_request, lose_response])
+def test_a_change_with_a_reference_is_applied_once_per_book(shop: Shop, database: LocalDatabase, fault: Fault) -> None:
+    add(shop, "Kelp")
+    add(shop, "Dulse")
+    database.faults = [fault]
+    with pytest.raises(UnavailableError, match="Repeat it with the same reference"):
+        catalogue.change_stock(shop, "Kelp", 5, reference="note 7")
+    for title in ("Kelp", "Kelp", "Dulse"):
+        assert catalogue.change_stock(shop, title, 5, reference="note 7").book.copies == 10
+    with pytest.raises(RefusedError, match=r"“note 7” has already changed the stock of “Kelp” by \+5"):
+        catalogue.change_stock(shop, "Kelp", 6, reference="note 7")
+
+
+def test_an_unknown_outcome_without_a_reference_says_how_to_retry(shop: Shop, database: LocalDatabase) -> None:
+    add(shop)
+    database.faults = [lose_response]
+    with pytest.raises(SystemExit, match=r"may have been applied. The stock was 5: check it .* \(--reference\)"):
+        run("books", "stock", "Kelp", "+5")

@@ -1,0 +1,118 @@
+"""`bookstore books import`: previews a book list, and applies it."""
+
+import argparse
+import sys
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Final, TypeVar
+
+from bookstore.cli.book_output import console, describe_change, progress_bar
+from bookstore.cli.nodes import Commands, addressed_nodes
+from bookstore.shop import imports
+from bookstore.shop.book_lists.rows import BookRows
+from bookstore.shop.connection import Shop
+
+SHOWN_MAX: Final = 20
+_T = TypeVar("_T")
+
+
+def add_action(actions: Commands) -> None:
+    parser = actions.add_parser("import", help="import books from a CSV, TSV, Excel, JSON or ONIX 3 file")
+    parser.add_argument("file", type=Path)
+    for flag, summary in (
+        ("--yes", "apply the changes instead of only previewing them"),
+        ("--all", f"show all changes, notes and problems instead of the first {SHOWN_MAX}"),
+        ("--skip-problems", "skip the rows that have a problem"),
+        ("--again", "apply the copies even if the file was already imported, or a count looks outdated"),
+        ("--restore", "put the removed books in the file back on sale"),
+    ):
+        parser.add_argument(flag, action="store_true", help=summary)
+    for flag, metavar, summary in (
+        ("--column", "FIELD=HEADER", 'read a field from this column, such as price="Our price"; repeatable'),
+        ("--default", "FIELD=VALUE", "use this value if the file has none, such as copies=1; repeatable"),
+    ):
+        parser.add_argument(flag, action="append", default=[], type=_assignment, metavar=metavar, help=summary)
+    parser.add_argument("--sheet", help="the sheet of a workbook, if several contain books")
+    parser.add_argument("--encoding", help="the encoding of a text file, such as cp1252")
+
+
+def run(data_directory: Path, arguments: argparse.Namespace) -> None:
+    # Parse first, so that an invalid file is reported even if no shop is running.
+    rows = _read(arguments)
+    with Shop(database_nodes=addressed_nodes(data_directory, arguments, "db_node")) as shop:
+        preview = imports.preview_import(shop, rows, again=arguments.again, restore=arguments.restore)
+        _show_sources(rows)
+        _show_preview(preview, None if arguments.all else SHOWN_MAX, is_encoding_guessed=rows.is_encoding_guessed)
+        if preview.problems and not arguments.skip_problems:
+            sys.exit("Nothing was changed. Correct these rows, or skip them with --skip-problems.")
+        imports.check_import(preview, skip_problems=True)
+        if arguments.yes:
+            with progress_bar(disable=not preview.changes) as bar:
+                task = bar.add_task("Books", total=len(preview.changes))
+                imports.apply_import(
+                    shop, preview, skip_problems=True, on_progress=lambda n: bar.update(task, completed=n)
+                )
+    if preview.changes:
+        console.print(
+            "Done. The storefront and keyword search show the changes within seconds. "
+            "Semantic search indexes new books in the background: watch it with `books progress`."
+            if arguments.yes
+            else "Nothing was changed yet: add --yes to apply these changes."
+        )
+
+
+def _assignment(text: str) -> tuple[str, str]:
+    field, sign, value = text.partition("=")
+    if not sign or not field.strip():
+        raise argparse.ArgumentTypeError(f"{text!r} must be a field, an equals sign and a value")
+    return field.strip().lower(), value
+
+
+def _read(arguments: argparse.Namespace) -> BookRows:
+    columns, defaults = dict(arguments.column), dict(arguments.default)
+    if len(columns) < len(arguments.column) or len(defaults) < len(arguments.default):
+        sys.exit("--column and --default may each name a field only once")
+    try:
+        with arguments.file.open("rb") as file:
+            return imports.read_list(
+                file, sheet=arguments.sheet, encoding=arguments.encoding, columns=columns, defaults=defaults
+            )
+    except OSError as error:
+        sys.exit(f"{arguments.file} cannot be read: {error.strerror}")
+
+
+def _show_sources(rows: BookRows) -> None:
+    if rows.layout:
+        console.print(f"Layout: {rows.layout}")
+    console.print("The fields are read from these columns (--column changes one):")
+    width = max(map(len, rows.sources), default=0)
+    for field, source in rows.sources.items():
+        console.print(f"  {field:<{width}}  {source}")
+
+
+def _show_preview(preview: imports.ImportPreview, limit: int | None, *, is_encoding_guessed: bool) -> None:
+    notes = list(preview.notes)
+    if is_encoding_guessed:
+        # The warning about a guessed encoding is always the first note.
+        notes[0] += " (--encoding)"
+    _print_first(notes, limit, "notes", indent="")
+    _print_first(preview.changes, limit, "changes", describe_change)
+    new = sum(change.is_new for change in preview.changes)
+    withdrawn = sum(change.is_withdrawal for change in preview.changes)
+    counts = f"{new:,} new, {len(preview.changes) - new - withdrawn:,} changed, {preview.unchanged:,} unchanged"
+    console.print(f"{counts}, {withdrawn:,} withdrawn from sale." if withdrawn else f"{counts}.")
+    for warning in preview.warnings:
+        console.print(warning, style="yellow")
+    if rows := len({problem.row for problem in preview.problems}):
+        console.print("1 row has a problem:" if rows == 1 else f"{rows:,} rows have a problem:", style="red")
+        _print_first(preview.problems, limit, "problems")
+
+
+def _print_first(
+    items: Sequence[_T], limit: int | None, name: str, describe: Callable[[_T], str] = str, *, indent: str = "  "
+) -> None:
+    shown = items[:limit]
+    for item in shown:
+        console.print(indent + describe(item))
+    if more := len(items) - len(shown):
+        console.print(f"{indent}and {more:,} more (--all shows all {name})")

@@ -1,0 +1,85 @@
+"""Prints books, and changes to them."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from rich.console import Console
+from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
+
+from bookstore.cli.table import print_table, table_of
+from bookstore.shop.book_lists.shop_book import Change, ShopBook
+
+LISTED_MAX: Final = 200
+_LONG_FIELDS: Final = ("subjects", "description")
+
+# Rich must not interpret :books: or [paperback] in a title as an emoji or markup.
+console = Console(soft_wrap=True, highlight=False, markup=False, emoji=False)
+
+
+def print_book(book: ShopBook) -> None:
+    status = "removed" if book.details.removed else "on sale"
+    for name, text in {"id": book.book_id, **_fields(book), "cover": book.details.cover, "status": status}.items():
+        if text:
+            console.print(f"{name:<12} {text}")
+
+
+def print_books(found: Sequence[ShopBook], total: int) -> None:
+    columns = ("title", "author", "price", "copies", "ISBN", "SKU", "format", "condition")
+    table = table_of(*columns, "id", numbers=("price", "copies"))
+    for book in found[:LISTED_MAX]:
+        fields = _fields(book)
+        table.add_row(*(fields[column.lower()] for column in columns), book.book_id)
+    print_table(table, markup=False)
+    console.print(f"{len(found):,} of {total:,} books" + (f", the first {LISTED_MAX}" * (len(found) > LISTED_MAX)))
+
+
+def describe_change(change: Change) -> str:
+    after, before = change.after, change.before
+    if before is None or change.is_new:
+        author = after.details.author or "an unknown author"
+        offer = f"“{after.title}”{_marks(after)} by {author}, {_price(after)}, {copies(after.copies)}"
+        return f"{'new' if before is None else 'back on sale'}: {offer}"
+    if change.is_withdrawal:
+        return f"withdrawn from sale: {before.describe()}"
+    old, new = _fields(before), _fields(after)
+    parts = [
+        f"{'new' if text else 'no'} {name}"
+        if name in _LONG_FIELDS
+        else f"{name} {old[name] or 'none'} → {text or 'none'}"
+        for name, text in new.items()
+        if text != old[name]
+    ]
+    return f"changed: “{before.title}”{_marks(before)}: {', '.join(parts)}"
+
+
+def copies(count: int) -> str:
+    return "1 copy" if count == 1 else f"{count:,} copies"
+
+
+def progress_bar(*, disable: bool = False) -> Progress:
+    columns = TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn()
+    return Progress(*columns, console=console, transient=True, disable=disable)
+
+
+def _fields(book: ShopBook) -> dict[str, str]:
+    details = book.details
+    texts = ("author", "isbn", "sku", "format", "condition", "publisher", "language", "location")
+    return {
+        "title": book.title,
+        "price": _price(book),
+        "copies": str(book.copies),
+        **{name: getattr(details, name) for name in texts},
+        "year": str(details.year or ""),
+        "subjects": "; ".join(details.subjects),
+        "description": details.description,
+    }
+
+
+def _marks(book: ShopBook) -> str:
+    details = book.details
+    marks = ", ".join(filter(None, (details.format, details.condition, details.sku and f"SKU {details.sku}")))
+    return marks and f" ({marks})"
+
+
+def _price(book: ShopBook) -> str:
+    return f"€{book.price_cents / 100:,.2f}"

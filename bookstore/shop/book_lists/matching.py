@@ -1,0 +1,175 @@
+"""Finds the book that a row refers to: by its id, then its SKU, then its ISBN, then its title and author."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import product
+from typing import Final
+
+from bookstore.shop.book_lists import names
+from bookstore.shop.book_lists.rows import BookRow
+from bookstore.shop.book_lists.shop_book import ShopBook
+
+_CANDIDATES_NAMED: Final = 10
+
+
+class MatchError(Exception):
+    """A row is ambiguous or contradicts the catalogue. The message is written to follow the row's number."""
+
+
+class BookIndex:
+    """Indexes the books for the given rows. The work for a row does not grow with the catalogue."""
+
+    def __init__(self, books: Sequence[ShopBook], rows: Sequence[BookRow]) -> None:
+        ids = {row.book_id for row in rows if row.book_id}
+        self._keys_by_id = {book.book_id: book.key for book in books if ids and book.book_id in ids}
+        # In a list that states conditions, a row without a condition is a new copy. Otherwise it may be any copy.
+        self._states_conditions = any(row.condition for row in rows)
+        self.by_key: dict[str, ShopBook] = {}
+        self._by_sku: dict[str, ShopBook] = {}
+        # A bucket's name tells whether its books have an SKU and an ISBN. A row with an unknown SKU or ISBN then skips
+        # all books that have a different one, however many copies and editions share a title.
+        self._buckets: dict[str, list[ShopBook]] = {}
+        for book in books:
+            self.put(book)
+
+    def put(self, book: ShopBook) -> None:
+        """Adds the book, or replaces the book that has the same key."""
+        if old := self.by_key.get(book.key):
+            self._by_sku.pop(names.sku_key(old.details.sku), None)
+            for bucket in _buckets_of(old):
+                self._buckets[bucket].remove(old)
+        self.by_key[book.key] = book
+        if book.details.sku:
+            self._by_sku[names.sku_key(book.details.sku)] = book
+        for bucket in _buckets_of(book):
+            self._buckets.setdefault(bucket, []).append(book)
+
+    def find(self, row: BookRow) -> ShopBook | None:
+        """Returns None if the row is a new item. Raises MatchError."""
+        with_sku = self._by_sku.get(names.sku_key(row.sku))
+        if key := self._keys_by_id.get(row.book_id):
+            if with_sku and with_sku.key != key:
+                raise MatchError(f"has the SKU of {with_sku.describe()}: give each item its own SKU")
+            return self.by_key[key]
+        if with_sku:
+            if not (_fits_title(row, with_sku) if row.title else _agree(row.isbn, with_sku.details.isbn)):
+                raise _contradiction("SKU", with_sku)
+            return with_sku
+        edition = next(self._with_isbn(row.isbn), None)
+        if edition and row.title and not any(_fits_title(row, book) for book in self._with_isbn(row.isbn)):
+            raise _contradiction("ISBN", edition)
+        copies = self._with_isbn(row.isbn, without_sku=bool(row.sku))
+        found = [book for book in copies if self._may_be(row, book) and (not row.title or _fits_title(row, book))]
+        if not found and row.title:
+            titled = self._with_title(row, without_sku=bool(row.sku), without_isbn=bool(row.isbn))
+            found = [book for book in titled if self._may_be(row, book) and _fits_author(row, book)]
+        return _closest(row, found)
+
+    def similar(self, row: BookRow) -> ShopBook | None:
+        """Returns any book with the row's ISBN or title."""
+        return next(self._with_isbn(row.isbn), None) or next(self._with_title(row), None)
+
+    def _may_be(self, row: BookRow, book: ShopBook) -> bool:
+        if self._states_conditions and not _has_condition(row, book):
+            return False
+        return _agree(names.format_key(row.format), names.format_key(book.details.format))
+
+    def _with_isbn(self, isbn: str, *, without_sku: bool = False) -> Iterator[ShopBook]:
+        for has_sku in _choices(without_sku) if isbn else ():
+            yield from self._buckets.get(_isbn_bucket(isbn, has_sku), ())
+
+    def _with_title(self, row: BookRow, *, without_sku: bool = False, without_isbn: bool = False) -> Iterator[ShopBook]:
+        for parts in product(_title_keys(row), _choices(without_sku), _choices(without_isbn)):
+            yield from self._buckets.get(_title_bucket(*parts), ())
+
+
+def corrected_title(row: BookRow, book: ShopBook) -> str:
+    """Returns the title that the matched book gets from the row."""
+    if row.title and row.book_id == book.book_id:
+        return row.title
+    # A row with the book's original title comes from a list that is older than the correction.
+    is_known = not row.title or names.title_key(row.title) in _past_and_present_titles(book)
+    return row.title if not is_known and names.is_typo(row.title, book.title) else book.title
+
+
+def candidates(books: Sequence[ShopBook], separator: str) -> str:
+    """Describes the first books, and says how many more there are."""
+    more = [f"{len(books) - _CANDIDATES_NAMED:,} more"] if len(books) > _CANDIDATES_NAMED else []
+    return separator.join([*(book.describe() for book in books[:_CANDIDATES_NAMED]), *more])
+
+
+def _closest(row: BookRow, books: Iterable[ShopBook]) -> ShopBook | None:
+    """Prefers the row's condition, then a book that has the row's values over one that lacks them, then one on sale."""
+
+    def rank(book: ShopBook) -> tuple[bool, ...]:
+        details = book.details
+        shared = (bool(row.format and details.format), bool(row.author and details.author))
+        return _has_condition(row, book), *shared, not details.removed
+
+    found = list({book.key: book for book in books}.values())
+    best = max(map(rank, found), default=None)
+    closest = [book for book in found if rank(book) == best]
+    if len(closest) > 1:
+        raise MatchError(f"could be {candidates(closest, ' or ')}: add the author, ISBN, SKU or Book id")
+    return next(iter(closest), None)
+
+
+def _contradiction(identifier: str, book: ShopBook) -> MatchError:
+    return MatchError(
+        f"has the {identifier} of {book.describe()}, but names a different book: "
+        "correct the row, or correct the shop's book with `books edit`"
+    )
+
+
+def _fits_title(row: BookRow, book: ShopBook) -> bool:
+    if row.title == book.title or not _past_and_present_titles(book).isdisjoint(_title_keys(row)):
+        return True
+    return names.is_same_work(row.title, book.title) or names.is_typo(row.title, book.title)
+
+
+def _fits_author(row: BookRow, book: ShopBook) -> bool:
+    return _agree(names.author_key(row.author), names.author_key(book.details.author))
+
+
+def _has_condition(row: BookRow, book: ShopBook) -> bool:
+    return names.condition_key(row.condition) == names.condition_key(book.details.condition)
+
+
+def _agree(value: str, other: str) -> bool:
+    return not value or not other or value == other
+
+
+def _title_keys(row: BookRow) -> list[str]:
+    """Earlier versions stored a book as "Title (Author)" or "Title (ISBN)" if another book had the plain title."""
+    titles = (row.title, *(f"{row.title} ({more})" for more in (row.author, row.isbn) if more))
+    return [names.title_key(title) for title in titles]
+
+
+def _past_and_present_titles(book: ShopBook) -> set[str]:
+    return {names.title_key(title) for title in {book.title, book.original_title}}
+
+
+def _indexed_titles(book: ShopBook) -> set[str]:
+    """Includes the title from before a small correction, so that an older list does not add the book a second time."""
+    title, original = book.title, book.original_title
+    is_corrected = title != original and (names.is_same_work(title, original) or names.is_typo(title, original))
+    return _past_and_present_titles(book) if is_corrected else {names.title_key(title)}
+
+
+def _buckets_of(book: ShopBook) -> Iterator[str]:
+    has_sku, isbn = bool(book.details.sku), book.details.isbn
+    if isbn:
+        yield _isbn_bucket(isbn, has_sku)
+    for title in _indexed_titles(book):
+        yield _title_bucket(title, has_sku, bool(isbn))
+
+
+def _isbn_bucket(isbn: str, has_sku: bool) -> str:
+    return f"{has_sku:d}:{isbn}"
+
+
+def _title_bucket(title: str, has_sku: bool, has_isbn: bool) -> str:
+    return f"{has_sku:d}{has_isbn:d}:{title}"
+
+
+def _choices(only_false: bool) -> tuple[bool, ...]:
+    return (False,) if only_false else (False, True)

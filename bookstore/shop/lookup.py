@@ -1,0 +1,60 @@
+"""Finds books by what a bookseller types: an id, SKU, ISBN, title or search words."""
+
+import re
+from collections.abc import Callable, Sequence
+
+from bookstore.shop.book_lists import names
+from bookstore.shop.book_lists.matching import candidates
+from bookstore.shop.book_lists.problems import CellError
+from bookstore.shop.book_lists.rows import read_isbn
+from bookstore.shop.book_lists.shop_book import ShopBook
+from bookstore.shop.errors import InvalidInputError, NotFoundError
+from utils.domain import spelling
+
+
+def search(books: Sequence[ShopBook], query: str) -> list[ShopBook]:
+    """Returns the books whose title, author, ISBN and SKU together contain every word of the query."""
+    # Splitting at dots lets "J.R.R." match "J. R. R.".
+    words = [isbn] if (isbn := _isbn(query)) else re.split(r"[\s.-]+", spelling.without_accents(query).casefold())
+    texts = (f"{book.title} {book.details.author} {book.details.isbn} {book.details.sku}" for book in books)
+    plain = (spelling.without_accents(text).casefold() for text in texts)
+    return [book for book, text in zip(books, plain, strict=True) if all(word in text for word in words)]
+
+
+def find_book(books: Sequence[ShopBook], name: str, *, partial: bool = False, prefer_removed: bool = False) -> ShopBook:
+    """Returns the book, even a removed one, with this id, SKU, ISBN or title.
+
+    If no book has the name, `partial` accepts a part of one title on sale. If several books have the name, those on
+    sale come first, unless `prefer_removed` is set. Raises NotFoundError, or InvalidInputError if several books remain.
+    """
+    name = spelling.line(name)
+    if not name:
+        raise InvalidInputError("name the book by its id, SKU, ISBN or title")
+    isbn, sku, title = _isbn(name), names.sku_key(name), names.title_key(name)
+    tests: tuple[Callable[[ShopBook], bool], ...] = (
+        lambda book: book.title == name or book.details.isbn == isbn or names.sku_key(book.details.sku) == sku,
+        lambda book: book.book_id == name,
+        lambda book: names.title_key(book.title) == title,
+        lambda book: book.key == name or names.title_key(book.original_title) == title,
+    )
+    for test in tests:
+        if found := list(filter(test, books)):
+            return _only([book for book in found if book.details.removed == prefer_removed] or found, name)
+    found = [book for book in books if not book.details.removed and title in names.title_key(book.title)]
+    if found and partial:
+        return _only(found, name)
+    hint = "; these titles contain it:\n  " + candidates(found, "\n  ") if found else ""
+    raise NotFoundError(f"no book is called “{name}”{hint}")
+
+
+def _only(books: Sequence[ShopBook], name: str) -> ShopBook:
+    if len(books) > 1:
+        raise InvalidInputError(f"several books match “{name}”; name one by its id:\n  " + candidates(books, "\n  "))
+    return books[0]
+
+
+def _isbn(text: str) -> str | None:
+    try:
+        return read_isbn(text) or None
+    except CellError:
+        return None

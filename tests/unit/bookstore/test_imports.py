@@ -1,0 +1,209 @@
+"""Imports are applied exactly once, and `bookstore books import` shows what they do."""
+
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from bookstore.shop import catalogue, imports, storage
+from bookstore.shop.book_lists.rows import BookRow, BookRows
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import RefusedError, UnavailableError
+from tests.unit.bookstore.local_database import (
+    Fault,
+    LocalDatabase,
+    import_text,
+    lose_request,
+    lose_response,
+    no_fault,
+    preview,
+    run,
+)
+from utils.catalogue import load_catalogue
+from utils.db_client.keys import DETAILS_CHANGED, details_key, stock_key
+from utils.rpc.errors import PermissionDenied, ServiceError, Unimplemented
+
+pytestmark = pytest.mark.usefixtures("shop")
+Output = pytest.CaptureFixture[str]
+FIASCO = "Title,Price,Copies\nFiasco,12.50,5\n"
+TWO_BOOKS = FIASCO + "Eden,9,5\n"
+DELIVERY = "Title,Qty (received)\nFiasco,2\nEden,3\n"
+
+
+@pytest.fixture
+def file(tmp_path: Path) -> Path:
+    (tmp_path / "books.csv").write_text(FIASCO)
+    return tmp_path / "books.csv"
+
+
+@pytest.fixture
+def _one_book_per_batch(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(storage, "_BATCH_BOOKS", 1)
+
+
+def stock(shop: Shop) -> dict[str, int]:
+    return {book.title: book.copies for book in catalogue.list_books(shop)}
+
+
+@pytest.mark.usefixtures("_one_book_per_batch")
+def test_repeating_an_interrupted_import_publishes_the_books(shop: Shop, database: LocalDatabase) -> None:
+    database.faults = [no_fault, lose_request]
+    with pytest.raises(UnavailableError):
+        import_text(shop, TWO_BOOKS)
+    assert database.value(details_key("Fiasco"))
+    assert database.value(DETAILS_CHANGED) is None
+    database.sell("Fiasco")
+    assert import_text(shop, TWO_BOOKS).warnings == ["An interrupted import of this list resumes after 1 of 2 rows."]
+    assert database.value(DETAILS_CHANGED) == 1
+    assert stock(shop) == {"Eden": 5, "Fiasco": 4}
+
+
+@pytest.mark.usefixtures("_one_book_per_batch")
+@pytest.mark.parametrize("fault", [lose_request, lose_response])
+def test_a_second_delivery_resumes_without_the_flag(shop: Shop, database: LocalDatabase, fault: Fault) -> None:
+    import_text(shop, TWO_BOOKS)
+    import_text(shop, DELIVERY)
+    with pytest.raises(RefusedError, match="already imported"):
+        import_text(shop, DELIVERY)
+    database.faults = [no_fault, fault]
+    with pytest.raises(UnavailableError, match="to resume, but without --again"):
+        import_text(shop, DELIVERY, again=True)
+    import_text(shop, DELIVERY)
+    assert stock(shop) == {"Eden": 11, "Fiasco": 9}
+
+
+def test_a_repeated_file_puts_sold_copies_back_only_with_a_flag(
+    shop: Shop, database: LocalDatabase, file: Path, capsys: Output
+) -> None:
+    for _ in range(2):
+        run("books", "import", file, "--yes")
+    assert "0 new, 0 changed, 1 unchanged.\nThis list was already imported on 20" in capsys.readouterr().out
+    database.sell("Fiasco", 2)
+    with pytest.raises(SystemExit, match=r"already imported.* \(--again\)"):
+        run("books", "import", file, "--yes")
+    assert stock(shop) == {"Fiasco": 3}
+    run("books", "import", file, "--yes", "--again")
+    assert stock(shop) == {"Fiasco": 5}
+
+
+def test_an_edited_old_file_changes_the_price_and_keeps_the_sale(shop: Shop, database: LocalDatabase) -> None:
+    import_text(shop, FIASCO)
+    database.sell("Fiasco")
+    planned = import_text(shop, FIASCO.replace("12.50", "11"))
+    assert "the stock of “Fiasco” stays at 4" in planned.notes[-1]
+    assert [(book.price_cents, book.copies) for book in catalogue.list_books(shop)] == [(1_100, 4)]
+
+
+def test_a_repeat_of_an_older_list_does_not_make_a_newer_count_look_new(shop: Shop, database: LocalDatabase) -> None:
+    import_text(shop, FIASCO)
+    import_text(shop, "Title,Copies\nFiasco,6\n")
+    database.sell("Fiasco")
+    import_text(shop, FIASCO)
+    import_text(shop, "Title,Copies,Price\nFiasco,6,11\n")
+    assert stock(shop) == {"Fiasco": 5}
+
+
+def test_a_sale_between_the_preview_and_the_write_survives(shop: Shop, database: LocalDatabase) -> None:
+    import_text(shop, FIASCO)
+    planned = preview(shop, "Title,Copies\nFiasco,8\n")
+    database.sell("Fiasco")
+    imports.apply_import(shop, planned)
+    assert stock(shop) == {"Fiasco": 7}
+
+
+@pytest.mark.parametrize("text", [DELIVERY, "Title,Price,Copies\nWrack,1,1\n", "Title,Author\nEden,Lem\n"])
+def test_an_outdated_preview_is_not_applied(shop: Shop, text: str) -> None:
+    import_text(shop, TWO_BOOKS)
+    planned = preview(shop, text)
+    catalogue.edit_book(shop, "Eden", year="1959", copies="1", sku="E1")
+    with pytest.raises(RefusedError, match=r"another command changed the catalogue.* repeat the command"):
+        imports.apply_import(shop, planned)
+    assert stock(shop) == {"Eden": 1, "Fiasco": 5}
+
+
+@pytest.mark.parametrize("error", [Unimplemented("Transact"), PermissionDenied("Transact")])
+def test_a_primary_that_is_not_upgraded_yet_is_named_as_the_cause(
+    shop: Shop, database: LocalDatabase, error: ServiceError
+) -> None:
+    async def refuse(_: Callable[[], Awaitable[Any]]) -> None:
+        raise error
+
+    database.faults = [refuse]
+    with pytest.raises(RefusedError, match="finish upgrading its nodes"):
+        import_text(shop, FIASCO)
+
+
+def test_an_import_with_problems_is_refused_unless_they_are_skipped(shop: Shop, database: LocalDatabase) -> None:
+    planned, progress = preview(shop, FIASCO + "Dune,ask,1\n"), []
+    with pytest.raises(RefusedError):
+        imports.apply_import(shop, planned)
+    assert not database.machine.keyspace.stored
+    imports.apply_import(shop, planned, skip_problems=True, on_progress=progress.append)
+    assert (stock(shop), progress) == ({"Fiasco": 5}, [1])
+
+
+def test_samples_do_not_count_towards_the_limit(
+    shop: Shop, database: LocalDatabase, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(catalogue, "BOOKS_MAX", 2)
+    for sample in load_catalogue():
+        database.seed(sample.key)
+    import_text(shop, "Title,Price,Copies\nKelp,1,1\nDulse,1,1\n")
+    with pytest.raises(RefusedError, match="limit of 2 books"):
+        preview(shop, "Title,Price,Copies\nWrack,1,1\n")
+
+
+def test_books_with_the_longest_texts_fit_into_transactions(shop: Shop) -> None:
+    rows = [BookRow(n, f"{n:📚>200}", "📚" * 200, "", 100, 1, description="📚" * 2_000) for n in range(250)]
+    imports.apply_import(shop, imports.preview_import(shop, BookRows(rows, [], [])))
+    assert len(stock(shop)) == 250
+
+
+def test_a_new_book_avoids_a_key_that_has_only_a_stock(shop: Shop, database: LocalDatabase) -> None:
+    run("db", "set", "stock:Fiasco", 1)
+    import_text(shop, FIASCO)
+    assert (stock(shop), database.value(stock_key("Fiasco"))) == ({"Fiasco": 5}, 1)
+
+
+def test_the_command_adds_hints_to_errors(file: Path, database: LocalDatabase) -> None:
+    file.write_text(FIASCO + "Brontë,1,1\n")
+    with pytest.raises(SystemExit, match=r"specify its encoding \(--encoding\)"):
+        run("books", "import", file, "--encoding", "ascii")
+    with pytest.raises(SystemExit, match="cannot be written: No such file"):
+        run("books", "export", file.parent / "nowhere" / "books.csv")
+    database.faults = [lose_request]
+    with pytest.raises(SystemExit, match="repeat the command to resume"):
+        run("books", "import", file, "--yes")
+
+
+def test_the_preview_says_which_column_was_taken_for_each_field(file: Path, capsys: Output) -> None:
+    file.write_text("Title,Price,What we ask\nFiasco,1,12.50\n")
+    run("books", "import", file, "--column", "price=What we ask", "--default", "copies=1")
+    shown = capsys.readouterr().out
+    assert any(line.split()[0] == "price" and "What we ask" in line for line in shown.splitlines())
+    assert "new: “Fiasco” by an unknown author, €12.50, 1 copy" in shown
+
+
+def test_the_preview_shows_withdrawals_and_restorations(shop: Shop, file: Path, capsys: Output) -> None:
+    import_text(shop, TWO_BOOKS)
+    catalogue.remove_book(shop, "Eden")
+    file.write_text("Title,Status\nFiasco,Sold\nEden,For sale\n")
+    run("books", "import", file, "--yes")
+    shown = capsys.readouterr().out
+    assert "back on sale: “Eden”" in shown
+    assert "withdrawn from sale: “Fiasco”" in shown
+    assert stock(shop) == {"Eden": 5}
+
+
+def test_the_preview_says_how_many_more_notes_changes_and_problems_there_are(file: Path, capsys: Output) -> None:
+    rows = [*(f"Poems,Poet {n},1,1" for n in range(25)), *(f"Prose {n},,ask,1" for n in range(22))]
+    file.write_text("\n".join(["Title,Author,Price,Copies", *rows]))
+    run("books", "import", file, "--skip-problems")
+    assert [line.strip() for line in capsys.readouterr().out.splitlines() if "more" in line] == [
+        "and 4 more (--all shows all notes)",
+        "and 5 more (--all shows all changes)",
+        "and 2 more (--all shows all problems)",
+    ]
+    run("books", "import", file, "--skip-problems", "--all")
+    assert capsys.readouterr().out.count("new: ") == 25
