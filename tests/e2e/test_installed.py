@@ -92,7 +92,7 @@ def test_an_imported_book_is_sold(shopkeeper: Shopkeeper, orchestrator: str) -> 
         response = http.post("/checkout", json=order_body(("solaris", 2))).json()
         assert response["status"] == "Order Approved", response
         assert "packing slips are ready" in shopkeeper.run("orders", "pack")
-        assert "1 changed, 1 unchanged" in shopkeeper.run("books", "import", "books.csv")
+        assert "1 changed, 1 unchanged" in shopkeeper.run("books", "import", "books.csv", "--again")
 
 
 def test_the_newest_packages_can_load_the_encoder(shopkeeper: Shopkeeper) -> None:

@@ -99,7 +99,8 @@ class DatabaseProcesses:
     def addresses(self) -> Sequence[str]:
         return tuple(self.peers.values())
 
-    async def start(self, node_id: str) -> None:
+    async def start(self, node_id: str, code: Path | None = None) -> None:
+        """`code` is a directory with another version of the program."""
         settings = self._settings | {
             "DB_NODE_ID": node_id,
             "DB_PORT": str(self._ports[node_id]),
@@ -108,7 +109,7 @@ class DatabaseProcesses:
         }
         with (self._directory / f"{node_id}.log").open("ab") as log:
             self._processes[node_id] = await asyncio.create_subprocess_exec(
-                sys.executable, "-m", "db_node", env={**os.environ, **settings}, stderr=log
+                sys.executable, "-m", "db_node", cwd=code, env={**os.environ, **settings}, stderr=log
             )
 
     def send_signal(self, node_id: str, number: signal.Signals) -> None:
@@ -158,11 +159,12 @@ async def database_processes(
     executors: str = "127.0.0.1:1",
     in_doubt_s: float = 60,
     settings: Mapping[str, str] = MappingProxyType({}),
+    code: Path | None = None,
 ) -> AsyncIterator[DatabaseProcesses]:
     processes = DatabaseProcesses(directory, executors, in_doubt_s, settings)
     try:
         for node_id in NODE_IDS:
-            await processes.start(node_id)
+            await processes.start(node_id, code)
         yield processes
     finally:
         await processes.close()

@@ -9,7 +9,6 @@ import contextlib
 import itertools
 import os
 import signal
-import subprocess
 import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -20,7 +19,7 @@ import pytest
 from bookstore.launcher.ports import reserve_ports
 from tests.integration.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, queue_settings
 from tests.support.identities import Identities
-from tests.support.needs import skip_without
+from tests.support.released import NEW_CODE, released_code
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue.harness import enqueue_request
 from utils.pb import order_queue_pb2, raft_pb2
@@ -31,20 +30,12 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.rpc.transport import CLEAR_TEXT, Credentials
 
-OLD_COMMIT = "64cdaf7bde316b32b4ca2888f25fa657dab208a9"
-NEW_CODE = Path(__file__).parents[3]
 _WRITES_PER_LEADER = 10
 
 
 @pytest.fixture(scope="module")
 def old_code(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    try:
-        archive = subprocess.check_output(["git", "archive", OLD_COMMIT, "order_queue", "utils"], cwd=NEW_CODE)
-    except (OSError, subprocess.CalledProcessError):
-        skip_without("git-history", f"needs git and a clone that has commit {OLD_COMMIT}")
-    directory = tmp_path_factory.mktemp("old_code")
-    subprocess.run(["tar", "-xf", "-"], input=archive, cwd=directory, check=True)
-    return directory
+    return released_code(tmp_path_factory.mktemp("old_code"), "order_queue", "utils")
 
 
 class MixedCluster:

@@ -1,0 +1,19 @@
+"""Extracts the code of the previous release from the repository's history."""
+
+import subprocess
+from pathlib import Path
+
+from tests.support.needs import skip_without
+
+OLD_COMMIT = "64cdaf7bde316b32b4ca2888f25fa657dab208a9"
+NEW_CODE = Path(__file__).parents[2]
+
+
+def released_code(directory: Path, *packages: str) -> Path:
+    """Fills the directory with these packages, and returns it. Skips the test if the history is missing."""
+    try:
+        archive = subprocess.check_output(["git", "archive", OLD_COMMIT, *packages], cwd=NEW_CODE)
+    except (OSError, subprocess.CalledProcessError):
+        skip_without("git-history", f"needs git and a clone that has commit {OLD_COMMIT}")
+    subprocess.run(["tar", "-xf", "-"], input=archive, cwd=directory, check=True)
+    return directory
