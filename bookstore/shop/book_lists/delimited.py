@@ -1,6 +1,7 @@
 """Reads delimited text, such as CSV and TSV, into rows."""
 
 import csv
+import functools
 import io
 import itertools
 import re
@@ -13,6 +14,7 @@ from bookstore.shop.errors import InvalidInputError
 
 SEPARATORS: Final = ",;\t|"
 _LINE_LENGTH_MAX: Final = 4_000_000
+_SHARED_CELLS: Final = 16_384
 _QUOTED: Final = re.compile(r'"((?:[^"]|"")*)"')
 
 
@@ -43,13 +45,15 @@ class DelimitedRows(Sequence[Row]):
         if self._rows is None:
             rows: list[Row] = []
             cells = 0
+            # Equal cells, such as prices and publishers, share one string.
+            shared = functools.lru_cache(_SHARED_CELLS)(str)
             for number, row in enumerate(self._records(), 1):
                 # Empty rows are stored only once a later row has content. Spreadsheets can save a million at the end.
                 if any(row):
                     cells += len(row)
                     check_size(number, cells)
                     rows.extend([()] * (number - 1 - len(rows)))
-                    rows.append(row)
+                    rows.append(list(map(shared, row)))
             self._rows = rows
         return self._rows
 

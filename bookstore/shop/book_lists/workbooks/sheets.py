@@ -1,6 +1,7 @@
 """Reads the sheets of an Excel or OpenDocument workbook."""
 
 import datetime as dt
+import functools
 import io
 import zipfile
 import zlib
@@ -19,6 +20,7 @@ _ZIP: Final = b"PK\x03\x04"
 SIGNATURES: Final = (_ZIP, b"\xd0\xcf\x11\xe0")
 # Guards against zip bombs: a small workbook can unpack to a huge size.
 UNPACKED_BYTES_MAX: Final = 1024 * 1024 * 1024
+_SHARED_CELLS: Final = 16_384
 
 _DAMAGE: Final = (
     python_calamine.CalamineError, zipfile.BadZipFile, zlib.error, ExpatError, EOFError, LookupError, ValueError,
@@ -68,8 +70,10 @@ def _table(sheet: python_calamine.CalamineSheet, marks: SheetMarks) -> FileTable
     last_row, last_column = sheet.end or (0, 0)
     check_size(last_row + 1, (last_row + 1) * (last_column + 1))
     rows: list[list[Any]] = sheet.to_python(skip_empty_area=False)
+    # Equal cells, such as prices and publishers, share one object.
+    shared = functools.lru_cache(_SHARED_CELLS, typed=True)(_cell)
     for row in rows:
-        row[:] = map(_cell, row)
+        row[:] = map(shared, row)
     marks.apply(rows)
     return FileTable(rows, sheet.name)
 
