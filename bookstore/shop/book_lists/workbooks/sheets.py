@@ -49,7 +49,10 @@ def read_workbook(data: bytes) -> FileTables:
             ]
     except PasswordError:
         raise InvalidInputError("the workbook has a password: save it without one") from None
-    except _DAMAGE as error:
+    except BaseException as error:
+        # Some damaged files make calamine panic. The class of that exception cannot be imported.
+        if not isinstance(error, _DAMAGE) and type(error).__name__ != "PanicException":
+            raise
         raise InvalidInputError(f"the workbook cannot be read ({error}): save it again as .xlsx or .csv") from error
     notes = [_NOT_SCANNED] if any(table.name not in marks for table in tables) else []
     if any(sheet.has_local_currency for sheet in marks.values()):
