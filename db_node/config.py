@@ -7,8 +7,8 @@ from utils.config import ConfigError, variable
 from utils.engines import ENGINES, RAFT
 from utils.etcd.config import EtcdConfig
 
-# This timeout is shorter than a replica's, so that the node with DB_ROLE=primary becomes a candidate first. That node
-# must still win the election, and it cannot depose a primary whose heartbeats reach the other nodes.
+# The node with DB_ROLE=primary has a shorter election timeout than the replicas, so it becomes a candidate first. The
+# node must still win the election. It cannot depose a primary whose heartbeats reach the other nodes.
 HINTED_ELECTION_TIMEOUT_MS = 225
 
 

@@ -23,7 +23,7 @@ from utils.two_phase_commit.participant import MemoryRecords, ParticipantCore, P
 class Write(msgspec.Struct, frozen=True, tag=True):
     key: str
     value: Value
-    # If the expected version is None, the write is unconditional. If it is 0, the key must not exist yet.
+    # An expected version of None makes the write unconditional. With version 0, the key must not exist yet.
     expected_version: int | None
     request_id: RequestId
 
@@ -55,7 +55,7 @@ class Seed(msgspec.Struct, frozen=True, tag=True):
 
 
 class OrderedCopies(msgspec.Struct, frozen=True):
-    """The copies that one attempt of an order needs to reserve."""
+    """The book copies that must be reserved for one attempt to commit an order."""
 
     attempt: Attempt
     position: int
@@ -90,7 +90,7 @@ class RaiseEpoch(msgspec.Struct, frozen=True, tag=True):
 
 
 class RecordDecisions(msgspec.Struct, frozen=True, tag=True):
-    """Appends to the executors' decision log, but only if `epoch` is still their current epoch."""
+    """Appends to the executors' decision log, but only if `epoch` is still the current epoch."""
 
     epoch: Epoch
     commands: tuple[DecisionCommand, ...]
@@ -98,7 +98,7 @@ class RecordDecisions(msgspec.Struct, frozen=True, tag=True):
 
 ClientWrite = Write | WriteAll | Transact | DecrementStock
 Command = ClientWrite | Seed | Prepare | Decide | Restock | RaiseEpoch | RecordDecisions
-# RecordDecisions returns one result per command, or the current Epoch instead if the request's epoch is stale.
+# RecordDecisions returns one result per command. If the request's epoch is stale, it returns the current Epoch.
 Recorded = tuple[OrderDecision | None, ...]
 Result = WriteResult | None | tuple[Vote, ...] | tuple[Acknowledgement, ...] | EventHistory | Epoch | Recorded
 
@@ -106,7 +106,10 @@ COMMAND: Format[Command] = Format("a command of the database", Command, version=
 
 
 def encode(command: Command) -> bytes:
-    """Only Transact needs version 5, so nodes of the previous release can follow an upgraded primary until then."""
+    """Only Transact needs format version 5.
+
+    Until the first Transact, nodes of the previous release can follow an upgraded primary.
+    """
     return COMMAND.encode(command, version=5 if isinstance(command, Transact) else 4)
 
 
@@ -124,7 +127,8 @@ class _State(msgspec.Struct):
     highest_epoch: int = 0
     # The ids of the orders that were restocked, from OrderIds.dump.
     restocked: bytes = b""
-    # `stored` holds only the first _PART_KEYS keys. These compressed parts hold the other keys, and need version 5.
+    # `stored` holds only the first _PART_KEYS keys. These compressed parts hold the other keys, and need format version
+    # 5.
     parts: tuple[bytes, ...] = ()
 
 
@@ -212,7 +216,8 @@ class DatabaseMachine:
             case Restock():
                 return self._restock(command)
             case RaiseEpoch(expected_number, node_id, incarnation):
-                # Before switching to Bully, the executors may have used Raft terms as epochs. Exceed those too.
+                # Before switching to Bully, the executors may have used Raft terms as epochs. The new epoch must exceed
+                # those terms too.
                 return self.executors.raise_epoch(expected_number, node_id, incarnation, above=self._highest_epoch)
             case RecordDecisions(epoch, commands):
                 return self.executors.record(epoch, commands)
@@ -246,7 +251,7 @@ class DatabaseMachine:
         return append_event((), DATABASE, "restocked", unpack_clock(command.clock))
 
     def _is_committed(self, order_id: str, position: int) -> bool:
-        """Returns whether the order committed. Trusts the caller if the finished order was garbage-collected."""
+        """Returns whether the order committed. A garbage-collected order is assumed to have committed."""
         if (record := self.records.get(order_id)) is None:
             return 0 < position < self.records.finished_below
         return record.phase is Phase.COMMITTED

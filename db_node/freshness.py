@@ -1,8 +1,9 @@
 """Computes an upper bound on the staleness of this node's data, without a wall clock.
 
 The primary confirms its leadership, which proves that it has everything committed before the confirmation began. A
-replica asks the primary for its applied index. Once the replica has applied that index, it is as fresh as the primary
-was. Both measure from the start of the request on the local monotonic clock, so network delay counts as staleness.
+replica asks the primary for its applied index. Once the replica has applied that index, the replica's data is as fresh
+as the primary's was. Both nodes measure from the start of the request on the local monotonic clock, so network delay
+counts as staleness.
 """
 
 import asyncio
@@ -17,7 +18,8 @@ from utils.rpc.errors import ServiceError
 
 INTERVAL_S = 0.5
 RPC_TIMEOUT_S = 1.0
-# At most this many staleness samples wait for the replica to catch up. Newer ones are dropped, as they resolve last.
+# At most this many staleness samples wait for the replica to catch up. Further samples are dropped, because the replica
+# would reach their indexes last.
 _PENDING_MAX = 16
 _STALE_MS_MAX = 2**32 - 1
 
@@ -51,7 +53,8 @@ class Freshness:
 
     async def measure(self) -> None:
         """Takes one sample of the staleness. Raises RaftError or ServiceError."""
-        # Resolve waiting samples here too. If nobody read `stale_ms`, the queue would fill up and drop new samples.
+        # Also process the samples whose index has been applied by now. If nobody read `stale_ms`, the queue would fill
+        # up and drop new samples.
         self._catch_up()
         status = self._node.status
         started_at = asyncio.get_running_loop().time()

@@ -15,7 +15,7 @@ from utils.two_phase_commit.participant import HoldResult
 
 # 200,000 books need 600,000 keys.
 KEYS_MAX = 1_000_000
-# Commands that were released with a lower limit keep it, because a replayed command must give the same result.
+# Released commands keep their original, lower limit, because a replayed command must give the same result.
 RELEASED_KEYS_MAX = 100_000
 # The largest stock that fits into the int64 of a read response.
 COPIES_MAX = 2**63 - 1
@@ -46,7 +46,7 @@ class Operation(msgspec.Struct, frozen=True, array_like=True, gc=False):
     key: str
     put: Value | None = None
     add: int | None = None
-    # 0 requires that the key is new.
+    # An expected version of 0 means that the key must not exist yet.
     expected_version: int | None = None
 
 

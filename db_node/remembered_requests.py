@@ -1,13 +1,15 @@
 """Deduplicates writes: stores the result of each client's last request, so that a retry is not executed again.
 
-Each client id has at most one request in flight (`DatabaseClient` uses many ids), so only the last can be retried.
+Each client id has at most one request in flight (`DatabaseClient` uses many ids), so only the last request can be
+retried.
 """
 
 import msgspec
 
 from db_node.keyspace import Refusal, RefusalReason, WriteResult
 
-# A client's result is forgotten once this many other clients have written. By then its retries have long ended.
+# A client's result is forgotten once this many other clients have written. By then, the client has long stopped
+# retrying.
 CLIENTS_MAX = 10_000
 
 

@@ -37,7 +37,7 @@ from utils.rpc.errors import (
 KEY_LENGTH_MAX = len(STOCK_PREFIX) + TITLE_LENGTH_MAX
 TEXT_LENGTH_MAX = 16_384
 ENTRIES_MAX = 1_000
-# A page ends early at this many characters of text, which keeps it within the size limit of a gRPC message.
+# A page ends early at this many characters of text, so that the response stays within the size limit of a gRPC message.
 PAGE_TEXT_MAX = 1_000_000
 # Applying a transaction of this size blocks the event loop for about 10 ms.
 OPERATIONS_MAX = 2_000
@@ -156,7 +156,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
 
     @property
     def _applied(self) -> int:
-        # The node's status may be published after the entries were applied.
+        # The published status of the node may lag behind the entries that the node has applied.
         return max(self._node.status.last_applied, self._machine.changes.revision)
 
     def _exceeds_released_limit(self, new_keys: int) -> bool:
@@ -225,7 +225,10 @@ def _check_key(key: str) -> None:
 
 
 def _check_writer(caller: Identity | None, key: str) -> None:
-    """Raises PermissionDenied if the lab writes any key but its own. This protects the data of a real shop."""
+    """Raises PermissionDenied if the lab writes a key that is not a lab key.
+
+    The check protects the data of a real shop.
+    """
     if caller is not None and caller.service == LAB and not key.startswith(_LAB_KEYS):
         raise PermissionDenied(f"{caller.uri} may write only the price and stock of its own books, not {key!r}")
 
