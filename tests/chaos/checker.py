@@ -100,7 +100,10 @@ class _Case:
 
     @cached_property
     def ends(self) -> dict[str, Exchange]:
-        """Maps each purchase to a response that reports its outcome, preferring responses that include the amount."""
+        """Maps each purchase to a response that reports the outcome.
+
+        A response that includes the amount is preferred.
+        """
         ends: dict[str, Exchange] = {}
         for key, exchanges in self.exchanges.items():
             for exchange in exchanges:
@@ -197,7 +200,7 @@ def _reads_are_linearizable(case: _Case) -> Iterator[Violation]:
 def _outcomes_are_justified(case: _Case) -> Iterator[Violation]:
     """The outcome must follow from the payment method and the stock.
 
-    Editions are never restocked, so they stay sold out.
+    Limited editions stay sold out, because they are never restocked.
     """
     for key, end in case.ends.items():
         purchase = case.history.purchases[key]
@@ -327,8 +330,8 @@ def _records_agree(case: _Case) -> Iterator[Violation]:
 def _larger_orders_come_first(case: _Case) -> Iterator[Violation]:
     """The queue must hand out the largest waiting order first, and the earliest among equals.
 
-    The check uses log indexes instead of a clock. A leader has applied every committed entry before it hands out
-    orders, and any order that it skips because an executor holds it was handed out at an earlier index.
+    The check uses log indexes instead of a clock. A leader applies every committed entry before it hands out orders.
+    The leader skips orders that an executor holds, but those orders were handed out at an earlier index.
     """
     given_ever = {order_id for hand_out in case.evidence.hand_outs for order_id in hand_out.order_ids}
     ranks = {

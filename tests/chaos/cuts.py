@@ -48,7 +48,7 @@ def _both(node: str, others: AbstractSet[str]) -> Iterator[Link]:
 
 
 def _peers(node: str) -> list[str]:
-    """Returns the node's peers, starting with the next one in its cluster."""
+    """Returns the node's peers, starting with the node that follows it in the cluster's list."""
     nodes = next(nodes for nodes in CLUSTERS.values() if node in nodes)
     place = nodes.index(node)
     return [*nodes[place + 1 :], *nodes[:place]]

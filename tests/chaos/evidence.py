@@ -13,7 +13,7 @@ class Capture(msgspec.Struct, frozen=True):
     order_id: str
     amount_cents: int
     confirmation_code: str
-    # Empty if the order was not refunded.
+    # This field is empty if the order was not refunded.
     refund_code: str = ""
 
 

@@ -14,7 +14,8 @@ class Gap(msgspec.Struct, frozen=True):
 
     from_s: float
     until_s: float
-    # The phase that overlaps this gap the most. A phase lasts from the start of one fault to the start of the next.
+    # The fault phase that overlaps this gap the most. A phase lasts from the start of one fault to the start of the
+    # next fault.
     phase: str
     one_node: bool
 
@@ -50,7 +51,7 @@ def gaps(history: History) -> list[Gap]:
     since_s = 0.0
     for at_s, is_end, key in moments:
         if is_end:
-            # Skip an order whose first response already reports the outcome, because the time it spent pending is
+            # Skip an order whose first response already reports the outcome, because the order's waiting time is
             # unknown.
             if pending:
                 found.append(_gap(history, since_s, at_s))
@@ -75,7 +76,7 @@ def longest_by_phase(history: History) -> dict[str, Gap]:
 
 
 def _gap(history: History, from_s: float, until_s: float) -> Gap:
-    """Attributes the gap to the fault phase that covers most of it."""
+    """Attributes the gap to the fault phase that covers most of the gap."""
     phase, one_node, most_s = _CALM, False, 0.0
     phases = history.disturbances
     for number, disturbance in enumerate(phases):

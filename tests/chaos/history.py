@@ -18,7 +18,8 @@ REFUNDED = "Refunded"
 class PaymentMethod(enum.StrEnum):
     """The payment method.
 
-    Chaos runs turn off random declines, so the method alone decides whether an order for books in stock is approved.
+    Chaos runs turn off random declines. If the books are in stock, the payment method alone decides whether the order
+    is approved.
     """
 
     CARD = "card"
@@ -55,7 +56,7 @@ class Exchange(msgspec.Struct, frozen=True):
     http_status: int = 0
     error_code: str = ""
     order_id: str = ""
-    # PENDING, "Order Approved" or "Order Rejected". Empty in an error response.
+    # PENDING, "Order Approved" or "Order Rejected". An error response has an empty status.
     order_status: str = ""
     reason_codes: tuple[str, ...] = ()
     confirmation_code: str = ""
@@ -97,7 +98,7 @@ class Disturbance(msgspec.Struct, frozen=True):
 
 
 class History(msgspec.Struct):
-    """The log of one run. `initial_stock` is the copies of each title at the start."""
+    """The log of one run. `initial_stock` is the number of copies of each title at the start."""
 
     initial_stock: dict[str, int]
     purchases: dict[str, Purchase] = {}

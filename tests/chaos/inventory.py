@@ -73,7 +73,7 @@ class Inventory:
     def _limited(self, random_source: random.Random) -> str:
         """Returns the limited edition now on sale.
 
-        Sometimes returns the next edition, so that some baskets have both.
+        Sometimes returns the next edition instead, so that some baskets contain both editions.
         """
         return _edition(min(self._current + (random_source.random() < 0.25), self.editions - 1))
 

@@ -5,8 +5,8 @@ from typing import Protocol
 
 from tests.chaos.schedule import Kind
 
-# Injects a fault into the named nodes (all if the list is empty) for a duration in seconds. When it returns, the fault
-# is over, but the nodes may still be starting.
+# Injects a fault into the named nodes (all if the list is empty) for a duration in seconds. When the function returns,
+# the fault is over, but the nodes may still be starting.
 Harm = Callable[[list[str], float], None]
 
 

@@ -170,8 +170,7 @@ async def _read_database(channel: Any) -> tuple[dict[str, StockLevel], list[str]
             stock[entry.key.removeprefix("stock:")] = StockLevel(entry.value.integer, entry.reserved)
         more = page.more
         after = page.entries[-1].key if page.entries else ""
-    # Send this request to the primary, although any node could serve it. The linearizable read above has already
-    # located the primary.
+    # Any node could serve this request. The primary is used because the linearizable read above has already located it.
     status = await stub.GetDatabaseStatus(database_pb2.GetDatabaseStatusRequest(), timeout=RPC_TIMEOUT_S)
     return stock, [reservation.order_id for reservation in status.reservations]
 
@@ -214,7 +213,7 @@ def _records(dsn: str) -> list[Record]:
                 "position FROM order_records"
             ).fetchall()
     except psycopg.errors.UndefinedTable:
-        return []  # the table is created with the first record
+        return []  # The table does not exist until the first record is written.
     return [
         Record(order_id, state, amount_cents, code, _quantities(items), refund_code, position)
         for order_id, state, amount_cents, code, items, refund_code, position in rows
@@ -227,7 +226,7 @@ def _quantities(items: list[dict[str, Any]] | None) -> dict[str, int] | None:
 
 def _hand_outs(lines: Iterable[str]) -> Iterator[HandOut]:
     for line in lines:
-        # Skip a truncated log line. The queue was killed while writing the line, so the orders in it never reached an
+        # Skip a truncated log line. The queue was killed while writing the line, so the line's orders never reached an
         # executor.
         if _HANDED_OUT in line:
             with suppress(msgspec.DecodeError):

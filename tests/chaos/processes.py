@@ -146,7 +146,7 @@ def _tree(pid: int) -> list[psutil.Process]:
 
 
 def _signal(members: list[psutil.Process], number: signal.Signals) -> None:
-    """Signals all the processes at almost the same time. The caller has already done the slow process lookup."""
+    """Signals the processes almost simultaneously. The slow lookup of the processes is left to the caller."""
     for member in members:
         with suppress(psutil.NoSuchProcess):
             member.send_signal(number)

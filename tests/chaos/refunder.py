@@ -1,4 +1,4 @@
-"""A simulated operator who refunds random approved orders, and retries until each refund is done."""
+"""A simulated operator who refunds approved orders at random, and retries until each refund is done."""
 
 import random
 import threading

@@ -27,12 +27,12 @@ from tests.chaos.shopper import Shopper
 from tests.chaos.verdict import Verdict
 
 SHOPPERS = 16
-# A run must inject a fault at least once per this many seconds, on average. Otherwise the run is inconclusive.
+# A run is inconclusive if the average time between its faults exceeds this many seconds.
 SECONDS_PER_CYCLE_MAX = 30.0
 WARM_UP_S = 3.0
-# How long clients may take to finish. This is the deadline for completing orders, plus time for one last response.
+# How long clients may take to finish. The limit is the deadline for completing orders, plus time for one last response.
 FINISH_S = END_S_MAX + 60.0
-# How long to wait for new orders to complete after a fault. This exceeds the deadline of any order.
+# How long to wait for new orders to complete after a fault. The timeout exceeds the deadline of any order.
 CALM_TIMEOUT_S = END_S_MAX + 10.0
 EDITIONS_PER_MINUTE = 12
 # The longest allowed gap between completed orders while only a single cluster node is down.
@@ -46,7 +46,7 @@ class Plan:
     """A run lasts for `cycles` faults, or for `seconds` if `cycles` is None.
 
     `where` is the command-line option that selects the environment. `gap_s_max` is the longest allowed time without a
-    completed order. Leave it unlimited on a shared machine.
+    completed order. Leave `gap_s_max` unlimited on a shared machine.
     """
 
     seed: int
@@ -75,7 +75,7 @@ def new_seed() -> int:
 
 
 def run(plan: Plan, machines: Machines, directory: Path, say: Callable[[str], None]) -> Verdict:
-    """Runs `plan` with its seed's schedule, and saves the history and the evidence in `directory`."""
+    """Runs `plan` with the faults that its seed generates, and saves the history and the evidence in `directory`."""
     say(f"seed {plan.seed}; replay with: {plan.command}")
     return play(plan, schedule(plan.seed, machines.harms.keys()), machines, directory, say)
 
@@ -148,7 +148,7 @@ def _disturb(
 
 
 def _why_not(wait: Callable[[], None]) -> str:
-    """Calls `wait`, and returns the message of its TimeoutError, or "" if it succeeds."""
+    """Calls `wait`. Returns the error message if the call raises TimeoutError, and "" otherwise."""
     try:
         wait()
     except TimeoutError as error:

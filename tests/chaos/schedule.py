@@ -13,9 +13,9 @@ from lab.faults.in_process import points_of
 PAUSE_S = (1.0, 8.0)
 CUT_S = (1.0, 8.0)
 WHOLE_CLUSTER_S_MAX = 4.0
-# Between two faults, a number of new orders must complete. These are the minimum and maximum of that number.
+# The minimum and maximum number of new orders that must complete between two faults.
 CALM_ORDERS = (10, 100)
-# The fraction of faults that start without waiting for recovery from the previous one.
+# The fraction of faults that start without waiting for recovery from the previous fault.
 INTO_RECOVERY_SHARE = 0.25
 LEADER = "leader"
 
@@ -23,23 +23,23 @@ _T = TypeVar("_T")
 
 
 class Kind(enum.StrEnum):
-    # SIGKILL, followed by an immediate restart.
+    # The process is killed with SIGKILL and restarted immediately.
     KILL = "kill"
-    # SIGKILL at a named crash point of an order, followed by an immediate restart.
+    # The process is killed when an order reaches a named crash point, and is restarted immediately.
     CRASH = "crash"
-    # SIGKILL, repeated after every restart for `duration_s`.
+    # For `duration_s`, the process is killed again after every restart.
     KEEP_DOWN = "keep down"
-    # SIGSTOP for `duration_s`, then SIGCONT.
+    # The process is paused with SIGSTOP, and resumed after `duration_s`.
     PAUSE = "pause"
-    # SIGKILL for all processes simultaneously, then a start on new addresses.
+    # All processes are killed simultaneously, and restarted at new addresses.
     POWER_CUT = "power cut"
-    # A graceful stop of all processes, then a start on new addresses.
+    # All processes are stopped gracefully, and restarted at new addresses.
     RESTART = "restart of everything"
-    # A graceful stop, and a restart after `duration_s`.
+    # The process is stopped gracefully, and restarted after `duration_s`.
     STOP = "stop"
     # The node is partitioned from everything for `duration_s`. All partitions drop traffic silently.
     CUT_OFF = "partition"
-    # The targets reach each other, but are partitioned from everything else.
+    # The targeted nodes can reach each other, but are partitioned from everything else.
     SPLIT = "split"
     # The node is partitioned from its cluster peers only.
     CUT_PEERS = "partition from peers"
@@ -49,15 +49,16 @@ class Kind(enum.StrEnum):
     CUT_CLIENTS = "partition from clients"
     DROP_OUTGOING = "one-way partition (outgoing)"
     DROP_INCOMING = "one-way partition (incoming)"
-    # Incoming packets are partly lost and outgoing bandwidth is limited, for `duration_s`.
+    # For `duration_s`, the node loses some incoming packets and has limited outgoing bandwidth.
     BAD_NETWORK = "bad network"
-    # SIGKILL, then a restart at a new address.
+    # The process is killed, and restarted at a new address.
     MOVE = "another address"
     # The node's disk is full for `duration_s`.
     FULL_DISK = "full disk"
 
 
-# Maps each fault that targets specific nodes to its weight in the random draw and its range of durations in seconds.
+# For each kind of fault that targets specific nodes, this table gives the weight in the random draw and the range of
+# durations in seconds.
 _TARGETED = {
     Kind.KILL: (3, (0.0, 0.0)),
     Kind.CRASH: (2, (0.0, 0.0)),
@@ -89,7 +90,7 @@ class Target:
 
 @dataclass(frozen=True)
 class Fault:
-    """A scheduled fault. The next one starts after `calm_orders` new orders have completed.
+    """A scheduled fault. The next fault starts after `calm_orders` new orders have completed.
 
     With `into_recovery`, this fault starts without waiting for all processes to be healthy.
     """
@@ -107,9 +108,10 @@ class Fault:
 
 
 def schedule(seed: int, possible: Collection[Kind]) -> Iterator[Fault]:
-    """Yields faults of the `possible` kinds endlessly. These must include KILL, PAUSE, POWER_CUT and RESTART.
+    """Yields an endless sequence of faults of the `possible` kinds.
 
-    Most faults target one node. Some target a node of each cluster, a whole cluster, or everything.
+    `possible` must include KILL, PAUSE, POWER_CUT and RESTART. Most faults target one node. Some target a node of each
+    cluster, a whole cluster, or everything.
     """
     random_source = random.Random(seed)
     one_node = _one_node(random_source, possible)
@@ -154,7 +156,7 @@ def _node_of_each_cluster(random_source: random.Random, possible: Collection[Kin
 
 
 def _single_service(random_source: random.Random, possible: Collection[Kind]) -> Fault:
-    """Targets payment most often, because it takes part in every transaction."""
+    """Targets the payment service most often, because that service takes part in every transaction."""
     name = _draw(random_source, {PAYMENT: 6, ORCHESTRATOR: 4, POSTGRES: 2, **dict.fromkeys(VERIFICATION_SERVICES, 1)})
     kind = _draw(random_source, _suitable(possible, [name]))
     return _fault(random_source, kind, _crash(random_source, name) if kind is Kind.CRASH else Target(name, name))

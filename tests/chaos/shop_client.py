@@ -23,7 +23,7 @@ class _Request:
 
 
 class ShopClient:
-    """Keeps one connection to the orchestrator per thread, and follows its port across full restarts."""
+    """Keeps one connection to the orchestrator per thread, and reconnects to the new port after a full restart."""
 
     def __init__(self, port: int, recorder: Recorder) -> None:
         self._port = port
@@ -44,13 +44,13 @@ class ShopClient:
             connection.close()
 
     def order(self, purchase: Purchase, route: Route, timeout_s: float) -> Exchange:
-        """POST /checkout or /v2/checkout."""
+        """Sends POST /checkout or POST /v2/checkout."""
         headers = {"Content-Type": "application/json", "Idempotency-Key": purchase.key}
         http_request = _Request("POST", route.value.removeprefix("POST "), headers, json.dumps(_body(purchase)))
         return self._exchange(purchase.key, route, http_request, timeout_s)
 
     def look(self, purchase_key: str, order_id: str, *, wait_s: int, timeout_s: float) -> Exchange:
-        """GET /v2/orders/{id}."""
+        """Sends GET /v2/orders/{id}."""
         headers = {"Prefer": f"wait={wait_s}"} if wait_s else {}
         return self._exchange(purchase_key, Route.ORDER, _Request("GET", f"/v2/orders/{order_id}", headers), timeout_s)
 

@@ -83,8 +83,8 @@ class Shopper:
     def _until_accepted(self, purchase: Purchase, route: Route) -> Exchange | None:
         """Retries the request until a response confirms that the order is stored.
 
-        Returns None after an unexpected response, when abandoned, or when the client gives up. It may give up only if
-        every response said that nothing was ordered.
+        Returns None after an unexpected response, when the run abandons the order, or when the client gives up. The
+        client may give up only if every response said that nothing was ordered.
         """
         responses: list[Exchange] = []
         while not self._abandon.is_set():

@@ -120,15 +120,15 @@ def log() -> Log:
             Record("order-expired", "rejected", None, "", None),
             Record("order-returned", "approved", 4000, "PAY-returned", {"plenty": 4}, "REF-1", position=15),
         ],
-        # The list is not chronological: the batches that the queue's current leader handed out precede those of the
+        # The list is not chronological. The batches of the queue's current leader come before the batches of the
         # previous leader.
         hand_outs=[
             HandOut(("order-returned", "order-second"), 16),
-            # The executor never received the previous batch, so the queue hands out its orders again.
+            # The executor never received the previous batch, so the queue hands out the same orders again.
             HandOut(("order-second", "order-transfer"), 17),
             HandOut(("order-late",), 20),
-            # The queue may skip the larger, four-book order here, because this node had not yet applied the log entry
-            # that enqueued that order.
+            # The queue may skip the larger order of four books here. This node had not yet applied that order's enqueue
+            # entry.
             HandOut(("order-first",), 11),
         ],
     )
@@ -380,7 +380,7 @@ def test_injected_violation_is_found(log: Log, mutate: Callable[[Log], None], fo
     assert not rules & (set(Rule) - found - _CONSEQUENCES.get(mutate, set()))
 
 
-# For each corruption of the recorded log, the rules that it violates in addition to the intended rule.
+# Each corruption of the recorded log targets one rule. This table lists the other rules that it also violates.
 _CONSEQUENCES: dict[Callable[[Log], None], set[Rule]] = {
     retry_gets_another_outcome: {Rule.STOCK, Rule.CHARGED_FOR_NOTHING, Rule.RECORDED_WRONGLY, Rule.WRONGLY_REJECTED},
     retry_gets_another_confirmation_code: {Rule.CHARGED_WRONGLY, Rule.RECORDED_WRONGLY},

@@ -24,8 +24,7 @@ PARTS = 3
 @pytest.mark.parametrize("part", range(PARTS))
 def test_a_crash_at_any_point_breaks_no_promise(tmp_path: Path, part: int) -> None:
     victims = {str(point): cluster for cluster in (*CLUSTERS, PAYMENT) for point in points_of(cluster)}
-    # The crash points are listed in the order in which the protocol reaches them, so that each process has recovered
-    # before it is killed again.
+    # The crash points are listed in protocol order, so that each process has recovered before it is killed again.
     faults = [
         Fault(Kind.CRASH, (Target(victims[str(point)], str(point)),), 0.0, CALM_ORDERS)
         for point in POINTS

@@ -1,4 +1,7 @@
-"""A gap is a period in which orders are pending and none completes. It is attributed to the fault that caused it."""
+"""A gap is a period in which orders are pending and none completes.
+
+Each gap is attributed to the fault that caused it.
+"""
 
 import pytest
 

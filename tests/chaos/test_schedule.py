@@ -63,7 +63,7 @@ def test_partitions_target_only_processes_that_they_apply_to() -> None:
         if fault.kind is Kind.CUT_CLIENTS:
             assert clusters == {ORCHESTRATOR}
     sides = [{target.cluster for target in fault.targets} for fault in cuts if fault.kind is Kind.SPLIT]
-    # Some splits isolate only cluster nodes, some also isolate payment, and some also isolate the orchestrator.
+    # Some partitions isolate only cluster nodes. Others also isolate the payment service or the orchestrator.
     assert all(CLUSTERS.keys() | others in sides for others in (set(), {PAYMENT}, {ORCHESTRATOR}))
 
 

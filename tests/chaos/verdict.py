@@ -22,7 +22,7 @@ REQUIRED_RESPONSES = (
     REFUNDED,
     "no response",
 )
-# For a run to be conclusive, the check of the queue's priority order must have covered at least this many orders.
+# A run is conclusive only if the queue's priority order was checked for at least this many orders.
 HANDED_OUT_MIN = 100
 VIOLATIONS_SHOWN_MAX = 50
 
@@ -44,7 +44,7 @@ class Verdict:
     handed_out: int
     # The run fails if no order completes for longer than this while only a single node is faulty.
     gap_s_max: float = math.inf
-    # Describes a failed recovery that cut the run short. Empty if everything recovered.
+    # Describes a failed recovery that cut the run short. The text is empty if everything recovered.
     unrecovered: str = ""
 
     @property
@@ -70,10 +70,7 @@ class Verdict:
 
     @property
     def stalled(self) -> str:
-        """Describes a period without completed orders that exceeded the limit.
-
-        Returns "" if there was no such period.
-        """
+        """Describes a period in which no order completed for longer than the limit. Returns "" if there was none."""
         is_too_long = self.longest_gap_s > self.gap_s_max
         return (
             f"no order completed in {self.longest_gap_s:.2f} s, and {self.gap_s_max} are allowed" if is_too_long else ""
