@@ -1,4 +1,4 @@
-"""The help of `python -m bookstore`, and its errors, which say what to do."""
+"""Tests the help text of `python -m bookstore`, and that its error messages tell the user what to do."""
 
 import argparse
 import os

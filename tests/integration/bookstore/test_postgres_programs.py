@@ -1,4 +1,4 @@
-"""Locating and downloading the PostgreSQL binaries, and the error messages when that fails."""
+"""Tests how the PostgreSQL binaries are found and downloaded, and the error messages for failures."""
 
 import os
 import socket

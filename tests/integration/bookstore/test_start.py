@@ -1,4 +1,4 @@
-"""The bookstore starts despite other programs' environment variables, and after a power failure."""
+"""The bookstore starts after a power failure, and when environment variables of other programs are set."""
 
 import contextlib
 import os
@@ -62,7 +62,10 @@ def test_a_damaged_node_is_repaired_by_the_commands_that_it_shows(tmp_path: Path
 
 @contextlib.contextmanager
 def preparing(tmp_path: Path) -> Iterator[tuple[subprocess.Popen[str], list[str]]]:
-    """Starts a bookstore whose initdb hangs. Yields the process and the command-line prefix for controlling it."""
+    """Starts a bookstore whose initdb hangs.
+
+    Yields the process and the command-line prefix for controlling that bookstore.
+    """
     programs = tmp_path / "programs"
     programs.mkdir()
     for name in ("postgres", "initdb"):

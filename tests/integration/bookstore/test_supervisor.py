@@ -1,4 +1,4 @@
-"""The supervisor restarts processes that exit, and leaves none behind when it stops."""
+"""The supervisor restarts processes that exit, and leaves no process running when it stops."""
 
 import asyncio
 import os
@@ -32,7 +32,7 @@ class AlwaysHealthy:
 
 
 class Watched:
-    """A supervisor whose changes a test can wait for."""
+    """A supervisor that lets a test wait for its state to change."""
 
     def __init__(self, directory: Path, **programs: str) -> None:
         self._changed = asyncio.Event()

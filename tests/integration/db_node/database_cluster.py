@@ -69,7 +69,10 @@ class Coordinator:
 
 @contextlib.asynccontextmanager
 async def coordinator(*addresses: str) -> AsyncIterator[Coordinator]:
-    """Yields a client. Given several addresses, the client follows the primary. Given one, it uses only that node."""
+    """Yields a client.
+
+    Given several addresses, the client follows the primary. Given one address, the client uses only that node.
+    """
     speaker = Coordinator(ClusterChannel(addresses) if len(addresses) > 1 else Channel(addresses[0]))
     try:
         yield speaker

@@ -1,4 +1,4 @@
-"""`python -m bookstore db` against real database processes."""
+"""Tests `python -m bookstore db` against real database processes."""
 
 import asyncio
 import sys

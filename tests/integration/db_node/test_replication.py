@@ -1,4 +1,4 @@
-"""On each consensus engine, the votes, decisions and writes that a primary acknowledges survive a failover."""
+"""On each consensus engine, a failover loses no vote, decision or write that the primary has acknowledged."""
 
 import asyncio
 from collections.abc import AsyncIterator

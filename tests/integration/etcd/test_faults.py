@@ -54,7 +54,7 @@ async def record(nodes: EtcdCluster[Journal], command: bytes) -> int:
 
 
 async def all_hold(nodes: EtcdCluster[Journal], commands: set[bytes]) -> list[bytes]:
-    """Asserts that all nodes have the same log and that it contains `commands`. Returns it, with any duplicates."""
+    """Asserts that all nodes have the same log, which contains `commands`. Returns the log, including duplicates."""
     leader = await nodes.leader()
     await nodes.applied(leader.node.status.last_applied)
     assert set(leader.machine.commands) >= commands

@@ -1,4 +1,4 @@
-"""Database processes with their log in etcd, which are killed or paused for longer than their lease."""
+"""Kills database processes that keep their log in etcd, or pauses them until their lease expires."""
 
 import asyncio
 import signal
@@ -78,7 +78,7 @@ async def test_a_primary_that_was_paused_past_its_lease_does_not_serve_queued_re
     finally:
         database.send_signal(stopped, signal.SIGCONT)
     for waiting in reads:
-        # Either the node redirects the read, or the channel has already timed out while the node was paused.
+        # Either the node redirects the read, or the channel timed out while the node was paused.
         with pytest.raises((NotLeader, Unavailable, DeadlineExceeded)):
             await waiting
     await database.until(lambda status: status.node_id == stopped and not status.is_primary and status.primary_id)

@@ -142,7 +142,7 @@ async def test_other_environment_variables_cannot_redirect_the_client(
     async with FakeGenerativeAi() as other:
         monkeypatch.setenv("GOOGLE_GEMINI_BASE_URL", other.url)
         monkeypatch.setenv("GOOGLE_GENAI_API_VERSION", "v1")
-        # The fake replaces Google's default URL, which is used when no base URL is configured.
+        # The fake server replaces Google's default URL, which is used when no base URL is configured.
         monkeypatch.setattr(google_model, "GOOGLE_URL", fake.url)
         async with client("") as ai:
             assert await ai.ask(NUMBER, {}, timeout_s=20) == Number(7)

@@ -1,4 +1,7 @@
-"""The services as real processes. With an API key they call the model; without one they do not import its client."""
+"""Runs the services as real processes.
+
+They call the model if they have an API key, and otherwise do not even import the model's client.
+"""
 
 import asyncio
 import json
@@ -50,7 +53,7 @@ async def test_both_services_call_the_model_and_fall_back_if_it_fails(fake: Fake
     try:
         for service in set(SERVICES) - {SUGGESTIONS}:
             await eventually_async(partial(is_serving, shop.addresses[service]), f"{service} serves")
-        # Without PostgreSQL, suggestions reports unhealthy but still serves requests.
+        # Without PostgreSQL, the suggestions service reports itself unhealthy but still serves requests.
         async with asyncio.timeout(20), grpc.aio.insecure_channel(shop.addresses[SUGGESTIONS]) as channel:
             await health_pb2_grpc.HealthStub(channel).Check(health_pb2.HealthCheckRequest(), wait_for_ready=True)
         prompts: set[str] = set()

@@ -44,7 +44,7 @@ class Trap(ABC):
 
     @abstractmethod
     async def crash(self) -> None:
-        """Never returns, or returns only after the next leader has taken over."""
+        """Blocks forever, or until the next leader has taken over."""
 
     async def spring(self, *points: CrashPoint) -> None:
         if self.is_at(*points):
@@ -105,7 +105,7 @@ class _CrashingParticipant:
         return await self._inner.compensate(compensation)
 
     async def _first_only(self, call: Callable[[], Awaitable[Any]]) -> None:
-        """Calls only the first participant, so that the other receives nothing before the crash."""
+        """Calls only the first participant, so that the second participant receives nothing before the crash."""
         if self._name != self._trap.first:
             await asyncio.Event().wait()
         await call()

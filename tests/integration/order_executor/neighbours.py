@@ -169,7 +169,7 @@ def addresses(environments: dict[str, dict[str, str]]) -> list[str]:
 async def resolve_in_doubt(world: World, executor_addresses: list[str]) -> None:
     """Asks the executors to resolve in-doubt attempts.
 
-    Real participants ask when a crashed leader's Prepare is the last message to arrive.
+    A real participant sends this inquiry if it hears nothing after the Prepare of a leader that crashed.
     """
     channel = ClusterChannel(executor_addresses)
     stub = CoordinatorServiceStub(channel)

@@ -23,7 +23,9 @@ async def start_executor(
 async def executor_processes(
     environments: dict[str, dict[str, str]], directory: Path, command: Sequence[str] = ("order_executor",)
 ) -> AsyncIterator[dict[str, Process]]:
-    """Runs `python -m <command>` for each environment. Processes still running at the end must stop when asked.
+    """Runs `python -m <command>` for each environment.
+
+    At the end, every process that still runs must shut down on request.
 
     A test can replace a process that has exited by calling `start_executor`.
     """

@@ -111,7 +111,7 @@ async def test_an_epoch_raise_whose_response_was_lost_is_recognised(cluster: Ele
 
 
 async def test_a_restarted_node_does_not_reuse_its_old_epoch(cluster: ElectionCluster) -> None:
-    """A restarted node keeps its node id, so only the incarnation shows that the stored epoch is its old one."""
+    """A restarted node keeps its id. Only the incarnation shows that the stored epoch dates from before the restart."""
     old = await leader_of(cluster)
     held = cluster.log.epoch
     old.election._ticker.stop()
@@ -203,7 +203,7 @@ async def test_in_a_partition_the_two_leaders_alternate_and_never_overlap(cluste
 class RaisedBetweenPages(Primary):
     """After the node reads the first page of decisions, a rival leader raises the epoch and deletes old decisions.
 
-    This shifts the contents of the next page.
+    The deletion shifts the contents of the next page.
     """
 
     rival: pb.Epoch | None = None

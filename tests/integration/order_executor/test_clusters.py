@@ -52,7 +52,7 @@ async def leader_is(environments: dict[str, dict[str, str]], node_id: str, world
 
 
 async def cluster_status(nodes: list[str]) -> str:
-    """Returns the cluster status as an operator sees it."""
+    """Returns the cluster status that an operator would see."""
     command = ("-m", "bookstore", "cluster", "--nodes", ",".join(nodes), "status", "order_executor")
     process = await asyncio.create_subprocess_exec(sys.executable, *command, stdout=asyncio.subprocess.PIPE)
     output, _ = await process.communicate()
@@ -82,7 +82,7 @@ async def test_bully_the_next_highest_takes_over_and_the_old_leader_takes_over_a
                 await eventually_async(lambda: world.queue.highest_epoch > second_epoch, "the old leader polls again")
                 await leader_is(environments, fourth, world)
 
-                # Pause the leader and resume it after another node has taken over. It must be fenced.
+                # Pause the leader and resume it after another node has taken over. The old leader must be fenced.
                 processes[fourth].send_signal(signal.SIGSTOP)
                 third_epoch = world.queue.highest_epoch
                 await eventually_async(lambda: world.queue.highest_epoch > third_epoch, "another leader polls")

@@ -34,7 +34,7 @@ ROWS = [
 
 
 def world_with_orders() -> World:
-    """Includes approved, declined and out-of-stock orders, so that both COMMIT and REJECT meet the crash."""
+    """Includes approved, declined and out-of-stock orders, so that the crash hits both COMMIT and REJECT decisions."""
     world = World({"Book A": 100, "Book B": 1}, declined=[3])
     world.queue.put(*(queued_order(number, number) for number in range(1, ORDERS)))
     world.queue.put(queued_order(ORDERS, 2, "Book B"))

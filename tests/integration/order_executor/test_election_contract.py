@@ -107,7 +107,7 @@ async def test_epochs_increase_even_when_a_restarted_node_leads(cluster: Electio
             "the node has recovered",
         )
     assert epochs == sorted(epochs)
-    assert len(set(epochs)) >= 4  # with Raft, the restarted node rejoins as a follower
+    assert len(set(epochs)) >= 4  # With Raft, the restarted node rejoins as a follower.
 
 
 async def test_only_one_of_two_partitioned_leaders_records(cluster: ElectionCluster) -> None:

@@ -102,7 +102,7 @@ async def test_decisions_survive_a_crash_of_all_executors(tmp_path: Path) -> Non
         async with executor_processes(environments, tmp_path) as processes:
             world.payment.is_down = True
             await eventually_async(lambda: len(world.database.received) > 0, "an attempt is under way")
-            # Payment recovers in time to vote, but fails again before the decision.
+            # The payment service recovers in time to vote, but fails again before the decision.
             await served.stop("queue")
             decided = asyncio.Event()
 

@@ -43,7 +43,7 @@ async def test_the_same_executor_polls_the_next_leader_and_does_not_take_the_ord
             await eventually_async(lambda: setup.node.proposals, "a decision is proposed", TIMEOUT_S)
             await queue.kill(await queue.leader())
             await queue.client.enqueue(2)
-            # The queue's new leader learns that the first order is in flight, and hands out only the second.
+            # The queue's new leader learns that the first order is in flight, and hands out only the second order.
             await eventually_async(
                 lambda: any(asked.order_id == order_id(2) for asked in attempts(world)),
                 "the second order is prepared",

@@ -1,4 +1,4 @@
-"""Leadership transfer between real executors while orders flow, by rotation and on shutdown."""
+"""Real executors transfer leadership while orders flow, both by rotation and on shutdown."""
 
 import asyncio
 from pathlib import Path

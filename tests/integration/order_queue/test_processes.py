@@ -53,7 +53,7 @@ async def test_a_leader_crash_loses_no_accepted_order(tmp_path: Path, postgres: 
             rows = connection.execute("SELECT order_id FROM order_records WHERE state = 'approved'").fetchall()
         assert sorted(number_of(row[0]) for row in rows) == sorted(first[:25])
 
-        # A leader that is asked to stop exits cleanly, and redirects the poll that is waiting on it.
+        # On a graceful shutdown, the leader redirects the waiting poll and exits cleanly.
         waiting = asyncio.create_task(queue.client.poll(*first[25:], *rest, wait_ms=WAIT_MS))
         leader = await queue.leader()
         assert await queue.stop(leader) == 0

@@ -29,8 +29,8 @@ async def captures(process: PaymentProcess) -> list[tuple[str, int, str]]:
 
 async def test_a_vote_survives_kill_9_and_so_do_captures(tmp_path: Path) -> None:
     orders = [transaction(attempt(order=order), amount_cents=100 * order) for order in range(1, 21)]
-    # Payment restarts with a different success rate. Unchanged votes then prove that payment reads its votes from disk
-    # instead of drawing them again.
+    # The payment service restarts with a different success rate. If its votes stay the same, the service must have read
+    # them from disk instead of drawing them again.
     async with payment_process(tmp_path, PAYMENT_CARD_SUCCESS_RATE="0.5") as process:
         votes = await process.prepare(*orders)
         kinds = [vote.kind for vote in votes]
@@ -75,7 +75,8 @@ async def test_in_doubt_it_asks_for_its_exact_attempt(tmp_path: Path) -> None:
         executor.known = {attempt(3, order=1): ResolutionKind.COMMITTED, attempt(order=2): ResolutionKind.ABORTED}
         await process.prepare(*(transaction(of) for of in (attempt(3, order=1), attempt(order=2), attempt(order=3))))
         async with asyncio.timeout(TIMEOUT_S):
-            # Payment's second round of inquiries asks only about order 3. Orders 1 and 2 must therefore be resolved.
+            # The payment service's second round of inquiries asks only about order 3. Orders 1 and 2 must therefore be
+            # resolved.
             asked = [await executor.asked.get() for _ in range(4)]
         assert set(asked[:3]) == {attempt(3, order=1), attempt(order=2), attempt(order=3)}
         assert asked[3] == attempt(order=3)

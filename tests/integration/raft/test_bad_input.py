@@ -23,7 +23,7 @@ _NEGATIVE = 2**64 - 1
 
 @pytest.fixture
 async def target(tmp_path: Path) -> AsyncIterator[Target]:
-    """A follower of node_2 in term 3, with two entries on its disk."""
+    """The node under test as a follower of node_2 in term 3, with two entries on its disk."""
     async with running_target(tmp_path) as started:
         await started.deliver(batch(append(0, 0, entry(1, 2), entry(2, 3, data=b"the second"))))
         await has_entries(started, 2)
@@ -49,7 +49,7 @@ async def leader(target: Target) -> AsyncIterator[Target]:
     # Wait until the leader has recorded the expected match_index for each node.
     await target.until(lambda _: [member.match_index for member in target.node.members] == [3, 2, 0])
     yield target
-    # Depose the node. Otherwise it would try to transfer leadership when it stops, and no peer is running.
+    # Depose the node. A leader that stops would try to transfer leadership, but no peer is running.
     await target.deliver(batch(append(0, 0, term=9)))
     await target.until(lambda status: status.role is RaftRole.FOLLOWER)
 
@@ -175,7 +175,7 @@ async def test_invalid_messages_are_refused_with_a_reason_and_change_nothing(tar
     code, _ = await refusal(target, batch(GOOD) + bytes(17 * 2**20))
     assert code is grpc.StatusCode.RESOURCE_EXHAUSTED
     assert state_of(target) == before
-    # The node still accepts valid batches, including one that precedes an invalid batch on the same stream.
+    # The node still accepts valid batches, including a valid batch that precedes an invalid batch on the same stream.
     code, _ = await refusal(target, batch(GOOD), batch(append(_HUGE, 3)))
     assert code is grpc.StatusCode.INVALID_ARGUMENT
     await has_entries(target, 3)

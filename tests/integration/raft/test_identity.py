@@ -1,4 +1,4 @@
-"""With mutual TLS, a Raft node accepts a message only from the node that the message names as its sender."""
+"""With mutual TLS, a Raft node accepts a message only if the sender field matches the caller's certificate."""
 
 import asyncio
 import contextlib
@@ -55,7 +55,7 @@ async def test_a_message_is_accepted_only_with_its_senders_certificate(target: T
             await target.deliver(batch, credentials=identities.of(caller))
         assert refused.value.code() is code, caller
         assert target.node.status == before, caller
-    # As a control, send the same message with the certificate of the node that it names. The message is accepted.
+    # As a control, send the same message with the certificate of its stated sender. The message is accepted.
     batch = heartbeat_from("order_queue_2", recipient=NODES[0], term=7, cluster_id=CLUSTER)
     await target.deliver(batch, credentials=identities.of("order_queue/order_queue_2"))
     await target.until(lambda status: (status.term, status.leader_id) == (7, "order_queue_2"))
@@ -75,7 +75,8 @@ async def test_a_node_can_join_only_with_its_own_id(target: Target, identities: 
     stub: Any = raft_pb2_grpc.RaftAdminServiceStub(channel)
     with pytest.raises(PermissionDenied, match="cannot speak for 'order_queue_2'"):
         await stub.Join(pb.JoinRequest(cluster_id=CLUSTER, node_id="order_queue_2", address="h:1"), timeout=10)
-    # A caller that gives its own node id passes the identity check. This request fails only on its wrong cluster id.
+    # A caller that gives its own node id passes the identity check. This request fails only because its cluster id is
+    # wrong.
     with pytest.raises(InvalidArgument, match="not of 'another'"):
         await stub.Join(pb.JoinRequest(cluster_id="another", node_id="order_queue_3", address="h:1"), timeout=10)
     await channel.close()

@@ -19,7 +19,8 @@ from tests.support.waiting import eventually_async
 from utils.raft.core.ready import RaftRole
 from utils.rpc.errors import ServiceError
 
-# Column indexes in a row of `status`. Later columns count from the end, because a role may have several words.
+# These are column indexes in a row of `status`. The columns after the role are counted from the end, because a role may
+# have several words.
 _ROLE = 2
 _TERM, _COMMIT, _, _HELD, _LAG, _SNAPSHOT = range(-6, 0)
 # Commands are proposed one at a time, so a healthy node lags by at most this many entries.
@@ -30,7 +31,7 @@ _LAG_MAX = 8
 def long_status_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     """This long timeout keeps a slow node from being reported as down.
 
-    It does not delay the report of a stopped node, which refuses connections immediately.
+    A stopped node is still reported without delay, because it refuses connections immediately.
     """
     monkeypatch.setattr(command_line, "_STATUS_TIMEOUT_S", 60.0)
 
@@ -89,8 +90,8 @@ async def test_nodes_are_added_removed_and_replaced_and_a_restart_with_the_old_e
             await first.until(lambda: first.node.status.role is not RaftRole.LEADER)
             await traffic.progresses()
             await cluster.stop(first)
-            # A node loses its disk and restarts with its old id, so it needs a snapshot of many chunks. It has lost its
-            # vote and its log, so it must not vote or rejoin until it has been removed.
+            # A node loses its disk and restarts with its old id, so it needs a snapshot of many chunks. The node has
+            # lost its vote and its log, so it must be removed from the cluster before it may vote or rejoin.
             leader = await cluster.leader()
             for number in range(40):
                 await leader.node.propose(bytes([number]) * 30_000, timeout_s=20)

@@ -80,6 +80,6 @@ async def test_the_service_in_the_readme_runs_as_it_is_written(tmp_path: Path) -
             pass
         assert line == b"locks_1 leads, and locks_1 holds the lock\n"
         process.terminate()
-        # Drain the pipe, or the process could block on it.
+        # Drain the pipe, because a full pipe would block the process.
         await process.stdout.read()
         assert await process.wait() == 0

@@ -1,7 +1,7 @@
 """A rolling upgrade of the order queue under load, from a version that had a second Raft transport.
 
 A node of that version listens on an extra "direct" port and advertises it in its gRPC batches. It connects to the
-direct port of each peer that advertises one, and uses gRPC with all other peers.
+direct port of each peer that advertises such a port, and uses gRPC with all other peers.
 """
 
 import asyncio
@@ -39,7 +39,7 @@ def old_code(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 class MixedCluster:
-    """Three order queue processes, each of which may run another version, and a client that writes to them."""
+    """Three order queue processes, which may run different versions, and a client that writes to them."""
 
     def __init__(self, directory: Path, *, tls: bool) -> None:
         self._directory = directory
@@ -81,8 +81,9 @@ class MixedCluster:
             await asyncio.sleep(0.01)
 
     async def commit_with_leader(self, leader: str) -> None:
-        """Makes the node `leader` lead, then waits until all nodes have applied writes committed within one of its
-        terms.
+        """Transfers leadership to `leader`.
+
+        Then waits until all nodes have applied writes that this leader committed within a single term.
         """
 
         async def attempt() -> bool:

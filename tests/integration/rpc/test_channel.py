@@ -50,7 +50,7 @@ def stub_of(channel: object) -> payment_pb2_grpc.PaymentServiceStub:
 
 
 class Relay:
-    """A TCP proxy in front of a server. After `move`, existing connections silently drop all data."""
+    """A TCP proxy in front of a server. After a call of `move`, existing connections silently drop all data."""
 
     def __init__(self, port: int) -> None:
         self._port = port
@@ -193,7 +193,7 @@ async def test_slow_calls_do_not_hold_up_quick_ones(double: PaymentDouble, chann
 
 
 async def test_large_concurrent_calls_are_split_into_several_messages(channel: Channel) -> None:
-    """An oversized message would make gRPC close the stream and fail all calls on it."""
+    """An oversized message would make gRPC close the stream and fail all calls on that stream."""
     # Send 128 calls at once, which is the limit for one client. Each call is as large as the largest order.
     order_id = "a" * 175_000
     calls = (stub_of(channel).GetPayment(Get(order_id=order_id), timeout=30) for _ in range(128))

@@ -77,7 +77,10 @@ async def test_dead_node_is_skipped(cluster: Cluster, channel: ClusterChannel) -
 
 
 async def test_node_that_rejects_valid_certificates_is_skipped(cluster: Cluster, channel: ClusterChannel) -> None:
-    """The old leader's clock has jumped and the others have elected a new leader, but its connections stay open."""
+    """The old leader's clock has jumped, and the other nodes have elected a new leader.
+
+    Connections to the old leader stay open.
+    """
     cluster.elect(1)
     cluster.doubles[0].error = errors.Unauthenticated("the certificate expired")
     for _ in range(2):

@@ -188,7 +188,7 @@ def test_the_private_key_appears_in_no_repr(identities: Identities) -> None:
 
 
 class InAYear(datetime):
-    """A clock that runs one year ahead. By then, all current certificates have expired."""
+    """A clock that runs one year ahead. According to this clock, all current certificates have expired."""
 
     @classmethod
     def now(cls, tz: tzinfo | None = None) -> "InAYear":
@@ -239,7 +239,7 @@ class Calls:
         self._task = asyncio.create_task(self._run())
 
     async def wait_for_more(self, count: int = 20) -> None:
-        """Waits for `count` more calls to succeed. If one fails, raises its error."""
+        """Waits for `count` more calls to succeed. Re-raises the error of any call that fails."""
         until = self.count + count
         await eventually_async(lambda: self.count >= until or self._task.done(), f"{count} more calls succeed", 60)
         if self._task.done():

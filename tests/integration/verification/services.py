@@ -46,7 +46,7 @@ Work = Callable[[], Awaitable[object]]
 
 
 class SuggestionsDouble(suggestions_pb2_grpc.SuggestionsServiceServicer):
-    """A fake suggestions service whose event F runs `work`, which a test can set."""
+    """A fake suggestions service. Its event F calls `work`, which a test can replace."""
 
     def __init__(self, verification: VerificationPeer) -> None:
         self._verification = verification
@@ -58,7 +58,7 @@ class SuggestionsDouble(suggestions_pb2_grpc.SuggestionsServiceServicer):
 
 
 class Relay(verification_pb2_grpc.VerificationPeerServicer):
-    """A proxy in front of one service that injects faults into its notifications."""
+    """A proxy that injects faults into the notifications sent to one service."""
 
     def __init__(self, target: str, fault: Fault) -> None:
         self._channel = Channel(target)
@@ -146,7 +146,7 @@ class Caller:
     async def notify(
         self, service: str, *notifications: verification_pb2.Notification
     ) -> verification_pb2.NotifyResponse:
-        """Calls Notify on `service`, as a peer would."""
+        """Calls Notify on `service`, as another verification service would."""
         request = verification_pb2.NotifyRequest(notifications=notifications)
         return await self.peer(service).Notify(request, timeout=5)
 

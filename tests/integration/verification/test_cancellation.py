@@ -1,6 +1,6 @@
 """After a rejection, the verification services stop working on the order and release its data.
 
-The real orchestrator code calls them over real sockets. Everything runs on the single event loop of `runtime`.
+The real orchestrator code calls the services over real sockets. Everything runs on the single event loop of `runtime`.
 """
 
 import asyncio
@@ -135,7 +135,7 @@ def order(**changes: Any) -> PricedCheckout:
 
 
 def test_fifty_concurrent_rejected_orders_leave_no_data(opened: Callable[..., Shop]) -> None:
-    """The orders fail different checks: the terms, the fraud check of the user, or the card's expiry date."""
+    """Each order fails a different check: the terms, the user's fraud check, or the card's expiry date."""
     shop = opened()
     wrong: tuple[dict[str, Any], ...] = (
         {"termsAndConditionsAccepted": False},

@@ -117,7 +117,10 @@ async def test_a_notification_before_the_order_waits_for_it(services: Verificati
 async def test_lost_duplicated_and_reordered_notifications_are_harmless(
     services: VerificationServices, history: History
 ) -> None:
-    """A relay in front of each service drops the first notification, duplicates the rest, and replays earlier ones."""
+    """A relay in front of each service injects faults.
+
+    The relay drops the first notification, duplicates all later notifications, and replays old notifications.
+    """
     injected: Counter[str] = Counter()
 
     def fault_for(service: str) -> Callable[[verification_pb2.Notification, Forward], Coroutine[Any, Any, None]]:
@@ -217,7 +220,7 @@ async def test_forget_with_an_incomplete_final_clock_is_an_error(
     monkeypatch.setattr("utils.verification.peer.log", log)
     start = services.start_message()
     assert_passed(await services.all_three(start))
-    # Fraud detection has two events, and transaction verification has been notified of only one of them.
+    # Fraud detection has two events, and transaction verification has been notified of only one of those events.
     responses = await forget(services, start, {**FINAL, FD: 1})
     assert [(response.within_final, response.clock.entries[FD]) for response in responses] == [
         (True, 1),
@@ -226,7 +229,7 @@ async def test_forget_with_an_incomplete_final_clock_is_an_error(
     ]
     errors = [call.args for call in log.calls if call.method_name == "error"]
     assert errors == [("the clock exceeds the final clock",)] * 2
-    # Forget is idempotent. If the service does not know the run, it reports `within_final` whatever clock is sent.
+    # The Forget call is idempotent. A service that does not know the run reports `within_final` for any clock.
     assert not (await forget(services, start, {**FINAL, FD: 1}))[1].within_final
     unknown = (await forget(services, services.start_message(), {}))[0]
     assert unknown.within_final
@@ -285,7 +288,7 @@ async def test_too_many_notifications_in_one_request_are_refused(services: Verif
 
 
 async def test_a_flood_of_orphan_notifications_is_bounded_and_blocks_no_order() -> None:
-    """Notifications beyond the limit on pending runs are answered with `send_again`.
+    """Once a service has too many pending runs, it answers further notifications with `send_again`.
 
     Real orders still pass verification, and the pending runs eventually expire.
     """
@@ -312,7 +315,7 @@ async def test_a_flood_of_orphan_notifications_is_bounded_and_blocks_no_order() 
 async def test_a_notification_is_retried_if_the_receiver_is_full(
     services: VerificationServices, history: History
 ) -> None:
-    """Fraud detection is notified before the order reaches it, while its table of pending runs is full."""
+    """Fraud detection gets a notification before it gets the order, and its table of pending runs is full."""
     full = replace(RunLimits(), pending_max=0)
     services.verifications[FD].runs._limits = full
     start = services.start_message()

@@ -1,4 +1,4 @@
-"""Request validation in transaction verification and fraud detection, apart from the causal protocol."""
+"""Tests request validation in transaction verification and fraud detection. The causal protocol is not tested."""
 
 import asyncio
 from typing import Any

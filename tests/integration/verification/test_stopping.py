@@ -1,4 +1,4 @@
-"""The first failed verification event prevents all later events, and services stop waiting for them.
+"""The first failed verification event prevents all later events, and services stop waiting for those events.
 
 Every rejection reason found so far is still reported.
 """
