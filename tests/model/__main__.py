@@ -7,7 +7,7 @@ import time
 from tests.model.rules import RULES, Rule
 from tests.model.scenarios import SCENARIOS, SHORT, VIOLATIONS, explore, explore_without
 
-# A run that takes longer than this prints its progress.
+# A run that takes longer than this many seconds prints its progress.
 QUIET_S = 10
 
 

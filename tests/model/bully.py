@@ -1,7 +1,8 @@
-"""The model's world with leaders elected by Bully: two may be active at once, and an epoch fences the log.
+"""A variant of the model in which the Bully algorithm elects the leaders.
 
-A new leader raises the epoch and then reads the decisions. Proposals from older leaders can arrive between or after
-those steps, and the log refuses them. A leader knows only the decisions that it has read or received in a response.
+Two leaders may be active at once, so an epoch fences the log. A new leader raises the epoch and then reads the
+decisions. Proposals from older leaders can arrive between or after those steps, and the log refuses such proposals. A
+leader knows only the decisions that it has read or received in a response.
 """
 
 from collections.abc import Iterator
@@ -18,8 +19,8 @@ from tests.model.world import World
 class Candidate(NamedTuple):
     """A node halfway through becoming the leader.
 
-    The node has raised the epoch but has not read the log. If READ_AFTER_RAISE is disabled, it has read `log` but has
-    not raised the epoch.
+    The node has raised the epoch but has not read the log. If READ_AFTER_RAISE is disabled, the node has instead read
+    `log` but has not raised the epoch.
     """
 
     epoch: int
@@ -64,7 +65,7 @@ class BullyWorld(World):
     def after_commit(self, state: State, log: int) -> tuple[int, ...]:
         """Leaves the leaders unchanged when a decision is committed.
 
-        Under Bully, only the proposer learns of the commit, and it does so from the log's response.
+        Under Bully, only the proposer learns of the commit, from the log's response.
         """
         return state.leaders
 

@@ -1,6 +1,7 @@
 """The model's coordinator: pure functions over one order's state, listed in protocol order.
 
-It shares no logic with `utils.two_phase_commit.coordinator`, and the explorer compares the two at every step.
+The model shares no logic with `utils.two_phase_commit.coordinator`. The explorer compares both implementations at every
+step.
 """
 
 import enum
@@ -66,7 +67,7 @@ class ModelCoordinator:
         return self._ask(State(Attempt(order_id, epoch, 1), position, Phase.PREPARING), known)
 
     def step(self, state: State, known: OrderDecision | None, message: ToCoordinator) -> Step:
-        """`known` is the order's decision in the part of the log that this leader has applied."""
+        """`known` is the order's decision, as far as this leader has applied the log."""
         match message:
             case Voted(participant, vote) if self._awaits(state, participant, vote.attempt):
                 return self._voted(state, known, participant, vote)
@@ -143,8 +144,7 @@ class ModelCoordinator:
     def _next(self, state: State) -> Attempt:
         """Returns the next attempt.
 
-        Its number is higher than the current attempt's, and higher than that of any attempt of this epoch that a vote
-        mentioned.
+        The new attempt number exceeds the current number, and every number that a vote has reported for this epoch.
         """
         others = [vote.other_attempt for vote in state.answers if isinstance(vote, Vote) and vote.other_attempt]
         used = [state.attempt.number, *(other.number for other in others if other.epoch == state.attempt.epoch)]
@@ -191,7 +191,10 @@ def _abort_reasons(state: State) -> tuple[Reason, ...]:
 
 
 def _decision_message(state: State) -> Decision:
-    """A commit names exactly the decided attempt; an abort covers every attempt up to the current one."""
+    """A commit applies only to the decided attempt.
+
+    An abort applies to the current attempt and all earlier attempts.
+    """
     assert state.decision is not None
     attempt = state.decision.attempt
     return Decision(attempt, commit=True) if state.decision.commit else Decision(max(attempt, state.attempt), False)

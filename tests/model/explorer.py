@@ -48,7 +48,8 @@ class Explorer:
         self._checks_liveness = checks_liveness
         self._progress = progress
         self._came_by: dict[State, tuple[State, Step] | None] = {}
-        # Caches the results of the liveness check. The key is the combined state of log, queue, database and payment.
+        # Caches the results of the liveness check. The key is the combined state of the log, the queue, the database
+        # and the payment service.
         self._liveness: dict[tuple[int, int, int, int], CounterExample | None] = {}
 
     def run(self) -> Explored:
@@ -83,7 +84,7 @@ class Explorer:
 
     @property
     def known(self) -> Iterable[State]:
-        """Every state visited so far."""
+        """The states that have been visited so far."""
         return self._came_by
 
     def _trace(self, state: State) -> list[str]:

@@ -98,7 +98,10 @@ def _check_atomic(there: Mapping[str, Standing]) -> Fault | None:
 
 
 def _check_decision(decision: OrderDecision | None, there: Mapping[str, Standing]) -> Fault | None:
-    """Checks the auxiliary invariants. Users cannot see a violation yet, but it eventually breaks a guarantee."""
+    """Checks the auxiliary invariants.
+
+    Users do not notice a violation of these invariants immediately, but the violation eventually breaks a guarantee.
+    """
     for name, standing in there.items():
         if standing.done and (decision is None or not decision.commit):
             how = "rejected" if decision is not None else "not decided"

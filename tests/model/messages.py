@@ -1,7 +1,8 @@
 """The messages of the model.
 
-Coordinators and participants use the real message types (`utils.two_phase_commit`) without their retry counters, on
-which no rule depends. The additional types here represent timeouts, inquiries, faults and responses.
+Coordinators and participants use the real message types (`utils.two_phase_commit`) with the retry counters removed,
+because no rule depends on those counters. The additional types here represent timeouts, inquiries, faults and
+responses.
 """
 
 from dataclasses import dataclass, replace
@@ -23,7 +24,8 @@ from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, 
 
 DATABASE, PAYMENT = "database", "payment"
 PARTICIPANTS = (DATABASE, PAYMENT)
-# The leaders' epochs. The values sort differently as strings, which exposes code that compares them as text.
+# The epochs of the leaders. Their numeric order differs from their string order, to expose code that compares epochs as
+# text.
 EPOCHS = (9, 10, 11)
 # The epoch of the leader that is elected after all faults have healed.
 HEALED_EPOCH = 12
@@ -51,9 +53,9 @@ class Voted:
 
 @dataclass(frozen=True)
 class Silence:
-    """All tries of a Prepare have timed out, for every participant that has not yet responded.
+    """The Prepare has timed out after all retries, at every participant that has not responded yet.
 
-    One message covers all participants, because only the last timeout is observable: the outcome depends on which
+    One message stands for all those timeouts, because only the last timeout is observable. The outcome depends on which
     participants have responded by then.
     """
 
@@ -86,21 +88,21 @@ class Acknowledged:
 
 @dataclass(frozen=True)
 class Completed:
-    """The queue has the order's result."""
+    """The queue confirms that it has stored the order's result."""
 
     order_id: str
 
 
 @dataclass(frozen=True)
 class Finished:
-    """The log tells the coordinator that it has recorded that every participant acknowledged the decision."""
+    """The log's response to the coordinator after recording that all participants acknowledged the decision."""
 
     order_id: str
 
 
 @dataclass(frozen=True)
 class Ask:
-    """A prepared participant asks for the decision on its attempt. Any leader may receive the question."""
+    """A prepared participant asks for the decision on its attempt. Any leader may receive this inquiry."""
 
     participant: str
     attempt: Attempt
@@ -129,7 +131,7 @@ class Standing(NamedTuple):
     """A participant's state for one order. `attempt` and `phase` come from its record, if it has one."""
 
     attempt: Attempt | None = None
-    # One of busy, prepared, declined, aborted and committed, or empty without a record.
+    # The phase is "busy", "prepared", "declined", "aborted" or "committed". It is empty if the order has no record.
     phase: str = ""
     # Counts what the order holds: reserved copies at the database, or authorisations at payment.
     held: int = 0

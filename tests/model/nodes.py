@@ -40,7 +40,7 @@ HEALED_ATTEMPTS = 5
 
 
 class Leader(NamedTuple):
-    """A leader's state. `log` is the part of the log that it has applied.
+    """A leader's state. `log` is the part of the log that the leader has applied.
 
     A coordinator awaits either Completed or Finished, never both, because the runtime delivers a response only to the
     coordinator that sent the request.
@@ -54,13 +54,13 @@ class Leader(NamedTuple):
 
 
 class Dead(NamedTuple):
-    """The state of a deposed leader that has stopped. It has epoch 0, to which no message is ever addressed."""
+    """The state of a deposed leader that has stopped. Its epoch is 0, so it never receives a message."""
 
     epoch: int = 0
 
 
 class Abandoned(NamedTuple):
-    """A coordinator that has abandoned the last attempt that the scenario allows."""
+    """The state of a coordinator that has used up all the attempts that the scenario allows."""
 
     attempt: Attempt
 
@@ -77,7 +77,7 @@ Outcome: TypeAlias = tuple[Any, list[Message], Fault | None]
 
 
 class Nodes:
-    """Gives all the nodes of a world one interface, `outcome`."""
+    """Provides `outcome`, a single interface to all nodes of the model."""
 
     def __init__(self, scenario: Scenario, parts: Parts, without: frozenset[Rule], *, only_guarantees: bool) -> None:
         self.parts = parts
@@ -209,7 +209,7 @@ class Nodes:
 
 
 def addressee(message: Message) -> str | int:
-    """Returns the message's recipient: a participant's name, `log`, `queue`, a leader's epoch, or `leaders` (all)."""
+    """Returns the message's recipient: a participant's name, `log`, `queue`, a leader's epoch, or `leaders` for all."""
     match message:
         case SendPrepare(participant) | SendDecision(participant) | PowerCut(participant) | LostDisk(participant):
             return participant

@@ -1,7 +1,8 @@
 """The model's participant: its fencing state, and how much of its resource each order holds or has consumed.
 
-It shares no logic with `utils.two_phase_commit.participant`. The resource is a count: either the copies of one book, of
-which each order needs one, or payment authorisations, which suffice for every order that is not declined.
+The model shares no logic with `utils.two_phase_commit.participant`. The resource is a counter. At the database it
+counts the copies of one book, and each order needs one copy. At the payment service it counts authorisations, which
+never run out.
 """
 
 from typing import NamedTuple, TypeAlias
@@ -12,12 +13,12 @@ from utils.domain.order import Reason
 from utils.two_phase_commit.actions import SendDecision, SendPrepare
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Vote, VoteKind
 
-# One entry per order, in the sequence of `Resource.order_ids`.
+# Holds one entry per order, sorted like `Resource.order_ids`.
 State: TypeAlias = tuple[Standing, ...]
 
 
 class Resource(NamedTuple):
-    """The resource that a participant manages. It always votes abort for the orders in `declined`."""
+    """The resource that a participant manages. The participant always votes abort for the orders in `declined`."""
 
     name: str
     order_ids: tuple[str, ...]

@@ -1,6 +1,6 @@
-"""The node implementations of a world: the model's, the real code, or both in lockstep.
+"""The implementations that a model check can use for its nodes: the model, the real code, or both in lockstep.
 
-Each is a function from a state and a message to the next state and the messages sent. States are immutable and
+Each implementation maps a state and a message to the next state and the messages sent. States are immutable and
 hashable. The model's classes document the functions.
 """
 

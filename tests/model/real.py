@@ -1,7 +1,7 @@
 """Adapts the real coordinator, participants and decision log to be nodes of the model's world.
 
-A node's state is the real object's attributes or snapshot. It is saved after each step and restored before the next, so
-every step of the exploration runs the real code.
+A node's state is the real object's attributes or snapshot. The state is saved after each step and restored before the
+next step, so every step of the exploration runs the real code.
 """
 
 from collections.abc import Hashable
@@ -255,7 +255,7 @@ def _log(state: bytes) -> DecisionLog:
 
 
 def _plain_answer(answer: Vote | Acknowledgement) -> Vote | Acknowledgement:
-    """Strips the human-readable messages, and replaces the confirmation code with one that names its attempt."""
+    """Strips the human-readable messages, and replaces the confirmation code with a code that names the attempt."""
     if isinstance(answer, Vote):
         reasons = tuple(Reason(reason.code, "") for reason in answer.reasons)
         return msgspec.structs.replace(answer, reasons=reasons)

@@ -1,4 +1,4 @@
-"""State-space reduction: what the explorer skips, and why that hides no behaviour."""
+"""State-space reduction: which states the explorer skips, and why skipping them hides no behaviour."""
 
 from tests.model.messages import Acknowledged, Ask, Finished, HandOut, LostDisk, PowerCut
 from tests.model.state import State, bits_of
@@ -15,8 +15,8 @@ class Reduction:
 
     def __init__(self, world: World) -> None:
         self._world = world
-        # These fields classify each message once. They record whether the message is an acknowledgement, and which
-        # node's state decides when the message is obsolete.
+        # These fields cache two facts about each message: whether it is an acknowledgement, and which node's state
+        # determines when it is obsolete.
         self._sorted = 0
         self._acknowledgements = 0
         self._matter_to: dict[str | int, int] = {}
@@ -40,10 +40,11 @@ class Reduction:
         self._sorted += 1
 
     def _after_acknowledgements(self, state: State) -> State:
-        """Delivers every acknowledgement that makes its leader send nothing and disables no other step.
+        """Delivers the acknowledgements that cause no new message and disable no other step.
 
-        These are the first acknowledgement of a decision, and the log's confirmation of a fully acknowledged order.
-        Such a step is invisible and independent of all others, so taking it immediately loses no behaviour.
+        Two kinds qualify: the first acknowledgement of a decision, and the log's confirmation of a fully acknowledged
+        order. Delivering such a message is invisible and independent of all other steps, so an immediate delivery loses
+        no behaviour.
         """
         key = (state.leaders, state.messages & self._acknowledgements)
         if (leaders := self._acknowledged.get(key)) is None:
@@ -59,10 +60,12 @@ class Reduction:
     def _without_obsolete(self, state: State) -> State:
         """Drops the messages that can never have an effect again.
 
-        Message loss is always allowed, so this cannot invent behaviour. It hides none either: a message is obsolete
-        only if neither it nor its response would change any node, and that is permanent. A coordinator never returns to
-        an earlier attempt or step, a participant's highest attempt never decreases, and a node that needs a response
-        later asks again. Only a busy Prepare and an in-doubt inquiry can get a different response later.
+        Dropping a message adds no behaviour, because message loss is always allowed. Dropping an obsolete message hides
+        no behaviour either. A message is obsolete only if neither the message nor its response would change any node.
+
+        An obsolete message stays obsolete, for three reasons. A coordinator never returns to an earlier attempt or
+        step. A participant's highest attempt never decreases. A node that needs a response later asks again. Only a
+        busy Prepare and an in-doubt inquiry can get a different response later.
         """
         live = 0
         for reader, theirs in self._matter_to.items():

@@ -1,12 +1,12 @@
-"""The rules of the protocol. Each can be disabled to show why it is needed."""
+"""The rules of the protocol. Each rule can be disabled to show why it is needed."""
 
 import enum
 
 
 class Rule(enum.StrEnum):
-    """A rule's value is the argument of `--without`, and `RULES` states it as a sentence."""
+    """A rule's value is the argument of `--without`, and `RULES` describes each rule in a sentence."""
 
-    # The log and its leaders.
+    # Rules for the log and its leaders.
     RECORDED_BEFORE_TOLD = enum.auto()
     COMPLETE_AFTER_ACKNOWLEDGED = enum.auto()
     LEADER_APPLIES_ITS_LOG = enum.auto()
@@ -15,14 +15,14 @@ class Rule(enum.StrEnum):
     FIRST_DECISION_WINS = enum.auto()
     UNKNOWN_IS_REPEATED = enum.auto()
     TRANSIENT_NEVER_REJECTS = enum.auto()
-    # Votes and attempts.
+    # Rules for votes and attempts.
     COMMIT_NEEDS_ALL_VOTES = enum.auto()
     VOTES_COUNT_FOR_THEIR_ATTEMPT = enum.auto()
     NUMBER_IS_USED_ONCE = enum.auto()
     VOTES_ARE_DURABLE = enum.auto()
     HOLDS_HAVE_NO_TIMER = enum.auto()
     BUSY_IS_NO_NO = enum.auto()
-    # Fencing.
+    # Rules for fencing.
     LOWER_PREPARE_IS_REFUSED = enum.auto()
     HIGHER_PREPARE_RELEASES = enum.auto()
     SAME_PREPARE_SAME_ANSWER = enum.auto()
@@ -33,11 +33,11 @@ class Rule(enum.StrEnum):
     COMMIT_IS_OF_ONE_ATTEMPT = enum.auto()
     UNPREPARED_COMMIT_IS_AN_ALARM = enum.auto()
     COMMITTED_IS_REMEMBERED = enum.auto()
-    # In doubt.
+    # Rules for participants that are in doubt.
     OWN_EPOCH_IS_UNDECIDED = enum.auto()
     LATER_EPOCH_IS_NOT_ANSWERED = enum.auto()
     ONLY_A_READY_LEADER_ANSWERS = enum.auto()
-    # Leaders elected by Bully.
+    # Rules for leaders that are elected by the Bully algorithm.
     EPOCH_IS_OF_ONE_LEADER = enum.auto()
     EPOCH_IS_CHECKED_AS_WRITTEN = enum.auto()
     READ_AFTER_RAISE = enum.auto()

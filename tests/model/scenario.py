@@ -10,7 +10,7 @@ class Scenario:
     name: str
     leaders: int = 2
     attempts: tuple[int, ...] = (2,)
-    # The numbers of the orders that payment declines. It authorises all others.
+    # The numbers of the orders that the payment service declines. All other orders are authorised.
     declined: tuple[int, ...] = ()
     has_power_cuts: bool = False
     has_lost_disk: bool = False

@@ -1,4 +1,4 @@
-"""The scenarios to explore, and for each rule the scenario that fails without it."""
+"""The scenarios to explore. Each protocol rule also has a scenario that fails when the rule is disabled."""
 
 from dataclasses import dataclass, replace
 
@@ -29,8 +29,8 @@ BULLY = Scenario("bully-2x1", attempts=(1,), by_bully=True)
 BULLY_DECLINED = Scenario("bully-2x1-declined", attempts=(1,), declined=(1,), by_bully=True)
 BULLY_TWICE = Scenario("bully-2x2", by_bully=True)
 
-# In a scenario's name, "2x2" means two leaders with two attempts each. SHORT scenarios take seconds, and LONG ones take
-# minutes. The rest need at least a quarter of an hour and gigabytes of memory, and are run manually.
+# In a scenario's name, "2x2" means two leaders with two attempts each. SHORT scenarios take seconds, and LONG scenarios
+# take minutes. All other scenarios need at least a quarter of an hour and gigabytes of memory, and are run manually.
 SHORT = (ONE_LEADER, TWO_LEADERS, DECLINED, POWER_CUTS, LOST_DISK, LAST_COPY, LAST_COPY_DECLINED, BULLY, BULLY_DECLINED)
 LONG = (TWO_BY_TWO, DECLINED_TWICE, THREE_LEADERS, TWO_OF_THREE, LAST_COPY_TWICE, BULLY_TWICE)
 SCENARIOS = {scenario.name: scenario for scenario in (*SHORT, *LONG, LOST_DISK_TWICE, THREE_LEADERS_WHOLE)}
@@ -40,7 +40,7 @@ SCENARIOS = {scenario.name: scenario for scenario in (*SHORT, *LONG, LOST_DISK_T
 class Violation:
     """Describes how the protocol fails when one rule is disabled.
 
-    If other rules make up for the disabled rule, `also` lists them, and they are disabled too.
+    If other rules make up for the disabled rule, those rules are listed in `also` and are disabled too.
     """
 
     scenario: Scenario
@@ -108,8 +108,8 @@ def world_of(
 
 def explore(scenario: Scenario, *, with_code: bool = True, progress: Progress | None = None) -> Explored:
     """Explores the scenario with all rules enabled."""
-    # Scenarios with a lost disk are explored without state-space reduction. The reduction drops obsolete messages, and
-    # those can have an effect again after a disk is lost.
+    # Scenarios with a lost disk are explored without state-space reduction. The reduction drops obsolete messages, but
+    # such messages can have an effect again after a disk is lost.
     world = world_of(scenario, with_code=with_code)
     return Explorer(world, reduces=not scenario.has_lost_disk, progress=progress).run()
 

@@ -1,4 +1,4 @@
-"""Formats a step of a trace: which node receives which message, and what it sends in response."""
+"""Formats a step of a trace: which node receives which message, and what the node sends in response."""
 
 from collections.abc import Sequence
 

@@ -1,13 +1,13 @@
-"""The global state of all nodes, the network and the log, and every transition from it.
+"""The global state of all nodes, the network and the log, and every transition from that state.
 
 The network is a set of messages that stay deliverable. A lost message is never delivered, a duplicate is delivered
-again, and the explorer chooses the order. A leader may stop at any moment, and a deposed one may run indefinitely.
+again, and the explorer chooses the order. A leader may stop at any moment, and a deposed leader may run indefinitely.
 
 The executors' log models Raft's guarantee: a leader's proposal is committed before any later leader's no-op, or never.
 The election of the next leader represents that no-op.
 
 Node states and messages are interned, so a world state is a few small integers, and each transition of a node is
-computed only once. That makes millions of states affordable.
+computed only once. This caching makes millions of states affordable.
 """
 
 import itertools
@@ -69,7 +69,7 @@ class World:
         self._outcomes: dict[tuple[str | int, int, int], _Outcome] = {}
         self._checked: dict[tuple[int, int, int, int], Fault | None] = {}
 
-    # States.
+    # Methods that build and inspect states.
 
     def initial(self) -> State:
         messages: list[Message] = [HandOut(order_id) for order_id in self._order_ids]
@@ -124,7 +124,7 @@ class World:
         numbers = {"log": state.log, "queue": state.queue, DATABASE: state.database, PAYMENT: state.payment}
         return tuple(self._states[name].values[number] for name, number in numbers.items())
 
-    # Steps.
+    # Methods that generate steps.
 
     def steps(self, state: State) -> Iterator[tuple[Step, State, Fault | None]]:
         """Yields every step that changes the state or causes a violation."""
@@ -159,7 +159,7 @@ class World:
         yield from self.catch_up(state)
 
     def healed_steps(self, state: State) -> Iterator[tuple[Step, State, Fault | None]]:
-        """Yields the steps of a healed world, in which responses arrive before any timeout."""
+        """Yields the steps that are possible once all faults have healed. Responses then arrive before any timeout."""
         prompt: list[tuple[Step, State, Fault | None]] = []
         patient: list[tuple[Step, State, Fault | None]] = []
         for step, after, fault in self.steps(state):
@@ -270,7 +270,7 @@ class World:
         return self._standings(name, state)[self._order_ids.index(order_id)]
 
     def node_of(self, state: State, reader: str | int) -> int:
-        """Returns the interned state of the node `reader`. Returns -1 if `reader` stands for the leaders."""
+        """Returns the interned state of the node `reader`. Returns -1 if `reader` means all leaders."""
         match reader:
             case "database":
                 return state.database
