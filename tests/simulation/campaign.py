@@ -15,11 +15,11 @@ import structlog
 from tests.simulation.simulation import Report, Simulation, SimulationFailed
 
 _SEEDS_PER_TASK = 5
-# Workers run without garbage collection. Replacing a worker after a few tasks frees its memory more cheaply.
+# Workers run without garbage collection, because replacing a worker after a few tasks is a cheaper way to free memory.
 _TASKS_PER_PROCESS = 8
 _PROGRESS_EVERY_S = 10.0
 # A seed whose simulation has too little activity does not count towards the requested number of seeds. A campaign may
-# therefore try up to this many times the requested number.
+# therefore try extra seeds, up to the requested number multiplied by this factor.
 _SEEDS_RUN_PER_COUNTED_MAX = 2
 
 

@@ -21,12 +21,12 @@ class HashChain:
         return self.base_index + len(self._hashes) - 1
 
     def begin_at(self, base_index: int, base_hash: int) -> None:
-        """Empties the log, which now starts after `base_index`, as when a snapshot is installed."""
+        """Empties the log and restarts it after `base_index`, as installing a snapshot does."""
         self.base_index = base_index
         self._hashes = [base_hash]
 
     def put(self, entries: Iterable[LogEntry]) -> None:
-        """Appends consecutive entries, overwriting the log from their first index on."""
+        """Appends consecutive entries. Existing entries at or after the first new index are discarded."""
         for entry in entries:
             assert self.base_index < entry.index <= self.last_index + 1, f"entry {entry.index} leaves a gap"
             position = entry.index - self.base_index
@@ -34,7 +34,7 @@ class HashChain:
             self._hashes.append(hash((self._hashes[-1], entry)))
 
     def at(self, index: int) -> int | None:
-        """Returns None if the log ends before `index`, or begins after it."""
+        """Returns None if the log ends before `index`, or begins after `index`."""
         return self._hashes[index - self.base_index] if self.base_index <= index <= self.last_index else None
 
     def holds(self, index: int, prefix: int) -> bool:

@@ -1,7 +1,7 @@
 """An in-memory file system that can lose unsynced data in a power failure.
 
-Each unsynced write survives completely, partly or not at all, independently of the others. Of the unsynced directory
-changes (create, rename, remove), a random prefix survives.
+Each unsynced write survives completely, partly or not at all, independently of the others. Unsynced directory changes
+(create, rename, remove) survive in order, up to a random point.
 """
 
 import errno
@@ -122,7 +122,7 @@ class SimulatedFiles:
         return copy
 
     def contents(self) -> dict[str, bytearray]:
-        """Returns the bytes of each file by its name. Callers may change them."""
+        """Returns the bytes of each file by its name. Callers may change the bytes."""
         return {name: inode.seen for name, inode in self._seen.items()}
 
     def point(self, label: str) -> None:
@@ -151,7 +151,7 @@ class SimulatedFile:
         self._inode.write(data, position)
 
     def truncate(self, size: int) -> None:
-        """Fills the file with zeros from `size` on, which the storage treats as the end of the file."""
+        """Fills the file with zeros from offset `size` onwards. The storage treats the zeros as the end of the file."""
         self._inode.write(bytes(len(self._inode.seen) - size), size)
 
     def sync(self) -> None:

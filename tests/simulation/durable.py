@@ -35,7 +35,8 @@ class Witness:
         self._node_id = node_id
         self._prefix = prefix
         self._acknowledged = _Log(HardState(), LogBase())
-        # The log including the write in progress. After a crash, that write may or may not have survived.
+        # The content of the log if the write in progress completes. After a crash, that write may or may not have
+        # survived.
         self._attempted: _Log | None = None
         self._snapshot_index = 0
         self.chain = HashChain()
@@ -63,7 +64,7 @@ class Witness:
         self._snapshot_index = max(self._snapshot_index, snapshot.last_included_index)
 
     def recovered(self, state: StoredState) -> None:
-        """Checks that the recovered state is the acknowledged one, with or without the write that was in progress."""
+        """Checks that recovery restored the acknowledged state, with or without the write that was in progress."""
         snapshot_index = state.snapshot.last_included_index
         require(snapshot_index >= self._snapshot_index, "snapshot durability", f"{self._node_id} lost a snapshot")
         self._snapshot_index = snapshot_index

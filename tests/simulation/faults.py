@@ -11,7 +11,8 @@ _LONGEST_BETWEEN_FAULTS_US = 1_500_000
 _LONGEST_FAULT_US = 1_500_000
 _LONGEST_CONDITIONS_US = 3_000_000
 
-# Where a power failure can be injected: at each disk operation (disk.py), and before and after each storage call.
+# The points at which a power failure can be injected: each disk operation (disk.py), and before and after each storage
+# call.
 CRASH_POINTS = (
     BEFORE_WORK,
     AFTER_WORK,
@@ -96,7 +97,7 @@ class Faults:
         return self._rng.choice(leaders if leaders and self._rng.random() < 0.5 else self._nodes)
 
     def _change_conditions(self) -> None:
-        """Draws new loss rates and delays. Messages can outlive an election, so stale ones keep arriving."""
+        """Draws new loss rates and delays. Messages can outlive an election, so stale messages keep arriving."""
         if self._is_over:
             return
         self._network.loss = self._rng.choice((0.0, 0.01, 0.1, 0.3))
@@ -106,7 +107,7 @@ class Faults:
             node.sync_us_max = self._rng.choice((1_000, 20_000, 200_000))
         self._soon(_LONGEST_CONDITIONS_US, self._change_conditions)
 
-    # Nodes
+    # Faults of nodes
 
     def _cut_power_of_one(self) -> None:
         node = self._victim()
@@ -119,7 +120,7 @@ class Faults:
                 node.cut_power()
 
     def _cut_power_at_a_point(self) -> None:
-        """Schedules a power failure for when a node reaches a random crash point."""
+        """Schedules a power failure that happens when a node reaches a random crash point."""
         self._victim().files.cuts_at = self._rng.choice(CRASH_POINTS)
 
     def _kill_one(self) -> None:
@@ -138,7 +139,7 @@ class Faults:
             node.stop()
             self._soon(_LONGEST_FAULT_US, self._revive, node)
 
-    # Members
+    # Membership changes
 
     def _add_a_node(self) -> None:
         spares = [node for node in self._nodes if node.is_spare]
@@ -157,7 +158,7 @@ class Faults:
     def _replace_a_node(self) -> None:
         """Wipes one node's disk.
 
-        This happens at most once per run, because losing several disks could lose committed data.
+        A run wipes at most one disk, because losing several disks could lose committed data.
         """
         if not self._is_any_replaced:
             self._is_any_replaced = True
@@ -170,7 +171,7 @@ class Faults:
             if node.raft is not None and node.core is not None and node.core.leader_id is not None:
                 node.raft._owner.tell(lambda core: core.suspect(core.leader_id or ""))
 
-    # Disks
+    # Faults of disks
 
     def _fill_a_disk(self) -> None:
         node = self._victim()
@@ -183,10 +184,10 @@ class Faults:
     def _fail_a_sync(self) -> None:
         self._victim().files.fails_at = self._rng.choice(("sync log", "sync snapshot", "sync names"))
 
-    # The network
+    # Faults of the network
 
     def _partition(self) -> None:
-        """Partitions the nodes into two groups. Sometimes one node stays connected to both."""
+        """Partitions the nodes into two groups. Sometimes one node stays connected to both groups."""
         nodes = [node.node_id for node in self._nodes]
         self._rng.shuffle(nodes)
         cut = self._rng.randint(1, len(nodes) - 1)

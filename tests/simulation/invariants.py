@@ -26,19 +26,19 @@ def require(holds: bool, invariant: str, detail: object) -> None:
 
 
 class Invariants:
-    """Observes all nodes, and keeps the history that they lose through crashes and compaction."""
+    """Observes all nodes, and keeps their history, which the nodes themselves lose in crashes and compaction."""
 
     def __init__(self, durable_logs: Callable[[], Mapping[str, Iterable[HashChain]]]) -> None:
         """`durable_logs()` returns the durable logs of each node, by node id."""
         self._durable_logs = durable_logs
         self._leaders: dict[int, str] = {}
         # `_votes` maps (voter, term) to the candidate. Votes that a node cast before losing its disk are kept in a
-        # separate set, because their messages may still be in flight.
+        # separate set, because the messages with those votes may still be in flight.
         self._votes: dict[tuple[str, int], str] = {}
         self._votes_of_lost_disks: set[tuple[str, int, str]] = set()
         self._prefixes: dict[tuple[int, int], int] = {}
-        # Holds one item per committed log index. An item is the hash of the log up to that index, and the term in which
-        # that index was first seen to be committed.
+        # Holds one item per committed log index. Each item is a pair: the hash of the log up to that index, and the
+        # term in which the commit was first observed.
         self._committed: list[tuple[int, int]] = [(EMPTY, 0)]
         self._index_of_command: dict[int, int] = {}
         self._never: set[int] = set()
@@ -63,7 +63,7 @@ class Invariants:
         require(index <= self.committed_index, "state machine safety", f"{index} is covered, but not committed")
         return self._committed[index][0]
 
-    # The logs
+    # Invariants of the logs
 
     def entries_taken(self, log: HashChain, entries: Iterable[LogEntry]) -> None:
         """Checks Log Matching: entries with the same index and term are preceded by the same entries."""
@@ -93,7 +93,7 @@ class Invariants:
         """Checks that the commit index never decreases, all nodes agree, and committed entries are on a majority.
 
         `voters_before` are the voters at the previous check. Within one round, a node may commit under that
-        configuration and then append a new one.
+        configuration and then append a new configuration.
         """
         index = core.commit_index
         require(index >= previous_index, "commit never regresses", f"{previous_index} to {index}")
@@ -101,7 +101,7 @@ class Invariants:
             term = core._state.log.term_at(index)
             detail = f"{index} is of term {term}, not {core.current_term}"
             require(term == core.current_term, "only entries of the current term commit by counting", detail)
-        # Entries that an installed snapshot covers were checked when it was installed.
+        # Entries that are covered by a snapshot were already checked when the node installed the snapshot.
         for position in range(max(previous_index + 1, log.base_index), index + 1):
             prefix = log.at(position)
             assert prefix is not None
@@ -138,18 +138,19 @@ class Invariants:
         require(is_durable, "durable vote", f"{message.sender} says it voted in {term}, its disk: {durable}")
 
     def disk_lost(self, node_id: str) -> None:
-        """Allows the replacement of `node_id` to vote again in terms in which the old node voted.
+        """Allows the replacement of `node_id` to vote in terms in which the old node has already voted.
 
-        The replacement votes only after the old node's removal, when the old votes can no longer elect a leader (see
-        utils/raft/README.md). `elected` would detect a second leader. Until the removal, the old votes still count.
+        The replacement votes only after the old node has been removed. By then, the old votes can no longer elect a
+        leader (see utils/raft/README.md). If they did, `elected` would detect the second leader. Until the removal, the
+        old votes still count.
         """
         for term in [term for voter, term in self._votes if voter == node_id]:
             self._votes_of_lost_disks.add((node_id, term, self._votes.pop((node_id, term))))
 
-    # The state machines
+    # Invariants of the state machines
 
     def applied(self, node_id: str, index: int, machine: SimulatedMachine) -> None:
-        """Checks State Machine Safety by the digest of all applied commands, and periodically by the full state."""
+        """Checks State Machine Safety. Compares digests of the applied commands, and sometimes the full states."""
         if index == 0:
             known = machine.digest in self._digests.values()
             require(known, "state machine safety", f"{node_id} got a snapshot of a state that no node has had")
@@ -164,7 +165,7 @@ class Invariants:
         state = machine.state
         require(self._states.setdefault(index, state) == state, "state machine safety", f"{node_id}'s state at {index}")
 
-    # The outcomes that callers get
+    # Invariants of the outcomes that callers get
 
     def check_result(self, number: int, result: Applied, committed_before: int) -> None:
         """Checks that the command was committed at the reported index.

@@ -42,7 +42,7 @@ class Process:
         ended: Callable[[int, BaseException], None],
         join: Callable[[], Coroutine[Any, Any, None]],
     ) -> None:
-        """`point(label)` marks a crash point. If it raises PowerCut, `power_failed()` is called.
+        """`point(label)` marks a crash point. If that call raises PowerCut, `power_failed()` is called.
 
         `ended(status, error)` is called if the process exits on its own. `join()` returns once the node is a learner.
         """
@@ -55,7 +55,7 @@ class Process:
         self.is_alive = True
         self.is_stopped = False
         self.backlog: list[Handle] = []
-        # The virtual time at which each executor's single thread becomes idle.
+        # For each executor, the virtual time at which its only thread becomes idle.
         self.executors_free_at: dict[Any, int] = {}
         self.context = contextvars.copy_context()
         self.context.run(_PROCESS.set, self)
@@ -95,7 +95,10 @@ class SimulatedLoop:
         self._order = itertools.count()
 
     def run_until(self, end_us: int) -> None:
-        """Runs all callbacks due by `end_us`. Raises any callback's exception, or `failure` once it is set."""
+        """Runs all callbacks that are due by `end_us`.
+
+        Re-raises a callback's exception, and raises `failure` if set.
+        """
         asyncio._set_running_loop(self._as_loop)
         try:
             while True:

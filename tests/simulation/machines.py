@@ -36,7 +36,7 @@ class Command(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Applied(msgspec.Struct, frozen=True):
-    """The result of a command: its index in the log, and the digest of the state after it."""
+    """The result of a command: its index in the log, and the digest of the state after the command."""
 
     index: int
     digest: bytes
@@ -61,7 +61,10 @@ class SimulatedMachine:
     """Combines the four state machines, and keeps a digest of all applied commands and their results."""
 
     def __init__(self, rng: random.Random, applied: Callable[[int, "SimulatedMachine"], None]) -> None:
-        """Calls `applied(index, self)` after each command, and with index 0 after a snapshot was restored."""
+        """Calls `applied(index, self)` after each command.
+
+        After a snapshot is restored, the index in that call is 0.
+        """
         self._rng = rng
         self._applied = applied
         self._register = 0
@@ -78,9 +81,9 @@ class SimulatedMachine:
         return Applied(index, self.digest)
 
     def snapshot(self) -> bytes:
-        """The snapshot gets random padding, so two nodes' snapshots of one state differ.
+        """Adds random padding, so that two nodes produce different snapshots of the same state.
 
-        A mix of their chunks then fails the checksum.
+        A snapshot that mixes chunks from both nodes then fails the checksum.
         """
         state = self.state
         body = state + self._rng.randbytes(self._rng.randint(0, _FILLER_BYTES_MAX))
@@ -116,7 +119,10 @@ class SimulatedMachine:
 
 
 class Commands:
-    """Generates random client commands. They use few orders, books and keys, so that they often conflict."""
+    """Generates random client commands.
+
+    The commands share a few orders, books and keys, so that conflicts are frequent.
+    """
 
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
@@ -164,7 +170,7 @@ class Commands:
         return queue.MarkRecorded(self._number)
 
     def _for_decisions(self) -> list[decisions.Command]:
-        """Returns a random decision log command. An order's queue position equals its id."""
+        """Returns a random command for the decision log. An order's queue position equals its id."""
         position = self._rng.randrange(_ORDERS)
         order_id = f"{position:032x}"
         kind = self._rng.random()

@@ -107,7 +107,7 @@ def skips_the_pre_vote(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ELECTION}a_node_that_hears_a_leader_grants_no_pre_vote_d_9_6")
 def grants_pre_votes_while_it_hears_a_leader(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: pre-vote no longer protects a healthy leader, because every node grants it."""
+    """Mutant: pre-vote no longer protects a healthy leader, because every node grants every request."""
 
     def handle(campaign: Campaign, sender: str, request: PreVoteRequest) -> None:
         granted = election.grants_pre_vote(campaign._state.hard_state, request, campaign._state.log)
@@ -190,7 +190,7 @@ def reads_before_its_first_own_commit(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_READS}responses_to_requests_from_before_the_read_do_not_confirm_it")
 def takes_old_confirmations_for_new_reads(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: the leader confirms a read with a response to a request that predates the read. The read may be stale."""
+    """Mutant: a read may be stale, because the leader confirms it with a response to an earlier request."""
 
     def acknowledged(self: Reads, peer: str, read_id: int) -> None:
         del read_id
@@ -201,7 +201,7 @@ def takes_old_confirmations_for_new_reads(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_TRANSFER}proposals_are_refused_during_a_transfer_3_10")
 def takes_proposals_while_it_hands_over(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a leadership transfer's target may never catch up, or a proposal is lost when the term changes."""
+    """Mutant: the target of a leadership transfer may never catch up, or a proposal is lost when the term changes."""
     patch.setattr(LeaderState, "is_handing_over", property(lambda _: False))
 
 
@@ -213,7 +213,7 @@ def never_hands_over(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_TRANSFER}the_target_starts_an_election_immediately_without_a_pre_vote_3_10")
 def hands_over_without_a_new_term(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a leadership transfer's target becomes a second leader in the same term."""
+    """Mutant: the target of a leadership transfer becomes a second leader in the same term."""
 
     def handle_timeout_now(campaign: Campaign, sender: str, request: TimeoutNowRequest) -> bool:
         del sender
@@ -224,7 +224,7 @@ def hands_over_without_a_new_term(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_TRANSFER}a_transfer_is_aborted_after_the_maximum_election_timeout_3_10")
 def never_aborts_a_transfer(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: if a leadership transfer's target is down, the leader refuses proposals indefinitely."""
+    """Mutant: if the target of a leadership transfer is down, the leader refuses proposals indefinitely."""
     patch.setattr("utils.raft.core.leader.Transfer.tick", lambda _: False)
 
 

@@ -23,7 +23,7 @@ _SCENARIOS = "tests/scenarios/test_membership.py::test_"
 
 @mutant(killer=f"{_MEMBERSHIP}a_configuration_is_in_force_as_soon_as_a_leader_has_appended_it_4_1")
 def obeys_a_configuration_only_once_it_is_committed(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a node uses the old configuration until it learns that the new one is committed (dissertation, 4.1)."""
+    """Mutant: a node uses a new configuration only once that configuration is committed (dissertation, 4.1)."""
 
     def configuration(log: RaftLog) -> Configuration:
         first, *later = log._configurations._history
@@ -70,7 +70,7 @@ def changes_members_while_another_change_is_in_flight(patch: pytest.MonkeyPatch)
 
 
 def _let_count(patch: pytest.MonkeyPatch, counted: Callable[[Replication, Configuration], Collection[str]]) -> None:
-    """Patches how the leader finds the majority that commits an entry: it counts the nodes that `counted` returns."""
+    """Patches the commit rule, so that the leader looks for a majority among the nodes that `counted` returns."""
 
     def committed_index(replication: Replication) -> int:
         configuration = replication._log.configuration
@@ -112,8 +112,9 @@ def campaigns_without_being_a_voter(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_SCENARIOS}a_learner_votes_when_it_is_a_voter_by_a_configuration_that_it_has_not_seen_4_2_2")
 def gives_no_vote_while_it_is_a_learner(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a node does not vote until it learns of its own promotion, so an election that needs its vote fails
-    (dissertation, 4.2.2).
+    """Mutant: an election fails because a promoted node refuses to vote.
+
+    The node does not vote until it learns of its own promotion (dissertation, 4.2.2).
     """
     handle = Campaign.handle_request_vote
 

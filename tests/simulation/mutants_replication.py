@@ -94,7 +94,7 @@ def commits_what_the_fastest_follower_has(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ACCIDENTS}a_follower_commits_no_further_than_the_leader_has_verified_figure_2_rule_5")
 def commits_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a follower commits entries that AppendEntries has not verified. They may come from a deposed leader."""
+    """Mutant: a follower commits entries that AppendEntries has not verified, such as those of a deposed leader."""
     append = Follower._append
 
     def eager(follower: Follower, request: AppendEntriesRequest) -> AppendEntriesResponse:
@@ -108,7 +108,7 @@ def commits_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_FOLLOWER}only_what_the_request_verified_is_acknowledged_figure_2")
 def acknowledges_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: the leader counts a follower's entries as copies of its own, although another leader wrote them."""
+    """Mutant: the leader counts a follower's entries as replicas, although those entries came from another leader."""
     append = Follower._append
 
     def boastful(follower: Follower, request: AppendEntriesRequest) -> AppendEntriesResponse:
@@ -132,7 +132,7 @@ def truncates_without_a_conflict(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_FOLLOWER}a_follower_without_the_previous_entry_rejects_with_a_conflict_hint_5_3")
 def accepts_entries_without_looking_at_the_one_before(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: Log Matching is violated: two logs share an entry but differ before it."""
+    """Mutant: Log Matching is violated: two logs share an entry but differ before that entry."""
     append = Follower._append
 
     def credulous(follower: Follower, request: AppendEntriesRequest) -> AppendEntriesResponse:
@@ -158,7 +158,7 @@ def takes_what_was_sent_for_what_matches(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ACCIDENTS}a_delayed_response_does_not_lower_the_match_index_5_3")
 def lets_match_indexes_go_back(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a delayed response lowers the match index, so a commit may stall or an entry be resent indefinitely."""
+    """Mutant: a delayed response lowers the match index, which can stall a commit or cause endless resends."""
     accepted = Progress.accepted
 
     def forgetful(progress: Progress, match_index: int, base_index: int) -> None:
@@ -223,7 +223,7 @@ def forgets_to_append_a_no_op(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ACCIDENTS}a_delayed_snapshot_does_not_discard_acknowledged_entries_7")
 def restarts_its_log_at_every_snapshot(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a follower discards a log that matches the snapshot, losing acknowledged entries (figure 13, rule 6)."""
+    """Mutant: a follower loses acknowledged entries by discarding a log that matches the snapshot (fig. 13, rule 6)."""
 
     def install(follower: Follower, request: InstallSnapshotRequest) -> InstallSnapshotResponse:
         log, assembly, index = follower._state.log, follower._assembly, request.last_included_index
@@ -269,7 +269,7 @@ def goes_back_to_an_older_snapshot(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_RECEIVER}the_chunks_of_two_leaders_are_not_mixed_figure_13")
 def puts_chunks_of_two_snapshots_together(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a follower installs a corrupt snapshot, mixed from the chunks of two leaders."""
+    """Mutant: a follower installs a corrupt snapshot that mixes chunks from two leaders."""
 
     def take(assembly: SnapshotAssembly, chunk: InstallSnapshotRequest) -> RaftSnapshot | None:
         assembly._identity = (chunk.term, chunk.last_included_index, chunk.last_included_term)
@@ -292,7 +292,7 @@ def takes_chunks_in_any_order(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_SENDER}a_sent_snapshot_does_not_count_as_installed_5_3")
 def takes_a_sent_snapshot_for_an_installed_one(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: the leader counts a snapshot's entries as replicated before the follower has installed it."""
+    """Mutant: the leader counts a snapshot's entries as replicated before the follower has installed the snapshot."""
 
     def sent_chunk(progress: Progress) -> None:
         original(progress)
@@ -333,5 +333,5 @@ def forgets_the_term_of_the_last_entry_it_compacted(patch: pytest.MonkeyPatch) -
 
 @mutant(killer=f"{_SENDER}compaction_waits_for_a_follower_receiving_a_snapshot")
 def compacts_away_what_a_follower_waits_for(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a follower slower than compaction receives one snapshot after another and never catches up."""
+    """Mutant: a slow follower keeps falling behind compaction, so it needs one snapshot after another."""
     patch.setattr(Replication, "compactable_index", lambda _, index: index)

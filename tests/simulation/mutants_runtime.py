@@ -43,13 +43,13 @@ def responds_before_the_write_is_durable(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PROMISES}a_vote_is_sent_only_when_it_is_durable")
 def overtakes_a_write_in_progress(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a response that needs no disk write is sent at once, although it depends on an unsynced write."""
+    """Mutant: a response that needs no disk write is sent immediately, although it depends on an unsynced write."""
     patch.setattr(LogWriter, "is_idle", property(lambda _: True))
 
 
 @mutant(killer=f"{_WRITER}readies_that_arrive_during_a_write_share_the_next_one")
 def writes_only_the_first_of_a_group(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: group commit acknowledges all Readies of a group, but writes only the first."""
+    """Mutant: group commit acknowledges every Ready in a group, but writes only the first Ready."""
     write = LogWriter._write
 
     async def lazy(self: LogWriter, group: Sequence[Ready]) -> None:
@@ -60,7 +60,7 @@ def writes_only_the_first_of_a_group(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_WRITER}a_compaction_is_written_in_order_and_after_its_snapshot")
 def groups_a_compaction_with_earlier_writes(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a compaction is grouped into one disk write with earlier Readies, and the compaction is then skipped."""
+    """Mutant: a compaction is skipped when it shares a disk write with earlier Ready batches."""
     patch.setattr(writer_module, "_groups", lambda readies: [list(readies)])
 
 
@@ -111,7 +111,7 @@ def reports_an_unknown_outcome_as_dropped(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PROPOSALS}a_command_that_a_snapshot_covers_has_an_unknown_outcome")
 def reports_a_proposal_that_a_snapshot_covers_as_committed(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a client is told that its command succeeded, although another leader's entry may have replaced it."""
+    """Mutant: a client is told that its command succeeded, although another leader may have overwritten the entry."""
 
     def skipped_to(self: Proposals, index: int) -> None:
         for skipped in [skipped for skipped in self._by_index if skipped <= index]:
@@ -255,5 +255,5 @@ def stays_leader_with_a_full_disk(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_CALLERS}a_deposed_leader_soon_reports_an_unknown_outcome")
 def leaves_proposals_of_a_deposed_leader_waiting(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a caller waits for its whole timeout, however long, although the leader has been deposed."""
+    """Mutant: a caller waits until its timeout expires, although the leader has been deposed."""
     patch.setattr(Proposals, "give_up_before", lambda *_: None)

@@ -51,7 +51,7 @@ def never_syncs_directories(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_CUTS}a_log_recovered_after_a_process_crash_survives_a_later_power_cut")
 def skips_the_directory_sync_at_start(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a file renamed before a crash is not durable, so a power cut loses the records appended to it later."""
+    """Mutant: a rename from before a crash is never synced, so a later power cut loses the file's new records."""
     original = FileStorage._read
 
     def read(self: FileStorage) -> StoredState:
@@ -64,7 +64,7 @@ def skips_the_directory_sync_at_start(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_EVERY_POINT}[compact]")
 def renames_a_snapshot_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: after a power cut the snapshot file exists without its content, and the log that it covered is gone."""
+    """Mutant: a power cut leaves an empty snapshot file, although the log has already been compacted."""
 
     def write(files: Files, path: Path, snapshot: RaftSnapshot, *, cluster_id: str, node_id: str) -> None:
         with pytest.MonkeyPatch.context() as inner:
@@ -125,7 +125,7 @@ def accepts_a_torn_record(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_STORAGE}a_flipped_bit_keeps_the_node_from_starting")
 def takes_damage_for_a_torn_record(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: acknowledged records after a flipped bit are silently truncated."""
+    """Mutant: a flipped bit silently truncates the log, which loses the acknowledged records after that bit."""
 
     def scan(path: str, data: bytes, start: int, first_sequence: int) -> Scan:
         del path

@@ -19,9 +19,10 @@ _TIMEOUT_S = 60
 
 @dataclasses.dataclass(frozen=True)
 class Mutant:
-    """`apply` patches one small bug into the code for the duration of a test. Its docstring describes the effect.
+    """A mutant, and the test that must detect it.
 
-    `killer` is the pytest node id, relative to the project root, of the test that must then fail.
+    `apply` patches one small bug into the code for the duration of a test. The docstring of `apply` describes the bug's
+    effect. `killer` is the pytest node id of the test that must then fail, relative to the project root.
     """
 
     apply: Callable[[pytest.MonkeyPatch], None]
@@ -60,7 +61,7 @@ class Tally:
     passed: int = 0
     failed: int = 0
     error: BaseException | None = None
-    # The collected test ids, both with and without parameters, because a mutant's killer may use either form.
+    # The collected test ids, both with and without parameters, because a mutant may name its test in either form.
     collected: frozenset[str] = frozenset()
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
@@ -79,7 +80,7 @@ class Tally:
 
 
 class _MutantRunner:
-    """A pytest plugin that runs all killer tests on unmodified code, and then each one with its mutant applied."""
+    """A pytest plugin that runs each mutant's test twice: first on unmodified code, and later with the mutant."""
 
     def __init__(self, mutants: Sequence[Mutant]) -> None:
         self._mutants = mutants
@@ -91,7 +92,7 @@ class _MutantRunner:
         self._run_killers(session.items, lambda _: None)
         for mutant in self._mutants if not self.clean.failed else ():
             self._tally = Tally()
-            # A killer id without parameters selects every parametrization of the test.
+            # A test id without parameters selects every parametrization of the test.
             killers = [item for item in session.items if f"{item.nodeid}[".startswith(f"{mutant.killer}[")]
             self._run_killers(killers, mutant.apply)
             kill = _kill(mutant, self._tally)
@@ -132,7 +133,7 @@ def _kill(mutant: Mutant, tally: Tally) -> Kill:
 
 
 def run_mutants(mutants: Sequence[Mutant], names: Sequence[str] = ()) -> list[Kill]:
-    """Tests all mutants, or only the named ones. Prints and returns whether each was killed."""
+    """Tests all mutants, or only the named ones. Prints and returns a verdict for each mutant."""
     unknown = set(names) - {mutant.name for mutant in mutants}
     assert not unknown, f"there is no mutant called {', '.join(sorted(unknown))}"
     selected = [mutant for mutant in mutants if not names or mutant.name in names]
@@ -149,7 +150,7 @@ def run_mutants(mutants: Sequence[Mutant], names: Sequence[str] = ()) -> list[Ki
 
 
 def missing_killers(mutants: Sequence[Mutant]) -> list[str]:
-    """Returns the ids of killer tests that do not exist."""
+    """Returns the test ids that mutants name as their `killer`, but that do not exist."""
     killers = {mutant.killer for mutant in mutants}
     files = sorted(file for file in {killer.partition("::")[0] for killer in killers} if (_ROOT / file).exists())
     return sorted(killers - (_run(files, options=("--collect-only",)).collected if files else set()))

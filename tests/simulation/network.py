@@ -33,7 +33,7 @@ class SimulatedNetwork:
         copies = 2 if self.duplication and self._rng.random() < self.duplication else 1
         for _ in range(copies):
             if self._rng.random() >= self.loss:
-                # A few messages are delayed long enough for an election to happen in between.
+                # A few messages are delayed for so long that an election can happen before they arrive.
                 late = 20 if self._rng.random() < 0.02 else 1
                 self._loop.schedule(int(self._rng.random() * self.delay_us_max * late) + 100, self._arrive, message)
 

@@ -39,7 +39,7 @@ from utils.raft.io.storage import FileStorage, StoredState
 
 ELECTION_TIMEOUT_MS = 400
 HEARTBEAT_INTERVAL_MS = 120
-# The limits are small, so that simulated runs reach all of them.
+# The limits are small, so that simulated runs reach every limit.
 LIMITS = CoreLimits(
     entries_per_message=8, bytes_per_message=600, messages_in_flight=3, committed_per_ready=10, bytes_per_chunk=700
 )
@@ -67,7 +67,10 @@ class World:
 
 @dataclasses.dataclass
 class _Admission:
-    """Tracks the progress of a node that joins the cluster with an empty disk. Losing the disk again resets it."""
+    """Tracks the progress of a node that joins the cluster with an empty disk.
+
+    Another disk loss resets the progress.
+    """
 
     was_removed: bool
     was_added: bool = False
@@ -172,7 +175,10 @@ class SimulatedNode:
         self.files.cut_power(self._world.rng)
 
     def lose_disk(self) -> None:
-        """Replaces the node with one of the same id and an empty disk, which joins after the old one is removed."""
+        """Replaces the node with a new node that has the same id and an empty disk.
+
+        The new node joins the cluster after the old node has been removed.
+        """
         if self.process is not None:
             self._drop_process()
         self._lost = self.witness.chain
@@ -192,7 +198,7 @@ class SimulatedNode:
         self.process.is_stopped = True
 
     def resume(self) -> None:
-        """Resumes a paused node. It gets new client requests first, and then the messages that were queued for it."""
+        """Resumes a paused node. The node handles new client requests before its queued messages."""
         assert self.process is not None
         self.process.is_stopped = False
         if self.leads:
@@ -280,7 +286,7 @@ class SimulatedNode:
     async def _join(self) -> None:
         """Simulates `join_cluster`: asks each leader to add this node as a learner until one succeeds.
 
-        If the node has lost its disk, this first removes the old node, as an operator would.
+        If the node has lost its disk, the old node is removed first, as an operator would do.
         """
         admission = self._admission
         while not admission.was_added:
@@ -291,7 +297,7 @@ class SimulatedNode:
                     leader.change_membership(Remove(self.node_id), done=admission.removed)
             await asyncio.sleep(0.5)
 
-    # The process
+    # The lifecycle of the process
 
     async def _start(self, raft: RaftNode) -> None:
         self._try_damage()
@@ -410,7 +416,7 @@ def _read(storage: FileStorage) -> StoredState:
 def _bytes_checked(name: str, contents: dict[str, bytearray]) -> int:
     """Returns how many leading bytes of the file are safe to corrupt.
 
-    Damage after them could look like a torn write.
+    Later damage could look like a torn write.
     """
     logs = sorted(other for other in contents if other.startswith("log-") and other.endswith(".raft"))
     if name.endswith(".new") or not name.endswith(".raft"):

@@ -26,7 +26,8 @@ from utils.raft.io import (
     writer as writer_module,
 )
 
-# The safety phase continues until the run has had enough activity to be meaningful, or reaches its maximum length.
+# The safety phase ends when the run has had enough activity to be meaningful, or when the phase reaches its maximum
+# length.
 SAFETY_PHASE_US = 5_500_000
 SAFETY_PHASE_US_MAX = 15_000_000
 LIVENESS_PHASE_US = 3_000_000
@@ -39,7 +40,7 @@ RESTARTS_MIN = 1
 
 
 class SimulationFailed(AssertionError):
-    """A failed run. The message has the seed and the command that replays it."""
+    """A failed run. The message has the seed and the command that replays the run."""
 
     def __init__(self, seed: int, time_us: int, why: BaseException) -> None:
         super().__init__(
@@ -112,7 +113,7 @@ class Simulation:
                 self._is_healed = True
                 self._faults.end()
                 self._live()
-        # Every failure must report the seed, whether it is an invariant violation or a crash of the core.
+        # Every failure must report the seed, whether an invariant was violated or the core crashed.
         except Exception as error:
             raise SimulationFailed(self._seed, self._loop.now_us, error) from error
         return dataclasses.replace(report, trace=self._network.trace, simulated_s=self._loop.now_us / 1e6)
@@ -191,7 +192,7 @@ class Simulation:
             self._loop.schedule(self._rng.randint(1, longest), self._keep_requesting)
 
     def _request(self) -> None:
-        """Sends a request to a node that believes it is the leader, although it may have been deposed."""
+        """Sends a request to a node that considers itself the leader. That node may already have been deposed."""
         leaders = [node for node in self.nodes.values() if node.leads]
         if not leaders:
             return
@@ -217,7 +218,10 @@ class Simulation:
 
 @contextlib.contextmanager
 def without_garbage_collection() -> Iterator[None]:
-    """Disables garbage collection, which takes a quarter of the time and finalizes coroutines nondeterministically."""
+    """Disables garbage collection, because it is slow and nondeterministic.
+
+    The collector takes a quarter of the run time, and finalizes coroutines at unpredictable moments.
+    """
     was_enabled = gc.isenabled()
     gc.disable()
     try:
@@ -229,7 +233,7 @@ def without_garbage_collection() -> Iterator[None]:
 
 @contextlib.contextmanager
 def processes_that_can_end() -> Iterator[None]:
-    """Patches `end_process` to stop only the simulated process, and `join_cluster` to need no real network."""
+    """Patches `end_process` to stop only the simulated process. Patches `join_cluster` to avoid the real network."""
     with contextlib.ExitStack() as stack:
         for module in (applier_module, node_module, owner_module, writer_module):
             stack.enter_context(mock.patch.object(module, "end_process", end_process))

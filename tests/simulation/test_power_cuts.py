@@ -1,4 +1,4 @@
-"""Crash recovery of the storage: a power failure at every crash point of every operation, with random data loss."""
+"""Tests the storage's recovery from a power failure, with random data loss, at each crash point of each operation."""
 
 import random
 from collections.abc import Callable
@@ -104,7 +104,7 @@ _STEPS: tuple[Callable[[Storage], None], ...] = (
 
 
 def _crash_at(point: int, step: Callable[[Storage], None], rng: random.Random) -> bool:
-    """Cuts the power at the given crash point and checks recovery. Returns False if `step` finished before it."""
+    """Cuts the power at the given crash point and checks recovery. Returns False if `step` never reached the point."""
     files, witness = CountedFiles(), Witness("n", lambda _: 0)
     storage = _storage(files, witness)
     storage.open()

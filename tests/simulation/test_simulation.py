@@ -17,7 +17,7 @@ SEEDS_RUN_MAX = 200
 
 
 def test_the_invariants_hold_under_random_faults() -> None:
-    """Runs seeds until enough runs were meaningful tests, and every required kind of event has occurred."""
+    """Runs seeds until enough simulations have been meaningful, and every required kind of event has occurred."""
     counted: list[Report] = []
     for seed in range(FIRST_SEED, FIRST_SEED + SEEDS_RUN_MAX):
         report = Simulation(seed).run()
