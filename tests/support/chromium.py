@@ -14,7 +14,8 @@ _PROGRAMS: Final = ("chromium", "google-chrome", "/Applications/Google Chrome.ap
 CHROMIUM: Final = next(filter(None, map(shutil.which, _PROGRAMS)), None)
 needs_chromium = needs("chromium", is_there=bool(CHROMIUM), otherwise="neither Chromium nor Chrome is installed")
 
-# The timeout of every action and assertion. It is long because the machine may be building images concurrently.
+# The timeout of every action and assertion. The timeout is long because the machine may be building images
+# concurrently.
 TIMEOUT_MS: Final = 180_000
 expect.set_options(timeout=TIMEOUT_MS)
 
@@ -25,7 +26,10 @@ SCREENSHOTS: Final = Path(__file__).resolve().parent.parent.parent / "build" / "
 
 @contextmanager
 def launched_chromium(*arguments: str) -> Iterator[Browser]:
-    """Yields a browser. Playwright's event loop occupies this thread meanwhile, so no other loop can run in it."""
+    """Yields a browser.
+
+    Meanwhile, no other event loop can run in this thread, because Playwright's loop occupies it.
+    """
     with sync_playwright() as playwright:
         # Containers have a small /dev/shm, and Chromium's sandbox does not work as root.
         options = ["--no-sandbox", "--disable-dev-shm-usage", *arguments]

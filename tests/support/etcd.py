@@ -1,4 +1,4 @@
-"""A three-member etcd cluster on loopback. Tests can kill or pause members, and partition nodes from them."""
+"""A three-member etcd cluster on loopback. Tests can kill or pause members, and partition nodes from the members."""
 
 import asyncio
 import contextlib
@@ -68,7 +68,7 @@ class EtcdMembers:
         return await eventually_async(find, "etcd has a leader", WAIT_S_MAX)
 
     async def healthy(self, name: str) -> None:
-        """Waits until the member reports a leader, which may be itself."""
+        """Waits until the member reports a leader, which may be the member itself."""
 
         async def knows_leader() -> bool:
             return "leader" in await self._status(name)
@@ -91,10 +91,10 @@ class EtcdMembers:
         await process.wait()
 
     def pause(self, name: str) -> None:
-        """Sends SIGSTOP and waits until it takes effect, so that the member cannot send another response."""
+        """Sends SIGSTOP and waits until the member has stopped, so that the member cannot send another response."""
         process = self._processes[name]
         process.send_signal(signal.SIGSTOP)
-        # Unlike os.waitid, os.waitpid exists on macOS. It returns only when all threads have stopped.
+        # Unlike os.waitid, os.waitpid exists on macOS. The call returns only when all threads have stopped.
         os.waitpid(process.pid, os.WUNTRACED)
 
     def resume(self, name: str) -> None:
@@ -126,7 +126,7 @@ async def endpoints_for(engine: str, directory: Path) -> AsyncIterator[tuple[str
 
 
 class Links:
-    """One node's connections to etcd. During a partition they buffer bytes, and deliver them after it heals."""
+    """One node's connections to etcd. Bytes sent during a partition are buffered until the partition heals."""
 
     def __init__(self, targets: Mapping[str, str]) -> None:
         """`targets` maps each member's name to its host:port."""

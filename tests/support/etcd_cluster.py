@@ -1,4 +1,4 @@
-"""A test cluster with the interface of tests/support/raft_cluster.py that keeps its log in etcd."""
+"""A test cluster that keeps its log in etcd. It has the same interface as tests/support/raft_cluster.py."""
 
 import asyncio
 import contextlib
@@ -16,7 +16,7 @@ from utils.raft.io.node import RaftNode
 from utils.raft.state_machine import StateMachine
 
 _M = TypeVar("_M", bound=StateMachine)
-# The shortest lease that etcd grants with its default election timeout. It keeps the tests fast.
+# The shortest lease that etcd grants with its default election timeout. A short lease keeps the tests fast.
 LEASE_S = 2
 
 
@@ -25,7 +25,7 @@ class EtcdMember(Member[_M]):
 
     def _make_node(self, config: RaftConfig, machine: StateMachine) -> RaftNode:
         assert isinstance(config, EtcdConfig)
-        # The cast is safe because tests of both engines use only the methods that both node classes have.
+        # The cast is safe, because tests that run on both engines call only methods that both node classes have.
         return cast("RaftNode", EtcdNode(config, machine))
 
 

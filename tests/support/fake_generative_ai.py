@@ -4,7 +4,7 @@
         fake.reply = says('{"risk": 10, "concern": "none"}')
         config = ...GOOGLE_API_BASE_URL=fake.url
 
-It records the real client's requests and responds with `reply`. It rejects requests that Google would reject.
+The fake records each request and responds with `reply`. It rejects requests that Google would reject.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ Reply = Callable[[asyncio.StreamWriter], Awaitable[None]]
 
 # Google rejects a request whose deadline is shorter than this.
 SERVER_TIMEOUT_S_MIN = 10
-# A reasoning model can spend this many tokens on thinking before it responds. They count as output tokens.
+# A reasoning model can spend this many tokens on thinking before it responds. Those tokens count as output tokens.
 THINKING_TOKENS = 4_000
 # Generation settings that newer models no longer accept.
 REMOVED_SETTINGS = frozenset({"temperature", "topP", "topK", "candidateCount"})

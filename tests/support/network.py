@@ -1,7 +1,7 @@
 """A network that tests can partition: each process connects through its own HTTP proxy.
 
 gRPC reads the proxy's address from `grpc_proxy` and names the target in a CONNECT request (RFC 9110, 9.3.6). The
-product ignores that variable unless tests.inside patches it.
+product ignores that variable unless tests.inside patches the product.
 
 A partition behaves like packet loss: the proxy accepts bytes but delivers none, and neither refuses nor closes
 connections. After healing, the buffered bytes arrive when TCP would have retransmitted them.
@@ -158,7 +158,10 @@ async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, dire
 
 
 class Network:
-    """Connects all processes in `names`. `where` returns the current host:port of each one that listens."""
+    """Connects all processes in `names`.
+
+    `where` returns the current host:port of each process that listens on a port.
+    """
 
     def __init__(self, names: Collection[str], where: Callable[[], Mapping[str, str]]) -> None:
         self._proxies = {name: _Proxy() for name in names}

@@ -74,7 +74,7 @@ class OtlpReceiver:
         self._server.server_close()
 
     def spans(self, trace_id: str = "") -> list[Span]:
-        """Returns the spans of one trace, or of all, in the order in which they began."""
+        """Returns the spans of one trace, or of all traces, in the order in which they began."""
         found = [
             Span(process, message)
             for body in tuple(self.traces)

@@ -5,7 +5,10 @@ import socket
 
 
 def answered(host: str, port: int, request: bytes, timeout_s: float) -> bytes:
-    """Returns all that the server sends until it closes. Raises TimeoutError after `timeout_s` of silence."""
+    """Returns everything that the server sends before it disconnects.
+
+    Raises TimeoutError if nothing arrives for `timeout_s`.
+    """
     with socket.create_connection((host, port), timeout=timeout_s) as connection:
         # The server may respond and close the connection before it has read the whole request.
         with contextlib.suppress(ConnectionError):

@@ -16,7 +16,7 @@ from tests.support.waiting import eventually
 from utils import portability
 
 START_TIMEOUT_S = 20.0
-# macOS limits a socket path to 103 bytes, and PostgreSQL's socket name takes 14 of them.
+# macOS limits a socket path to 103 bytes, and PostgreSQL's socket name takes 14 of those bytes.
 _DIRECTORY_BYTES_MAX = 89
 # PostgreSQL refuses to run as root. A user namespace maps root to another uid, without changing file ownership. On
 # Linux, `--pdeathsig` stops the server when its parent dies.

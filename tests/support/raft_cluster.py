@@ -82,13 +82,16 @@ class Member(Generic[_M]):
         return self.config.peers[self.config.node_id]
 
     async def applied(self, index: int) -> None:
-        """Waits until the machine has applied the command at `index`, or a later one."""
+        """Waits until the machine has applied the command at `index`, or a later command."""
         async with asyncio.timeout(WAIT_S_MAX):
             while self.node.status.last_applied < index:
                 await self._watched.progress.wait()
 
     async def until(self, condition: Callable[[], bool]) -> None:
-        """Waits until `condition` holds. Checks it whenever the node's role, term, leader or configuration changes."""
+        """Waits until `condition` holds.
+
+        The condition is checked whenever the node's role, term, leader or configuration changes.
+        """
         async with asyncio.timeout(WAIT_S_MAX):
             while not condition():
                 await self.node.changed()
@@ -147,7 +150,7 @@ class RaftCluster(Generic[_M]):
         await member.server.stop(grace_s=0)
 
     async def leader(self) -> Member[_M]:
-        """Waits for a ready leader that a majority of the voters follows, and returns it."""
+        """Returns the leader once it is ready and a majority of the voters follows it."""
         async with asyncio.timeout(WAIT_S_MAX):
             while (leader := self._followed_leader()) is None:
                 changes = [asyncio.create_task(member.node.changed()) for member in self.members.values()]
@@ -208,7 +211,7 @@ async def raft_cluster(
 
 @contextlib.asynccontextmanager
 async def running(cluster: _C, settings: Mapping[str, int]) -> AsyncIterator[_C]:
-    """Starts every node on entry, and stops the running ones on exit."""
+    """Starts every node on entry, and stops the running nodes on exit."""
     for node_id, config in cluster.configs.items():
         cluster.configs[node_id] = dataclasses.replace(config, **settings)
     try:

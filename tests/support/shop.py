@@ -88,7 +88,7 @@ def executor_leader(system: RunningSystem) -> tuple[str, int]:
 
 
 def _find_leader(system: RunningSystem, cluster: str, ask: Callable[[Any], Awaitable[int | None]]) -> tuple[int, str]:
-    """Returns the leader's term and name. `ask` returns a node's term if it is the leader, otherwise None."""
+    """Returns the leader's term and name. `ask` returns a node's term, or None if that node is not the leader."""
 
     async def term_of(node: str) -> int | None:
         try:

@@ -9,7 +9,7 @@ from typing import TypeVar
 from tests.support.speed import PATIENCE
 
 T = TypeVar("T")
-# Describes the awaited condition. A callable is evaluated only on timeout, so it can quote a log.
+# Describes the awaited condition. A callable is evaluated only on timeout, so that the description can quote a log.
 What = str | Callable[[], str]
 
 TIMEOUT_S = 30.0
@@ -34,7 +34,8 @@ async def eventually_async(
 ) -> T:
     """Like `eventually`, but uses the event loop's clock, which may be virtual. `condition` may be async.
 
-    `is_brief` keeps the polling interval minimal, to catch a transient state. That is reliable only in virtual time.
+    `is_brief` keeps the polling interval minimal, to catch a transient state. Catching such a state is reliable only in
+    virtual time.
     """
     pause_s = _pauses(asyncio.get_running_loop().time, what, timeout_s, _PAUSE_S_FIRST if is_brief else _PAUSE_S_MAX)
     while True:
