@@ -59,7 +59,7 @@ def test_a_follower_answers_an_election_and_starts_its_own() -> None:
         Message(THREE, ONE, Kind.ANSWER),
         Message(THREE, FOUR, Kind.ELECTION),
     ]
-    # A second ELECTION during the node's own election does not start another one.
+    # A second ELECTION during the node's own election does not start another election.
     assert node.step(Message(TWO, THREE, Kind.ELECTION)) == [Message(THREE, TWO, Kind.ANSWER)]
 
 
@@ -138,7 +138,7 @@ def test_the_highest_node_is_the_only_leader_once_the_network_heals(seed: int) -
     if not up:
         network.start(nodes[0])
         up = {nodes[0]}
-    # Deliver all delayed messages first, and then delay no more.
+    # Deliver all delayed messages first, and stop delaying new messages.
     network.run(2 * LONG)
     highest = max(up, key=rank)
     assert network.leaders() == {highest}

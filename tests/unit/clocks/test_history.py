@@ -1,4 +1,4 @@
-"""Appending an event ticks the clock, and events survive packing."""
+"""Appending an event ticks the clock, and packing and unpacking preserves the events."""
 
 from hypothesis import given, strategies as st
 

@@ -45,7 +45,7 @@ def test_tick_counts_one_event_of_one_process(clock: VectorClock, process: str) 
 
 @given(st.lists(st.tuples(processes, st.none() | st.integers(0, 30)), max_size=30))
 def test_clocks_order_events_exactly_as_their_causes_do(history: list[tuple[str, int | None]]) -> None:
-    """Each event ticks its process, optionally after merging the clock of an earlier event."""
+    """Each event ticks the clock of its process. Some events first merge the clock of an earlier event."""
     now = dict.fromkeys(PROCESSES, VectorClock())
     past: dict[str, set[int]] = {process: set() for process in PROCESSES}
     events: list[tuple[VectorClock, set[int]]] = []

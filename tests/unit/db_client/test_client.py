@@ -1,4 +1,4 @@
-"""How DatabaseClient chooses a node for a stale read, and which request id it uses to retry a write."""
+"""Tests how DatabaseClient chooses a node for a stale read, and which request id it uses to retry a write."""
 
 import asyncio
 import contextlib
@@ -32,7 +32,10 @@ class _Unserved(database_pb2_grpc.DatabaseServiceServicer):
 
 
 class Node(_Unserved):
-    """A fake database node with two keys. A test sets its staleness, and the errors with which its writes fail."""
+    """A fake database node with two keys.
+
+    A test can set the node's staleness, and make writes fail with given errors.
+    """
 
     def __init__(self, stale_ms: int | None = 5) -> None:
         self.stale_ms = stale_ms
@@ -94,7 +97,7 @@ async def test_a_response_with_known_staleness_is_preferred() -> None:
         for _ in range(4):
             assert (await client.read_all_stale("price:", timeout_s=60)).stale_ms == 9
     assert unsure.reads > 0
-    # If no node knows its staleness, the client still returns a response, with `stale_ms` None.
+    # If no node knows its staleness, the client still returns a response, in which `stale_ms` is None.
     async with serving(unsure) as client:
         response = await client.read_all_stale("price:", timeout_s=60)
     assert (response.stale_ms, len(response.entries)) == (None, 2)

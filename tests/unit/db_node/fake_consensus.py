@@ -30,7 +30,7 @@ class FakeConsensus:
         # Clear this event to simulate a lost quorum: proposals and read barriers then block.
         self.majority = asyncio.Event()
         self.majority.set()
-        # `barriers` counts the read barriers that were started. `confirmed` is set whenever one succeeds.
+        # `barriers` counts the read barriers that were started. `confirmed` is set whenever a barrier succeeds.
         self.barriers = 0
         self.confirmed = asyncio.Event()
         self._changed = asyncio.Event()

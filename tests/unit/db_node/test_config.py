@@ -1,4 +1,4 @@
-"""How a database node reads its settings from the environment."""
+"""Tests how a database node reads its settings from the environment."""
 
 import pytest
 

@@ -59,10 +59,7 @@ async def test_an_epoch_is_raised_by_compare_and_set_and_read_again(primary: Pri
 
 
 async def test_an_epoch_is_above_every_attempt_that_the_database_has_seen(primary: Primary) -> None:
-    """Executors may have used their own Raft terms as epochs before.
-
-    A new epoch must be higher than those terms too.
-    """
+    """The executors may previously have used Raft terms as epochs. A new epoch must also exceed those terms."""
     primary.db.prepare(attempt(epoch=7))
     primary.db.decide(abort(attempt(epoch=7)))
     # Raising `finished_below` garbage-collects the first order's record.

@@ -16,7 +16,7 @@ from utils.rpc.server import RpcServer
 
 
 class Pair:
-    """A primary on a socket, and a replica that knows its address."""
+    """A primary that listens on a socket, and a replica that knows the primary's address."""
 
     def __init__(self) -> None:
         self.primary = FakeConsensus(Database())

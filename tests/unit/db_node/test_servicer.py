@@ -47,7 +47,7 @@ class Context:
 
 
 class Primary(DatabaseServicer):
-    """A servicer with its own state machine. Its fake `consensus` decides whether it is the primary."""
+    """A servicer with its own state machine. The fake `consensus` decides whether the node is the primary."""
 
     def __init__(self) -> None:
         self.db = Database()

@@ -1,4 +1,4 @@
-"""Transactions, and snapshots of a large database."""
+"""Tests database transactions, and snapshots of a large database."""
 
 from typing import Any
 
@@ -104,7 +104,7 @@ def test_a_captured_state_ignores_later_commands(monkeypatch: pytest.MonkeyPatch
 
 
 def test_a_stored_snapshot_with_compressed_parts_is_read() -> None:
-    """This is not a golden file, because builds of zlib compress the same data differently."""
+    """The test uses no golden file, because different builds of zlib compress the same data differently."""
     machine = DatabaseMachine()
     machine.restore(bytes.fromhex(_COMPRESSED))
     assert machine.keyspace.stored == {

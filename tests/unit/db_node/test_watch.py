@@ -19,7 +19,7 @@ from utils.two_phase_commit.messages import Decision
 
 
 class Node(Primary):
-    """A node that can be down, or can run the release before ReadChanges."""
+    """A node that a test can take down, or can make act like the older release that lacks ReadChanges."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -53,7 +53,7 @@ class Reader:
         self.entries: dict[str, tuple[int | str, int]] = {}
 
     async def pages(self) -> list[list[str]]:
-        """Catches up, and returns the keys of each page."""
+        """Reads changes until the watcher is up to date, and returns the keys of each page."""
         pages = []
         async for changes in self.watcher.changes():
             if changes.starts_over:

@@ -40,7 +40,7 @@ class Member(etcd_pb2_grpc.KVServicer, etcd_pb2_grpc.LeaseServicer):
 
 
 class MuteMember(Member):
-    """Accepts lease keep-alive requests, but never responds to them."""
+    """Accepts lease keep-alive requests, but never responds."""
 
     async def LeaseKeepAlive(self, request_iterator: Any, context: Any) -> AsyncIterator[pb.LeaseKeepAliveResponse]:
         async for _ in request_iterator:
@@ -50,7 +50,7 @@ class MuteMember(Member):
 
 @contextlib.asynccontextmanager
 async def client_of(*members: Member | None) -> AsyncIterator[EtcdClient]:
-    """None stands for a member that accepts connections but never responds."""
+    """In the list of members, None stands for a member that accepts connections but never responds."""
     async with contextlib.AsyncExitStack() as running:
         endpoints = []
         for member in members:

@@ -1,4 +1,4 @@
-"""A node considers its lease expired before etcd does, and never considers that lease valid again."""
+"""A node considers its lease expired before etcd does, and the expiry is permanent."""
 
 import asyncio
 

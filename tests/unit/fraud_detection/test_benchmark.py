@@ -14,7 +14,7 @@ def test_the_usual_seed() -> None:
 
 
 def test_seeds_that_the_rules_were_not_tuned_on() -> None:
-    """Pools three seeds, because the recall of a single seed varies by 1.5 percent."""
+    """Combines the results of three seeds, because the recall of a single seed varies by 1.5 percent."""
     together = Measurement()
     for seed in (1_000_001, 1_000_002, 1_000_003):
         measurement = measure(seed)

@@ -1,4 +1,4 @@
-"""The data that is sent to the generative model, and the effect of its response on the score."""
+"""Tests which data is sent to the generative model, and how the model's response affects the risk score."""
 
 import json
 from dataclasses import replace

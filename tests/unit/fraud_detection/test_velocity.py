@@ -1,4 +1,4 @@
-"""Counting keys in a sliding window, and the fingerprints that serve as keys."""
+"""Tests how keys are counted in a sliding window, and the fingerprints that serve as keys."""
 
 from hypothesis import given, strategies as st
 

@@ -1,4 +1,4 @@
-"""Parsing of model responses, and quoting of data so that it cannot escape its markers."""
+"""Tests the parsing of model responses, and the quoting that keeps data between its markers in a prompt."""
 
 from typing import Annotated, Literal
 

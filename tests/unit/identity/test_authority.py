@@ -43,7 +43,10 @@ def granted(tmp_path: Path) -> Path:
 
 
 def accepts(verifier: Path, shown: Path, at: datetime) -> bool:
-    """Returns whether a process accepts a peer. `verifier` has the process's TLS files, and `shown` has the peer's."""
+    """Returns whether a process accepts a peer.
+
+    `verifier` holds the TLS files of the process, and `shown` holds the TLS files of the peer.
+    """
     store = Store(x509.load_pem_x509_certificates((verifier / TRUSTED).read_bytes()))
     certificate = x509.load_pem_x509_certificate((shown / CERTIFICATE).read_bytes())
     try:
@@ -99,7 +102,7 @@ def test_a_change_of_hosts_renews_the_certificate(authorities: Authorities, gran
 
 
 def test_all_certificates_are_trusted_at_all_times_for_two_years(tmp_path: Path, granted: Path, clock: Clock) -> None:
-    """Trust must also hold for a process that still uses the TLS files from the previous distribution."""
+    """A process that has not yet received the latest TLS files must still trust its peers, and be trusted by them."""
     lifetime = timedelta(days=30)
     authorities = Authorities(tmp_path / "authority", lifetime=lifetime, overlap=timedelta(days=12), now=clock)
     signers = set()

@@ -12,7 +12,7 @@ import utils.pb
 from utils.identity.permissions import OPERATOR, SAME, SERVICES, TABLE, may_call
 from utils.identity.spiffe import Identity
 
-# The proto packages that we serve. Others, such as etcd's, are served by external programs.
+# The proto packages that we serve. Other packages, such as etcd's, are served by external programs.
 OURS = ("bookstore.", "grpc.health.", "grpc.reflection.")
 
 

@@ -1,4 +1,4 @@
-"""Serves the lab's page from a board that the test fills, and records the page's requests."""
+"""Serves the lab's page with data that the test provides, and records the page's requests."""
 
 import asyncio
 import socket
@@ -52,7 +52,7 @@ class FakeLab:
         self._runtime.close()
 
     def put(self, parts: dict[str, Any]) -> None:
-        """Puts each of `parts` on the board, so that the lab's page shows it."""
+        """Adds `parts` to the board, which is the state that the lab's page displays."""
 
         async def put() -> None:
             for name, value in parts.items():

@@ -1,4 +1,4 @@
-"""The lab polls the bookstore only while a browser has the lab's page open, and cleans up when the last page closes."""
+"""The lab polls the bookstore only while its page is open in a browser, and cleans up after the last tab closes."""
 
 import asyncio
 

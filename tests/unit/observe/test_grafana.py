@@ -19,7 +19,7 @@ from utils.observe.metrics import METRICS
 
 GRAFANA = ROOT / "docker/grafana"
 DASHBOARDS = sorted(GRAFANA.glob("*.json"))
-# Maps each unit to the suffix that Prometheus appends to the names of metrics with that unit.
+# Maps each unit to the suffix that Prometheus appends to a metric's name.
 SUFFIXES = {"s": "_seconds", "By": "_bytes"}
 
 

@@ -1,4 +1,4 @@
-"""Metrics reach OpenTelemetry with their names, units and labels, including gauges registered before it starts."""
+"""Metrics reach OpenTelemetry with their names, units and labels, even gauges registered before start-up."""
 
 import re
 from collections.abc import Iterator

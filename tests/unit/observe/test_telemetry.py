@@ -1,4 +1,4 @@
-"""A process exports telemetry over HTTP or gRPC, and only if the standard OTEL_* variables enable it."""
+"""A process exports telemetry over HTTP or gRPC, and only if the standard OTEL_* variables enable the export."""
 
 import subprocess
 import sys
@@ -39,7 +39,7 @@ def run(settings: Mapping[str, str]) -> str:
 
 @contextmanager
 def grpc_receiver() -> Iterator[tuple[int, set[str]]]:
-    """Yields the port of a fake OTLP gRPC collector and the set of signals that it has received."""
+    """Yields the port of a fake OTLP gRPC collector and the set of signals that the collector has received."""
     received = set()
 
     class Handler(grpc.GenericRpcHandler):

@@ -29,14 +29,14 @@ class Status:
     ready: bool
 
 
-# A proposal with the fate "late" first reports an unknown outcome. It commits when the node next becomes a ready
-# leader, or when the test calls `commit_late`.
+# If a proposal's scripted outcome is "late", the caller is first told that the outcome is unknown. The proposal commits
+# when the node next becomes a ready leader, or when the test calls `commit_late`.
 Fate = Literal["refused", "lost", "unknown", "late"]
 
 
 @dataclass
 class MemoryNode:
-    """A single-node log. `fates` scripts the outcomes of the next proposals; all others are committed."""
+    """A single-node log. `fates` scripts the outcomes of the next proposals; all other proposals are committed."""
 
     machine: DecisionLog
     term: int = 1
@@ -66,7 +66,7 @@ class MemoryNode:
         change.set()
 
     def commit_late(self) -> None:
-        """Commits the proposals whose fate was "late"."""
+        """Commits the proposals whose scripted outcome was "late"."""
         for command in self._late:
             self._apply(command)
         self._late = []

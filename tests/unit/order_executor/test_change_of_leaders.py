@@ -30,7 +30,7 @@ async def test_a_new_leader_delivers_earlier_decisions_while_it_takes_new_orders
     commit = OrderDecision(Attempt(order_id(0), 6, 2), 0, commit=True)
     no = Reason("out_of_stock", "Sold out.")
     reject = OrderDecision(Attempt(order_id(1), 6, 2), 1, commit=False, reasons=(no,))
-    # No participant has prepared order 2, so every attempt to deliver its commit raises an alarm.
+    # No participant has prepared order 2, so every attempt to deliver that order's commit raises an alarm.
     broken = OrderDecision(Attempt(order_id(2), 6, 1), 2, commit=True)
     setup.decisions.apply(1, encode([RecordDecision(decision) for decision in (commit, reject, broken)]))
     world.queue.put(queued_order(3), queued_order(4))
@@ -53,7 +53,7 @@ async def test_a_decided_order_that_is_dequeued_again_keeps_its_decision(decline
     setup = Setup(world)
     async with setup.running():
         await setup.all_complete()
-        first = world.queue.results.pop(order_id(1))  # simulates a queue that has lost the result
+        first = world.queue.results.pop(order_id(1))  # Simulate a queue that has lost the result.
         assert first.approved is not bool(declined)
         world.queue.put(queued_order(2))
         await setup.all_complete()
@@ -63,7 +63,7 @@ async def test_a_decided_order_that_is_dequeued_again_keeps_its_decision(decline
 
 
 async def test_an_order_from_a_queue_that_lost_its_data_raises_an_alarm() -> None:
-    """The new order reuses the queue position of a fully acknowledged order, so all participants refuse it."""
+    """All participants refuse the new order, because it reuses the queue position of a fully acknowledged order."""
     world = World()
     setup = Setup(world)
     setup.decisions.apply(1, encode([PublishFinished(300)]))
@@ -77,7 +77,7 @@ async def test_an_order_from_a_queue_that_lost_its_data_raises_an_alarm() -> Non
 
 
 async def test_a_deposed_leader_stops_sending_and_the_next_term_fences_it() -> None:
-    """The deposed leader's in-flight Prepare arrives after its successor has started, and has no effect."""
+    """The deposed leader's Prepare arrives after the next leader has started, and has no effect."""
     world = World()
     world.queue.put(queued_order(1))
     setup = Setup(world)
@@ -110,9 +110,9 @@ async def test_a_deposed_leader_stops_sending_and_the_next_term_fences_it() -> N
 
 
 async def test_an_epoch_that_ended_is_not_led_again() -> None:
-    """A node forgets which attempt numbers it used once an epoch ends.
+    """A node forgets its attempt numbers when an epoch ends.
 
-    If it led the same epoch again, it could reuse those numbers.
+    If the node led the same epoch again, it could reuse those numbers.
     """
     setup = Setup(World(), term=4)
     task = asyncio.create_task(setup.executor.run())

@@ -22,7 +22,10 @@ TERMS = 6
 
 
 class Troublemaker:
-    """Drops a third of the calls to a participant, before or after they take effect, and replays earlier messages."""
+    """Drops a third of the calls to a participant, and replays earlier messages.
+
+    A call may be dropped before or after it takes effect.
+    """
 
     def __init__(self, chance: random.Random, participant: ParticipantDouble) -> None:
         self._chance = chance
@@ -48,7 +51,7 @@ class Troublemaker:
 
 
 def resolve_in_doubt(executor: Executor, participant: ParticipantDouble) -> None:
-    """Resolves the attempts that late messages left prepared, as a participant in doubt does."""
+    """Resolves the attempts that a late Prepare left in doubt, as a real participant would."""
     for attempt in participant.memory.in_doubt:
         resolution = executor.resolve(attempt)
         if resolution.kind != "undecided":
@@ -98,8 +101,8 @@ async def test_all_agree_on_the_decision_despite_lost_duplicated_and_late_messag
     unfinished = 0
     try:
         for term in range(2, TERMS + 1):
-            # Depose the leader at two moments in turn: while it delivers a decision, and while it has received only one
-            # vote.
+            # Alternate between two moments for deposing the leader: while it delivers a decision, and after it has
+            # received only one vote.
             moment = (lambda: bool(decisions.unfinished())) if term % 2 else half_prepared
             await eventually_async(
                 lambda moment=moment: moment() or world.queue.is_done, "something is under way", is_brief=True

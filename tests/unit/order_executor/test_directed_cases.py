@@ -1,6 +1,6 @@
 """Scripted tests for interleavings that random testing rarely reaches.
 
-Others are in test_leadership (a participant is down for more than three tries), test_rotation (a slow order),
+More such tests are in test_leadership (a participant is down for more than three tries), test_rotation (a slow order),
 tests/integration/db_node/test_replication (a stale primary gets a Prepare), and
 tests/integration/order_executor/test_bully_election (epoch raises and partitions).
 """
@@ -48,7 +48,7 @@ async def test_a_proposal_that_times_out_and_commits_later_is_delivered(declined
     world = World(declined=declined)
     setup = Setup(world)
     setup.node.fates.extend(["late"] * 3)
-    # Use a single order, so that all three pending proposals belong to it.
+    # Use a single order, so that all three pending proposals belong to that order.
     world.queue.put(queued_order(1))
     async with setup.running():
         await eventually_async(lambda: len(setup.node.proposals) == 3, "the proposal is repeated")
@@ -88,7 +88,8 @@ async def test_only_the_leader_resolves_an_inquiry_and_never_too_early() -> None
         await eventually_async(lambda: world.database.memory.in_doubt == (second,), "it has voted for the new leader")
         for own_and_later in (first, second):
             assert await ask(a, own_and_later) is ResolutionKind.UNDECIDED
-        # Executor a learns that it is deposed. Then ask executor b about an old, the current and a future epoch.
+        # Executor a learns that it is deposed. The test then asks executor b about three epochs: an old one, the
+        # current one and a future one.
         a.node.become(term=2, ready=False)
         with pytest.raises(NotLeader):
             await ask(a, first)

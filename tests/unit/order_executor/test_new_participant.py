@@ -1,4 +1,4 @@
-"""Adding a participant to a bookstore that already has orders, and removing one."""
+"""Tests adding a participant to a bookstore that already has orders, and removing a participant."""
 
 import asyncio
 from collections.abc import Sequence
@@ -29,7 +29,7 @@ class Points(Ledger):
 
 
 def decided_before(world: World, setup: Setup, *participants: str) -> None:
-    """Prepares order 1 at the database and payment, and records its commit without delivering it."""
+    """Prepares order 1 at both participants. Records the commit decision, but does not deliver it."""
     order, attempt = queued_order(1), Attempt(order_id(1), 6, 1)
     world.queue.put(order)
     transaction = Transaction(attempt, 1, order.items, order.amount_cents, order.instrument)
@@ -53,7 +53,7 @@ async def test_a_new_participant_takes_part_and_the_code_of_the_payment_stays() 
     payment_has_decision = asyncio.Event()
 
     async def last(method: str, _messages: Sequence[Message]) -> None:
-        """Makes the points participant acknowledge after payment."""
+        """Delays the loyalty points participant, so that it acknowledges after the payment service."""
         if method == "decide":
             await payment_has_decision.wait()
 

@@ -128,7 +128,7 @@ async def test_a_node_that_stops_as_it_begins_to_lead_takes_no_order() -> None:
         setup.node.become(term=2, ready=False)
 
     async with setup.running(), asyncio.TaskGroup() as tasks:
-        # The epoch has begun, but none of its tasks has run yet.
+        # The epoch has begun, but none of the epoch's tasks has run yet.
         await asyncio.sleep(0)
         tasks.create_task(take_over())
         await setup.executor.retire()

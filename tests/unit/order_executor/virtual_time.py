@@ -18,7 +18,7 @@ class _Clock(selectors.DefaultSelector):
 
 
 class VirtualTimeLoop(asyncio.SelectorEventLoop):
-    """This loop does not wait for threads, processes or sockets, so use it only for tests that need none of them."""
+    """This loop does not wait for threads, processes or sockets. Use it only in tests that need no such waits."""
 
     def __init__(self) -> None:
         self._clock = _Clock()

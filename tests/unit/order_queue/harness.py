@@ -27,7 +27,7 @@ class Context:
 
 
 class FakeArchive(RecordStore):
-    """A fake archive that holds the records a test gives it. If `failure` is set, the archive raises that error."""
+    """A fake archive that holds records provided by the test. If `failure` is set, the archive raises that error."""
 
     def __init__(self) -> None:
         self.records: dict[str, OrderRecord] = {}
@@ -57,7 +57,7 @@ class Harness:
             self.consensus.apply(encode(command))
 
     def evict(self, number: int) -> None:
-        """Moves a completed order to the archive. This also evicts all orders that were completed before it."""
+        """Moves a completed order to the archive. All orders that were completed earlier are evicted too."""
         record = self.machine.record(words.order_id(number))
         assert record is not None
         self.archive.records[record.order_id] = record

@@ -106,7 +106,7 @@ async def test_a_late_duplicate_of_an_older_poll_is_healed_by_the_next_poll() ->
     queue.commit(words.enqueue(1), words.enqueue(2))
     assert await queue.poll(max_orders=1) == [1]
     waiting = await started(queue.poll(1, 2, wait_ms=WAIT_MS))
-    await queue.poll(max_orders=1)  # a delayed duplicate of the first poll, whose response nobody reads
+    await queue.poll(max_orders=1)  # This is a delayed duplicate of the first poll. Nobody reads its response.
     assert await waiting == []
     assert await queue.poll(1, 2) == []
 
@@ -155,7 +155,7 @@ async def test_a_poll_that_outlives_its_leaders_term_hands_out_nothing() -> None
     queue.commit(words.enqueue(1))
     assert await poll == []
     assert not queue.claims.held
-    # The queue still remembers the highest epoch, and refuses a lower one.
+    # The queue still remembers the highest epoch, and refuses a lower epoch.
     with pytest.raises(FailedPrecondition):
         await queue.poll(epoch=3)
 

@@ -164,7 +164,7 @@ async def test_evicted_orders_can_be_shipped_and_erased() -> None:
     with pytest.raises(FailedPrecondition, match="still has to be sent"):
         await queue.erase(1)
     assert (await queue.send(1)).sent.operator == "ada"
-    # The queue's record of order 1 is now newer than PostgreSQL's, and takes precedence.
+    # The queue's record of order 1 is now newer than the record in PostgreSQL, and takes precedence.
     assert await queue.list(to_be_sent=True) == [2]
     assert await queue.list() == [1, 2]
     queue.archive.failure = psycopg.OperationalError("gone")

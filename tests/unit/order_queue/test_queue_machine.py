@@ -24,7 +24,7 @@ from utils.domain.order_record import OrderRecord, OrderState
 
 
 def applied(machine: QueueMachine, *commands: Command, start: int = 1) -> list[Any]:
-    """Applies the commands at the log indexes from `start` on, and returns their results."""
+    """Applies the commands at consecutive log indexes, beginning with `start`, and returns their results."""
     return [machine.apply(index, encode(command)) for index, command in enumerate(commands, start)]
 
 

@@ -47,7 +47,7 @@ class _Model:
         self.completed: dict[str, tuple[OrderState, str]] = {}
         self.unrecorded: list[tuple[int, str]] = []
         self.evicted: set[str] = set()
-        # For each order with a refund request, whether the refund is complete.
+        # For each order with a refund request, records whether the refund is complete.
         self.refunds: dict[str, bool] = {}
         # The log index of the order's latest change.
         self.changed_at: dict[str, int] = {}

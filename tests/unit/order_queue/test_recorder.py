@@ -1,4 +1,7 @@
-"""When the recorder writes, marks and evicts completed orders. tests/integration/order_queue uses a real PostgreSQL."""
+"""Tests when the recorder writes, marks and evicts completed orders.
+
+tests/integration/order_queue uses a real PostgreSQL.
+"""
 
 import asyncio
 import contextlib
@@ -22,7 +25,7 @@ KEYS_REMEMBERED_S = 0.0
 
 
 class FakeStore(RecordStore):
-    """Keeps the ids of the written records. Each write first raises the next of the `failures`, if there is one."""
+    """Keeps the ids of the written records. While `failures` is not empty, each write raises the next error in it."""
 
     def __init__(self) -> None:
         self.batches: list[list[str]] = []

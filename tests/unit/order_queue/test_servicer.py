@@ -167,7 +167,7 @@ async def test_a_wait_that_times_out_returns_pending() -> None:
     queue = Harness()
     queue.commit(words.enqueue(1))
     assert (await queue.get(1, wait_ms=30)).state == pb.OrderRecord.STATE_PENDING
-    # The caller's deadline is shorter than the wait that it requests.
+    # The caller requests a wait that is longer than the call's own deadline.
     assert (await queue.get(1, WAIT_MS, timeout_s=1.03)).state == pb.OrderRecord.STATE_PENDING
 
 

@@ -1,4 +1,4 @@
-"""Which requests the queue refuses. Each error names the wrong field."""
+"""Tests which requests the queue refuses. Each error names the invalid field."""
 
 from collections.abc import Callable
 from typing import Any

@@ -114,7 +114,7 @@ def test_refunding_a_captured_payment_is_idempotent() -> None:
     changes = core.journal.database.total_changes
     assert core.compensate(compensation()) == first
     assert core.journal.database.total_changes == changes, "refunded twice"
-    # The commit still stands, and a duplicate gets the same acknowledgement.
+    # The commit still stands, and a duplicate commit gets the same acknowledgement.
     assert core.decide(commit(attempt())) == acknowledgement
     payment = core.payments.get(order_id(1))
     assert payment is not None
@@ -151,7 +151,7 @@ def test_captures_are_paginated_and_exclude_authorisations() -> None:
 
 @pytest.mark.parametrize("version", [1, 2, 3])
 def test_an_older_journal_is_migrated_and_then_supports_refunds(version: int, tmp_path: Path) -> None:
-    """The old journal has an authorised order, a captured one, and a garbage-collection watermark."""
+    """The old journal has an authorised order, a captured order, and a garbage-collection watermark."""
     path = tmp_path / "payment.sqlite"
     old = sqlite3.connect(path, isolation_level=None)
     old.executescript(SCHEMA[0])

@@ -1,4 +1,4 @@
-"""Items that are submitted together share a call, and no item waits long for others."""
+"""Items that are submitted together share a call, and no item waits long for its batch to fill."""
 
 import asyncio
 from collections.abc import Sequence

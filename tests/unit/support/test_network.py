@@ -118,9 +118,9 @@ async def test_connecting_hangs_while_either_direction_is_partitioned(pair: Pair
 
 
 async def test_held_bytes_arrive_when_tcp_would_retransmit_them(pair: Pair) -> None:
-    """Bytes that a partition held back do not arrive as soon as it heals.
+    """Bytes that a partition held back do not arrive as soon as the partition heals.
 
-    They arrive at the next TCP retransmission (after 0.2 s, 0.6 s or 1.4 s).
+    The bytes arrive at the next TCP retransmission (after 0.2 s, 0.6 s or 1.4 s).
     """
     caller, server = await pair.connected()
     loop = asyncio.get_running_loop()

@@ -1,4 +1,4 @@
-"""Event C: cards, dates as customers type them, security codes and IBANs."""
+"""Tests event C, which validates card numbers, expiry dates as customers type them, security codes and IBANs."""
 
 from datetime import UTC, date, datetime
 

@@ -126,7 +126,7 @@ def test_late_and_duplicate_votes_are_ignored(driver: Driver) -> None:
     ("other", "following"),
     [
         (attempt(1), 2),  # The attempt was aborted before its Prepare arrived.
-        (attempt(4), 5),  # The next attempt is numbered after the highest one seen in this epoch.
+        (attempt(4), 5),  # The next attempt's number is one more than the highest number seen in this epoch.
         (attempt(9, EPOCH + 1), 2),  # A newer leader made this attempt, so this coordinator will be deposed.
         (attempt(9, EPOCH - 1), 2),
     ],

@@ -50,8 +50,8 @@ def test_the_recorded_decision_wins_whichever_leader_proposed_it(driver: Driver)
     driver.vote(DB, VoteKind.COMMIT)
     driver.vote(PAYMENT, VoteKind.COMMIT)
     earlier = rejected(1, EPOCH - 1)
-    # The abort names the highest attempt number. It therefore also aborts every attempt that was prepared after the
-    # rejection.
+    # The abort names the highest attempt number. The abort therefore also aborts every attempt that was prepared after
+    # the rejection.
     decision_message = Decision(attempt(), commit=False)
     assert driver.coordinator.recorded(earlier) == [
         SendDecision(DB, decision_message),
@@ -76,7 +76,7 @@ def test_a_decision_is_resent_until_all_participants_acknowledge(commit: bool) -
         action = again
     assert driver.acknowledge(PAYMENT, decision_message, "OK-9") == []
     assert driver.acknowledge(PAYMENT, decision_message, "OK-9") == []  # The database has still not acknowledged.
-    assert driver.coordinator.failed(action) == []  # A failed send is ignored once a retry was acknowledged.
+    assert driver.coordinator.failed(action) == []  # A failed send is ignored if a retry has already been acknowledged.
     (end,) = driver.acknowledge(DB, decision_message)
     assert end == (Complete(ORDER, True, "OK-9", ()) if commit else Complete(ORDER, False, "", (NO_STOCK,)))
 

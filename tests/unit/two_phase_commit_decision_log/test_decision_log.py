@@ -1,4 +1,4 @@
-"""The decision log: the first decision is final, and inquiries from participants in doubt are resolved from it."""
+"""Tests the decision log. The first decision is final, and the log answers inquiries from participants in doubt."""
 
 import pytest
 

@@ -15,11 +15,11 @@ def log() -> FencedLog:
 def test_a_repeated_raise_changes_nothing(log: FencedLog) -> None:
     """The log stores which incarnation of a node raised the epoch.
 
-    This identifies the epoch's holder even after a lost response or a late request.
+    The incarnation identifies the epoch's holder even after a lost response or a late request.
     """
     first = log.raise_epoch(0, "a", "a1", above=0)
     assert log.raise_epoch(0, "a", "a1", above=0) == first
-    # A restarted node must not assume that it still holds the epoch that it raised before the restart.
+    # A restarted node must not assume that it still holds its epoch from before the restart.
     assert log.raise_epoch(0, "a", "a2", above=0).incarnation == "a1"
     second = log.raise_epoch(1, "a", "a2", above=0)
     assert second == Epoch(2, "a", "a2")

@@ -1,4 +1,4 @@
-"""A participant in doubt asks about its exact attempts, and applies the decisions that it receives."""
+"""A participant in doubt asks for the decision on each prepared attempt, and applies the decisions that it gets."""
 
 import asyncio
 import contextlib

@@ -77,7 +77,7 @@ async def test_a_vote_is_sent_only_once_it_is_durable(journal: HeldJournal) -> N
         journal.gate.clear()
         vote = prepare(participant, 1)
         assert await journal.is_writing()
-        # A concurrent read must not see the vote before it is durable either.
+        # A concurrent read must also not see the vote until the vote is durable.
         read = asyncio.create_task(participant.in_doubt())
         await eventually_async(lambda: participant._requests._waiting, "the read queues behind the write")
         assert not vote.done()

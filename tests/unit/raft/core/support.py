@@ -138,7 +138,7 @@ class Bench:
         return self.sent
 
     def response_to(self, sender: str, body: Body, response_type: type[_B]) -> _B:
-        """Returns the only response to a request."""
+        """Delivers a request to the core, and returns the core's only response."""
         [message] = self.receive(sender, body)
         assert message.recipient == sender
         assert isinstance(message.body, response_type)
@@ -225,7 +225,10 @@ class Bench:
         done: bool = True,
         configuration: bytes = b"",
     ) -> InstallSnapshotResponse:
-        """Returns the response to a chunk. `last` has the index and term of the last entry that the snapshot covers."""
+        """Returns the response to a snapshot chunk.
+
+        `last` has the index and term of the last entry that the snapshot covers.
+        """
         request = InstallSnapshotRequest(term, *last, configuration, offset, data, done)
         return self.response_to(leader, request, InstallSnapshotResponse)
 

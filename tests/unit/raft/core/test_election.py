@@ -19,7 +19,8 @@ def test_a_pre_candidate_changes_neither_term_nor_vote_d_9_6() -> None:
     bench = Bench(term=3, voted_for="b", log=entries_of(1, 3))
     assert bench.tick(ELECTION_TICKS - 1) == []
     assert bench.tick() == [RaftMessage("a", voter, PreVoteRequest(4, 2, 3)) for voter in ("b", "c")]
-    bench.receive("b", PreVoteResponse(3, granted=True))  # This grant is stale: it answers an earlier pre-vote.
+    # This granted vote is stale, because it answers an earlier pre-vote request.
+    bench.receive("b", PreVoteResponse(3, granted=True))
     bench.tick(4 * ELECTION_TICKS)
     assert bench.role() is RaftRole.PRE_CANDIDATE
     assert bench.hard_state == HardState(3, "b")
@@ -101,7 +102,7 @@ def test_a_node_votes_only_for_the_first_candidate_of_a_term_5_2(term: int) -> N
     bench = Bench(term=3)
     assert bench.response_to("b", RequestVoteRequest(term, 0, 0), RequestVoteResponse).granted
     assert bench.hard_state == HardState(term, "b")
-    for node in (bench, Bench(term=term, voted_for="b")):  # the vote survives a restart
+    for node in (bench, Bench(term=term, voted_for="b")):  # The vote survives a restart.
         assert not node.response_to("c", RequestVoteRequest(term, 7, 3), RequestVoteResponse).granted
         assert node.response_to("b", RequestVoteRequest(term, 0, 0), RequestVoteResponse).granted
 
@@ -140,9 +141,9 @@ def test_a_node_that_sees_a_higher_term_adopts_it_and_follows_5_1() -> None:
     [(1, 3, True), (2, 2, True), (3, 2, True), (1, 2, False), (9, 1, False), (0, 0, False)],
 )
 def test_a_vote_goes_only_to_a_log_at_least_as_up_to_date_5_4_1(last_index: int, last_term: int, granted: bool) -> None:
-    """Of two logs, the one whose last entry has the higher term is more up to date.
+    """The log whose last entry has the higher term is more up to date.
 
-    If those terms are equal, the longer log is more up to date.
+    If both last entries have the same term, the longer log is more up to date.
     """
     bench = Bench(term=3, log=entries_of(1, 2))
     request = RequestVoteRequest(4, last_index, last_term)
@@ -170,7 +171,7 @@ def test_a_node_that_hears_a_leader_grants_no_pre_vote_d_9_6() -> None:
     assert bench.response_to("c", request, PreVoteResponse) == PreVoteResponse(3, granted=False)
     bench.timeout = 2 * ELECTION_TICKS
     bench.tick(ELECTION_TICKS)
-    for candidate in ("b", "c"):  # A pre-vote is not binding, so the node grants one to each candidate.
+    for candidate in ("b", "c"):  # A pre-vote is not binding, so the node grants a pre-vote to every candidate.
         assert bench.response_to(candidate, request, PreVoteResponse) == PreVoteResponse(4, granted=True)
     assert bench.hard_state == HardState(3, "b")
 

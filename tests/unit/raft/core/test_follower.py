@@ -41,7 +41,7 @@ def test_a_follower_refuses_a_leader_of_an_older_term_and_tells_it_the_current_o
         # The follower's log is too short, so the rejection's hint is the index after the follower's last entry.
         ((1, 1), (5, 4), (3, 0)),
         ((), (5, 4), (1, 0)),
-        # The terms conflict: the hint is the first index of the conflicting term.
+        # The terms conflict, so the rejection's hint is the first index of the conflicting term.
         ((1, 1, 2, 2, 2), (5, 4), (3, 2)),
         ((2, 2, 2), (2, 1), (1, 2)),
     ],

@@ -91,7 +91,7 @@ def test_the_leaders_own_disk_counts_only_once_it_has_the_entry_d_10_2_1() -> No
     assert bench.core.commit_index == 1
     bench.core.persisted(2, 1)
     assert bench.core.commit_index == 2
-    # An entry commits before it is on the leader's disk if the followers alone form a majority.
+    # If the followers alone form a majority, an entry commits before it is on the leader's disk.
     bench.propose(b"y")
     bench.accept("b", 3)
     bench.accept("c", 3)
@@ -154,7 +154,8 @@ def test_the_leader_probes_for_the_match_index_with_one_empty_request_at_a_time(
 @pytest.mark.parametrize(
     ("log_terms", "conflict", "next_prev"),
     [
-        # The leader also has entries of the follower's conflicting term, so it next probes at the last such entry.
+        # The leader also has entries of the follower's conflicting term, so the next probe starts at the leader's last
+        # entry of that term.
         ((1, 2, 2, 4, 4), (1, 2), 3),
         # The leader has no entry of the conflicting term, so it skips that whole term.
         ((1, 1, 2, 4, 4), (3, 3), 2),
@@ -183,7 +184,7 @@ def test_a_late_rejection_changes_nothing() -> None:
 
 
 def test_writes_of_an_earlier_term_do_not_count_for_this_one() -> None:
-    """The leader ignores an outdated report of a finished disk write.
+    """The leader ignores an outdated notice that a disk write has finished.
 
     The written entry may have been replaced while the write was in progress.
     """

@@ -25,7 +25,7 @@ def heartbeat(bench: Bench) -> AppendEntriesRequest:
 
 
 def reject(bench: Bench, request: AppendEntriesRequest) -> bool:
-    """Makes node c reject the request as if its log were empty. Returns True if the leader reports a lost disk."""
+    """Makes node c reject the request as if node c had an empty log. Returns True if the leader reports a lost disk."""
     response = AppendEntriesResponse(
         bench.core.current_term,
         success=False,

@@ -75,7 +75,8 @@ def leader_with_an_entry_in_flight(bench: Bench, removed: str = "") -> Bench:
     return bench
 
 
-# Each case names two nodes. The first node's response does not complete a majority, but the second node's does.
+# Each case names two nodes. The majority is still incomplete after the first node responds, and is complete after the
+# second node responds.
 majorities = pytest.mark.parametrize(
     ("make", "too_few", "decisive"),
     [

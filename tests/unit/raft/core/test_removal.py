@@ -1,4 +1,4 @@
-"""Removing servers, including the leader, and preventing disruption by them (dissertation, 4.2.2 and 4.2.3)."""
+"""Tests removing servers, even the leader. Removed servers must not disrupt the cluster (dissertation, 4.2.2-4.2.3)."""
 
 import pytest
 
@@ -99,7 +99,8 @@ def test_the_progress_of_a_server_that_is_added_again_is_reset() -> None:
     change(bench, AddLearner("c", "host:3"))
     assert bench.core.replication is not None
     assert bench.core.replication.match_index("c") == 0
-    # An acknowledgement that the node sent before its removal arrives late. It must not get the node promoted.
+    # An acknowledgement that the node sent before its removal arrives late. The acknowledgement must not cause the
+    # node's promotion.
     bench.accept("c", 2)
     with pytest.raises(MembershipRefusedError):
         bench.core.change_membership(Promote("c"))

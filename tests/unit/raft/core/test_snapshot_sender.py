@@ -16,7 +16,10 @@ OF_FIVE = RaftSnapshot(5, 1, b"", b"0123456789")
 
 
 def leader_of_a_new_node(*, limits: CoreLimits = CHUNKS_OF_FOUR) -> Bench:
-    """Returns a re-elected leader with a compacted log. It is sending its snapshot to node c, whose log is empty."""
+    """Returns a re-elected leader with a compacted log.
+
+    The leader is sending its snapshot to node c, whose log is empty.
+    """
     bench = Bench(limits=limits, term=1, snapshot=OF_FIVE, log=entries_of(1, 1, 1, first_index=6))
     bench.campaign_and_win()
     bench.accept("b", 9)
@@ -141,7 +144,7 @@ def test_compaction_does_not_wait_for_an_unavailable_follower() -> None:
     bench.core.compact(8)
     bench.drain()
     assert bench.base.index == 8
-    # The leader has compacted its log beyond the snapshot that it was sending, so the follower needs a newer snapshot.
+    # The leader has compacted its log past the end of the snapshot in transit, so the follower needs a newer snapshot.
     assert bench.needs_snapshot
     newer = RaftSnapshot(8, 1, b"", b"abcdef")
     bench.core.provide_snapshot(newer)

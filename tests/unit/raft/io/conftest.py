@@ -20,7 +20,7 @@ def storage(request: pytest.FixtureRequest, tmp_path: Path) -> Storage:
 
 @pytest.fixture
 def held() -> Iterator[HeldStorage]:
-    """Releases all blocked threads afterwards, so that a failed test does not hang."""
+    """Releases all blocked threads after the test, so that a failed test does not hang."""
     storage = HeldStorage()
     yield storage
     storage.begun.release(100)

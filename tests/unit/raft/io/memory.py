@@ -1,4 +1,4 @@
-"""In-memory storage and network, for tests of whole nodes. Neither ever blocks."""
+"""In-memory storage and an in-memory network, for tests of whole nodes. Their calls never block."""
 
 import asyncio
 from collections.abc import Callable, Collection, Sequence

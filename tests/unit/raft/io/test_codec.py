@@ -22,7 +22,7 @@ from utils.raft.core.messages import (
 from utils.raft.io.codec import message_from_proto, message_to_proto
 
 _CONFIGURATION = Configuration({"node_1": "host:1"}, {"node_2": "host:2"}).encoded()
-# All fields of a body have different values, so that swapped fields are detected.
+# All fields of a message body have different values, so that swapped fields are detected.
 _BODIES: list[Body] = [
     PreVoteRequest(1, 2, 3),
     PreVoteResponse(1, granted=True),

@@ -1,4 +1,4 @@
-"""A node sends a vote only once it is durable (paper, figure 2: "updated on stable storage before responding")."""
+"""A node sends a vote only after storing it (paper, figure 2: "updated on stable storage before responding")."""
 
 import asyncio
 

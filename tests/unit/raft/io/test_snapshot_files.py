@@ -74,7 +74,7 @@ def test_an_older_snapshot_does_not_replace_a_newer_one(storage: Storage) -> Non
 
 
 def test_a_log_that_the_snapshot_was_to_replace_is_gone_after_a_power_cut(storage: Storage) -> None:
-    """Simulates a power cut after the snapshot became durable, but before the new log did."""
+    """Simulates a power cut at a moment when the snapshot is durable, but the new log is not."""
     storage.open()
     storage.append(HardState(2), entries(1, 3))
     storage.save_snapshot(RaftSnapshot(2, 2, b"", b"of another leader"))
@@ -100,7 +100,7 @@ def test_obsolete_files_are_removed_after_an_interrupted_clean_up(tmp_path: Path
     storage.close()
     left = ["lock", "log-0000000000000004.raft", "snapshot-0000000000000002.raft"]
     assert sorted(path.name for path in tmp_path.iterdir()) == left
-    # Simulate a power cut after which only some of the removals were durable.
+    # Simulate a power cut at a moment when only some of the file removals are durable.
     for path, data in list(obsolete.items())[1:]:
         path.write_bytes(data)
     (tmp_path / "snapshot-0000000000000001.raft").write_bytes(b"an older one")

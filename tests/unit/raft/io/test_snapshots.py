@@ -1,4 +1,4 @@
-"""When a snapshot is due, and how many entries stay in the log afterwards."""
+"""Tests when a snapshot is due, and how many entries stay in the log afterwards."""
 
 import pytest
 
@@ -28,7 +28,8 @@ def test_a_snapshot_is_due_at_the_entry_or_byte_threshold(schedule: SnapshotSche
 def test_a_tenth_stays_in_the_log_for_followers_that_lag(schedule: SnapshotSchedule) -> None:
     apply(schedule, 30)
     assert schedule.kept_entries == 2
-    # The entries that stay in the log after a snapshot may total at most a tenth of the snapshot's byte threshold.
+    # After a snapshot, the retained log entries may take up at most a tenth of the byte threshold that triggers
+    # snapshots.
     apply(schedule, 1, 100)
     assert schedule.kept_entries == 1
     apply(schedule, 20, 101)

@@ -35,8 +35,8 @@ def test_an_entry_replaces_those_from_its_index_on(storage: Storage) -> None:
     storage.open()
     storage.append(HardState(1), [entry(1), entry(2), entry(3)])
     storage.append(HardState(2), [entry(2, 2)])
-    # Within one write, the last entry replaces entries that come before it. This happens when two Readies are written
-    # together.
+    # The last entry of this write replaces earlier entries of the same write. Such a write occurs when two Ready
+    # batches are written together.
     storage.append(None, [entry(3, 2), entry(4, 2), entry(3, 3)])
     storage.close()
     assert storage.open().entries == (entry(1), entry(2, 2), entry(3, 3))

@@ -133,7 +133,7 @@ class Counted(RaftServicer):
 async def test_only_an_unresponsive_peer_gets_a_new_connection(monkeypatch: pytest.MonkeyPatch, responds: bool) -> None:
     """The test advances the clock in steps that are each shorter than the silence timeout.
 
-    It also includes one long idle period.
+    The test also includes one long idle period.
     """
     monkeypatch.setattr(module, "_SILENCE_S_MAX", 60.0)
     loop = asyncio.get_running_loop()
@@ -151,7 +151,7 @@ async def test_only_an_unresponsive_peer_gets_a_new_connection(monkeypatch: pyte
 
 
 async def test_a_peer_that_refuses_again_and_again_is_logged_once() -> None:
-    """A peer keeps refusing messages if it was started without RAFT_JOIN and has formed a cluster of its own."""
+    """A peer that was started without RAFT_JOIN forms a cluster of its own, and then keeps refusing messages."""
     inbox = Inbox()
     servicer = Counted(inbox, cluster_id="c", node_id="node_2")
     async with _served(servicer) as port, _transport(port) as transport:
@@ -237,7 +237,7 @@ async def test_the_first_message_to_a_restarted_peer_is_not_lost(monkeypatch: py
         ("c", _message(1, sender="node_2"), "'node_2' is not a peer"),
         ("c", _message(1, recipient="node_3"), "for 'node_3'"),
         ("c", RaftMessage("node_1", "node_2", PreVoteResponse(1, granted=True)), ""),
-        # The sender may be a candidate that was added in a configuration that this node has not received yet.
+        # The sender may be a newly added candidate. This node may not have received the new configuration yet.
         ("c", _message(1, sender="node_9"), ""),
     ],
 )

@@ -48,7 +48,7 @@ async def test_readies_that_arrive_during_a_write_share_the_next_one(held: HeldS
     assert [await written.get() for _ in readies[1:]] == readies[1:]
     assert held.writes == [(HardState(1), [1]), (HardState(3), [2, 3, 4, 5])]
     assert [*idle, writer.is_idle] == [False, True]
-    # Stopping waits for the write in progress, and starts no new one.
+    # Stopping waits for the write in progress, and starts no new write.
     writer.put(_ready(6))
     await asyncio.to_thread(held.begun.acquire)
     writer.put(_ready(7))
