@@ -20,7 +20,7 @@ FIXED_PAYMENT_OUTCOMES = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_BANK_SUCCES
 
 
 # Hypothesis deadlines are off because they would measure the machine, not the code. Every run tries the same examples.
-# `pytest --hypothesis-profile=random` tries new ones.
+# `pytest --hypothesis-profile=random` tries new examples.
 settings.register_profile("random", deadline=None, derandomize=False)
 settings.register_profile("any machine", deadline=None, derandomize=True)
 settings.load_profile("any machine")
@@ -38,7 +38,8 @@ _RUNNING = pytest.StashKey[ExitStack]()
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
     """Assigns tests that share a resource to the same xdist worker, and scales timeouts to the machine's speed.
 
-    This is a hook wrapper because xdist reads the groups in the same hook, so they must be set first.
+    xdist reads the groups in its own implementation of this hook. This function is a hook wrapper so that it runs
+    before xdist does.
     """
     items.sort(key=lambda item: RANKS.get(_group(item), RANK_OF_OTHERS))
     for item in items:
@@ -56,7 +57,7 @@ def _group(item: pytest.Item) -> str:
 
 
 def _shares_the_bookstore(item: pytest.Item | None) -> bool:
-    """Returns whether the test uses the shared bookstore. It does not if its file overrides the `system` fixture."""
+    """Returns whether the test uses the shared bookstore. A file that overrides the `system` fixture does not."""
     if not isinstance(item, pytest.Function) or "system" not in item.fixturenames:
         return False
     return item._fixtureinfo.name2fixturedefs["system"][-1].baseid == "tests"
@@ -64,7 +65,7 @@ def _shares_the_bookstore(item: pytest.Item | None) -> bool:
 
 @pytest.fixture(scope="session")
 def system(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[RunningSystem]:
-    """A bookstore as `make up` starts it. A test may kill its processes but must leave it able to take orders."""
+    """A bookstore like the one that `make up` starts. A test may kill processes, but orders must work afterwards."""
     with ExitStack() as running:
         request.config.stash[_RUNNING] = running
         yield running.enter_context(RunningSystem(tmp_path_factory.mktemp("bookstore"), FIXED_PAYMENT_OUTCOMES))
@@ -72,7 +73,7 @@ def system(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequ
 
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> None:
-    """Stops the shared bookstore after its last test, because it uses CPU even when idle."""
+    """Stops the shared bookstore after the last test that needs it, because even an idle bookstore uses CPU."""
     if _shares_the_bookstore(item) and not _shares_the_bookstore(nextitem):
         item.config.stash[_RUNNING].close()
 

@@ -19,8 +19,8 @@ TIMEOUT_S = 60.0
 def shop_http(system: RunningSystem) -> Iterator[httpx.Client]:
     """Yields a client of the orchestrator.
 
-    A request raises AssertionError if the order's vector clock lacks an event. Leaving the block raises it if an
-    order's exported events are not in causal order.
+    A request raises AssertionError if the order's vector clock lacks an event. Leaving the block raises AssertionError
+    if an order's exported events are not in causal order.
     """
     accepted = set()
 
@@ -47,7 +47,7 @@ def exported(http: httpx.Client, order_id: str) -> list[LoggedEvent]:
 
 
 def checked(response: httpx.Response) -> dict[str, Any] | None:
-    """Returns the body if it describes an accepted order. Raises AssertionError if its clock lacks an event."""
+    """Returns the body if it describes an accepted order. Raises AssertionError if the order's clock lacks an event."""
     response.read()
     if response.headers.get("Content-Type") != "application/json":
         return None

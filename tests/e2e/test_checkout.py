@@ -42,14 +42,14 @@ def test_order_is_approved_and_stock_payment_and_record_agree(system: RunningSys
                     "SELECT state, amount_cents FROM order_records WHERE order_id = %s", (result["orderId"],)
                 ).fetchone()
             except psycopg.errors.UndefinedTable:
-                return False  # the table is created with the first record
+                return False  # The table does not exist until the first record is written.
         return row is not None and (row[0].lower(), row[1]) == ("approved", 2 * price + 499)
 
     eventually(recorded, "the order's record is in PostgreSQL")
 
 
 def test_books_are_suggested_with_an_order(http: httpx.Client) -> None:
-    """Suggestions have a short timeout, so on a busy machine the first orders may have none."""
+    """Suggestions have a short timeout, so on a busy machine the first orders may get no suggestions."""
     suggested: list[dict[str, str]] = []
 
     def has_suggestions() -> bool:

@@ -1,4 +1,4 @@
-"""With MUTUAL_TLS=on, orders succeed and every call that the permission table does not list is denied."""
+"""With MUTUAL_TLS=on, orders succeed, and a call is denied unless the permission table lists it."""
 
 import asyncio
 import itertools
@@ -30,7 +30,7 @@ pytestmark = pytest.mark.system
 METHODS = [f"/{service}/{method}" for service, methods in TABLE.items() for method in methods]
 STREAMS = ("/bookstore.v1.raft.RaftService/Deliver", "/bookstore.v1.MultiplexService/Exchange")
 WATCH = "/grpc.health.v1.Health/Watch"
-# A malformed request: an authorised caller gets INVALID_ARGUMENT, and the call has no side effect.
+# The request is malformed, so an authorised caller gets INVALID_ARGUMENT and the call has no side effect.
 GARBAGE = b"\xff"
 OPERATOR = "operator/operator"
 CLIENTS, ORDERS_EACH = 4, 5

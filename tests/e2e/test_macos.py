@@ -1,4 +1,4 @@
-"""The bookstore runs without Linux-only features. tests/inside/macos.py hides them from every process."""
+"""The bookstore runs without Linux-only features. tests/inside/macos.py hides those features from every process."""
 
 import os
 import signal
@@ -25,7 +25,7 @@ pytestmark = [pytest.mark.system, pytest.mark.skipif(not portability.is_linux(),
 @pytest.fixture
 def mac(tmp_path: Path) -> Iterator[RunningSystem]:
     settings = {**inside.SETTINGS, macos.VARIABLE: str(tmp_path / "events"), "PAYMENT_CARD_SUCCESS_RATE": "1"}
-    # The supervisor does not forward PYTHONPATH, so it is set for each process.
+    # The supervisor does not forward PYTHONPATH, so the test sets the variable for each process.
     with RunningSystem(tmp_path / "data", settings, dict.fromkeys(PORTS, inside.SETTINGS)) as system:
         yield system
 

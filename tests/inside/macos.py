@@ -73,7 +73,10 @@ def _replace_syncs() -> None:
 
 
 def _refuse_linux(event: str, arguments: tuple[object, ...]) -> None:
-    """Makes the project's uses of /proc and Linux-only libc calls fail. Records each, as callers may hide the error."""
+    """Makes the project's uses of /proc and of Linux-only libc calls fail.
+
+    Each use is also recorded, because the caller may hide the error.
+    """
     if event in {"open", "os.listdir", "os.scandir"} and str(arguments[0]).startswith("/proc") and _is_our_call():
         _record(f"{event} {arguments[0]}")
         raise FileNotFoundError(errno.ENOENT, "macOS has no /proc", arguments[0])

@@ -1,4 +1,4 @@
-"""Python runs this first in each process that is started with tests.inside.SETTINGS."""
+"""Python runs this module first in each process that is started with tests.inside.SETTINGS."""
 
 import os
 
@@ -11,8 +11,8 @@ if "INNER_FAULTS" in os.environ:
 
     in_process.install()
 if "grpc_proxy" in os.environ:
-    # The product normally ignores proxy environment variables. Make it obey them, because tests partition the network
-    # through a proxy.
+    # The product normally ignores proxy environment variables. Tests partition the network through a proxy, so this
+    # patch makes the product obey those variables.
     from utils.rpc import transport
 
     transport.PROXY_OPTIONS = []

@@ -1,4 +1,4 @@
-"""The lab's server, without a bookstore."""
+"""Tests the lab's server without a running bookstore."""
 
 import asyncio
 from types import SimpleNamespace

@@ -1,9 +1,9 @@
-"""Records what real processes answer under faults, and checks that it is linearizable.
+"""Records the responses of real processes under faults, and checks that the history is linearizable.
 
 python -m tests.linearizability [--rounds N] [--seed N]
 
-Each round starts three database nodes, then three queue nodes, and inflicts every fault of faults.py on the leader.
-The next round's seed is one higher: with --rounds 1 it is played alone.
+Each round starts three database nodes, then three queue nodes, and injects every fault in faults.py into the leader.
+The seed increases by one for each round. To replay a single round, pass its seed and --rounds 1.
 """
 
 import argparse

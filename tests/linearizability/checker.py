@@ -3,8 +3,8 @@
 Wing and Gong, "Testing and verifying concurrent objects", JPDC 1993; Lowe, "Testing for linearizability", CCPE 2017.
 
 The search appends one operation at a time to a sequential order that respects real time and that the model allows, and
-backtracks when none fits. It skips a (set of operations, state) pair that it has already visited. Linearizability is a
-local property, so each object is checked separately.
+backtracks when none fits. The search skips a (set of operations, state) pair that it has already visited.
+Linearizability is a local property, so each object is checked separately.
 """
 
 from collections.abc import Hashable, Iterator, Sequence
@@ -35,8 +35,8 @@ class UndecidedError(Exception):
 class Violation:
     """Describes a non-linearizable history.
 
-    `explained` is the length of the longest valid sequence of operations, and `state` is the state after it. `stuck`
-    holds the operations that cannot follow that sequence.
+    `explained` is the length of the longest valid sequence of operations, and `state` is the state after that sequence.
+    `stuck` holds the operations that cannot follow that sequence.
     """
 
     explained: int
@@ -60,7 +60,8 @@ class _Event:
         self.number = number
         self.operation = operation
         self.moment = moment
-        # A call event points to its return event here. The field is None for a return event or an unanswered call.
+        # In a call event, this field points to the matching return event. The field is None in a return event, and in a
+        # call that got no response.
         self.response = response
         self.previous: _Event | None = None
         self.following: _Event | None = None
@@ -104,8 +105,8 @@ class _Search:
     def candidates(self, chosen: int) -> Iterator[_Event]:
         """Yields the operations that could be linearized next: those called before the earliest remaining return.
 
-        Operations without a response come last, because most of them had no effect. Of identical ones, only the first
-        is tried.
+        Operations without a response come last, because most of them had no effect. If several such operations are
+        identical, only the first is tried.
         """
         event = self._head.following
         while event is not None and event.response is not None:
@@ -136,7 +137,7 @@ def check(model: Model, operations: Sequence[Operation], *, steps_max: int = STE
         if event is not None:
             following = model.step(state, event.operation.call, event.operation.result)
             place = (chosen | 1 << event.number, following)
-            # Skip an unanswered operation that leaves the state unchanged. Linearizing it is the same as omitting it.
+            # Skip an unanswered operation that leaves the state unchanged. Such an operation can simply be omitted.
             is_redundant = event.response is None and following == state
             if following is not None and place not in seen and not is_redundant:
                 seen.add(place)

@@ -1,4 +1,4 @@
-"""Injects faults one at a time, and repairs each before the next."""
+"""Injects faults one at a time, and repairs each fault before injecting the next."""
 
 import asyncio
 import contextlib
@@ -39,9 +39,9 @@ async def pause(processes: ReplicatedProcesses, victim: str) -> AsyncIterator[No
 async def _partition(
     processes: ReplicatedProcesses, victim: str, *, peers: int = 2, can_receive: bool = False, can_send: bool = False
 ) -> AsyncIterator[None]:
-    """Cuts the victim node off from some other nodes, in one or both directions.
+    """Partitions the victim node from some other nodes, in one or both directions.
 
-    `peers` is the number of nodes to cut off. Clients can still reach the victim.
+    `peers` is the number of nodes that the victim is partitioned from. Clients can still reach the victim.
     """
     others = [node_id for node_id in processes.node_ids if node_id != victim][:peers]
     if not can_send:
@@ -67,7 +67,7 @@ FAULTS: tuple[Fault, ...] = (
     _partition,
     partial(_partition, can_send=True),
     partial(_partition, can_receive=True),
-    # A partial partition: the third node stays connected to both others.
+    # In this partial partition, the third node stays connected to both other nodes.
     partial(_partition, peers=1),
     kill_all,
 )
@@ -78,7 +78,8 @@ async def inflict(
 ) -> Report:
     """Injects every fault into the current leader, in random order, while clients record `histories`.
 
-    After each fault, it waits for `answered_min` responses in each history, but at most ten times the usual interval.
+    After each fault, waits for `answered_min` responses in each history. The wait is limited to ten times the usual
+    interval between faults.
     """
     first_term = (await processes.leader_status()).term
     answered = []

@@ -11,7 +11,7 @@ class _Unknown:
         return "unknown"
 
 
-# The result of an operation without a response. It may take effect at any time after its call, or never.
+# The result of an operation without a response. The operation may take effect at any time after its call, or never.
 UNKNOWN: Final = _Unknown()
 
 
@@ -19,7 +19,7 @@ UNKNOWN: Final = _Unknown()
 class Operation:
     """`called_at` and `returned_at` are positions in the recorder's total order of calls and responses.
 
-    `returned_at` is None if no response arrived. `result` is then UNKNOWN, unless other operations reveal it.
+    `returned_at` is None if no response arrived. `result` is then UNKNOWN, unless other operations reveal the result.
     """
 
     client: str
@@ -46,7 +46,7 @@ class History:
     def unanswered(self, client: str, call: Any, called_at: int) -> None:
         """Records a call that got no response.
 
-        The call stays pending forever, so the client that made it must continue under a new name.
+        The call stays pending forever, so the client must continue under a new name.
         """
         self.operations.append(Operation(client, call, called_at))
 

@@ -114,13 +114,13 @@ class Queue:
 class QueueModel:
     """A priority queue: orders with more books come first, and ties are broken by arrival.
 
-    Dequeue may always return nothing, because an empty response tells a poller to retry after a leader change.
+    An empty result of Dequeue is always legal, because an empty response tells a poller to retry after a leader change.
     """
 
     initial = Queue()
 
     def __init__(self, positions: dict[int, int]) -> None:
-        """`positions` maps each order to the queue position that a response reported for it.
+        """`positions` maps each order to its queue position, as reported in a response.
 
         The model assumes that an order missing from `positions` was never enqueued.
         """

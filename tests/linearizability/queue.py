@@ -63,7 +63,7 @@ class QueueUsers:
         self._orders: list[int] = []
 
     async def shop(self, number: int) -> None:
-        """Enqueues orders, some of them twice, and looks up the state of recent ones."""
+        """Enqueues orders, sometimes twice, and looks up the state of recent orders."""
         choice, incarnation = self._recorder.choice, 0
         async with _client(self._addresses, self.positions) as client:
             while not self._recorder.is_over:

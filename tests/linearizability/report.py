@@ -11,13 +11,13 @@ class Report:
     """`terms` is the number of new Raft terms during the run."""
 
     histories: Sequence[History]
-    # Holds one response count for each fault, covering the time until the next fault. The count is taken from the
-    # history that got the fewest responses in that time.
+    # The number of responses between each fault and the next. Each number comes from the history that got the fewest
+    # responses in that period.
     answered: Sequence[int]
     terms: int
 
     def require(self, *, answered_min: int) -> None:
-        """Fails if the run had too little traffic or too few elections, because it would be trivially linearizable."""
+        """Fails if the run had too little traffic or too few elections. Such a run is trivially linearizable."""
         for number, answered in enumerate(self.answered, start=1):
             assert answered >= answered_min, f"{answered} operations were answered at fault {number}: too few"
         assert self.terms * 2 >= len(self.answered), (

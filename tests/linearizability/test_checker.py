@@ -121,7 +121,7 @@ def test_many_unanswered_writes_do_not_make_the_search_explode() -> None:
 
 
 def test_unanswered_writes_that_took_effect_unseen_do_not_make_the_search_explode() -> None:
-    """Every second version of the register comes from a timed-out write whose value nobody read.
+    """Every second version of the register comes from a write that timed out. No client read those values.
 
     The last read returns a wrong version.
     """

@@ -1,4 +1,4 @@
-"""Mutation testing of order processing: applies one mutant at a time, and shows which test kills it."""
+"""Mutation testing of order processing: applies one mutant at a time, and shows which test kills each mutant."""
 
 import argparse
 import sys

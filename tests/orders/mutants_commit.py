@@ -31,12 +31,12 @@ _JOURNAL = "tests/unit/two_phase_commit_participant/test_journal.py::test_"
 _LEADERSHIP = "tests/unit/order_executor/test_leadership.py::test_"
 
 
-# The coordinator
+# Mutants of the coordinator
 
 
 @mutant(killer=f"{_COORDINATOR}no_decision_is_sent_before_the_log_has_recorded_it")
 def sends_a_decision_before_it_is_recorded(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: payment captures the amount, but the next leader finds no decision and presumes abort."""
+    """Mutant: the payment is captured, but the next leader finds no decision and presumes abort."""
     decide = Coordinator._decide
 
     def eager(self: Coordinator) -> list[Action]:
@@ -73,7 +73,7 @@ def abandons_a_proposed_attempt(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_COORDINATOR}late_and_duplicate_votes_are_ignored")
 def counts_late_votes(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a vote for an abandoned attempt counts for the current attempt, although nothing is reserved for it."""
+    """Mutant: an abandoned attempt's vote counts for the current attempt, which has reserved nothing."""
     voted = Coordinator.voted
 
     def trusting(self: Coordinator, participant: str, vote: Vote) -> list[Action]:
@@ -128,7 +128,7 @@ def counts_a_negative_acknowledgement(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Coordinator, "acknowledged", polite)
 
 
-# The decision log
+# Mutants of the decision log
 
 
 @mutant(killer=f"{_LOG}the_first_decision_wins_and_is_returned_to_later_proposals")
@@ -161,7 +161,7 @@ def evicts_unacknowledged_decisions(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(DecisionLog, "all_finished_below", lambda self, ended_below: ended_below)
 
 
-# Participants
+# Mutants of the participants
 
 
 @mutant(killer=f"{_PARTICIPANT}abort_leaves_a_mark_so_that_a_late_prepare_is_refused")
@@ -178,7 +178,7 @@ def an_abort_leaves_no_mark(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PARTICIPANT}abort_of_an_older_attempt_leaves_the_newer_one")
 def an_abort_is_not_fenced(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: the late Abort of an abandoned attempt releases the copies of the attempt that is about to commit."""
+    """Mutant: a late Abort for an abandoned attempt releases copies that a newer attempt is about to commit."""
     abort = ParticipantCore._abort
 
     def unfenced(self: ParticipantCore[Any], record: Record[Any] | None, decision: Decision) -> Any:
@@ -247,7 +247,7 @@ def responds_before_the_vote_is_durable(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PAYMENT}a_new_attempt_has_the_same_outcome")
 def the_gateway_decides_each_attempt_anew(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: the gateway declines the second attempt of an order whose first attempt it authorised."""
+    """Mutant: the gateway authorises an order's first attempt, but declines the second attempt."""
     hold = Payments.hold
 
     def fickle(self: Payments, attempt: Any, work: Any) -> HoldResult:
@@ -269,7 +269,7 @@ def a_snapshot_loses_the_participant_records(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(DatabaseMachine, "restore", forgetful)
 
 
-# The executor
+# Mutants of the executor
 
 
 @mutant(killer=f"{_LEADERSHIP}undecided_orders_are_bounded_and_each_poll_lists_the_held_ones")

@@ -25,7 +25,7 @@ _PAYMENT = "tests/unit/payment/test_payments.py::test_"
 _EXECUTOR = "tests/unit/order_executor/test_refunds.py::test_"
 
 
-# Payment
+# Mutants of the payment service
 
 
 @mutant(killer=f"{_PAYMENT}refunding_a_captured_payment_is_idempotent")
@@ -48,7 +48,7 @@ def refunds_an_uncaptured_payment(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Payment, "was_captured", property(lambda self: self.state is not PaymentState.DECLINED))
 
 
-# The database
+# Mutants of the database
 
 
 @mutant(killer=f"{_DATABASE}the_copies_of_a_committed_order_return_once")
@@ -81,7 +81,7 @@ def restocks_what_was_never_sold(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(DatabaseMachine, "_is_committed", lambda self, order_id, position: True)
 
 
-# The executors
+# Mutants of the executors
 
 
 @mutant(killer=f"{_EXECUTOR}refunding_an_uncaptured_payment_raises_an_alarm_and_blocks_no_other_refund")
@@ -109,7 +109,7 @@ def completes_before_anything_is_done(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Refunds, "_carry_out", hasty)
 
 
-# The queue
+# Mutants of the queue
 
 
 @mutant(killer=f"{_QUEUE}what_cannot_be_refunded_says_why_and_changes_nothing")
@@ -127,7 +127,7 @@ def refunds_a_rejected_order(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_QUEUE}a_repeated_request_is_answered_with_the_first")
 def confirms_a_refund_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: the queue confirms a refund before the refund is in the log, so a leader crash loses it."""
+    """Mutant: the queue confirms a refund before logging it, so a leader crash loses the refund."""
     requested = RefundServicer._requested
 
     async def eager(self: RefundServicer, request: RequestRefundRequest, context: Any) -> OrderRecord:
@@ -155,7 +155,7 @@ def a_new_leader_knows_of_no_refund(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_QUEUE}a_refunded_order_is_evicted_only_after_postgresql_has_the_completed_refund")
 def evicts_a_pending_refund(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: an order is evicted because of its age, and its pending refund is lost with it."""
+    """Mutant: an order is evicted because of its age, and its pending refund is lost too."""
     forget = QueueMachine._evict
 
     def forgetful(self: QueueMachine, up_to_index: int, orders_max: int) -> Evicted:

@@ -1,7 +1,7 @@
 """The real state machines of the queue, the database, payment and the decision log, with labelled crash points.
 
 A crashed machine sends no response, and recovers from its snapshot or journal. A crashed executor receives nothing
-more, and its successor leads a higher epoch.
+more, and the next leader has a higher epoch.
 """
 
 import asyncio
@@ -90,7 +90,7 @@ class Service:
 class Queue(Service):
     """Implements order_executor.ports.OrderQueue with the queue's real state machine.
 
-    Each poll replaces the set of orders that count as claimed by the executor.
+    Each poll replaces the set of orders that the executor has claimed.
     """
 
     name = "queue"
@@ -173,7 +173,7 @@ class Queue(Service):
 
 
 class Database(Service):
-    """A Participant on the database's real state machine."""
+    """A Participant that is backed by the database's real state machine."""
 
     name = "database"
 
@@ -217,7 +217,7 @@ class Database(Service):
 
 
 class Payment(Service):
-    """A Participant on payment's real resource manager. Its tables survive a crash."""
+    """A Participant that is backed by the payment service's real resource manager. Its tables survive a crash."""
 
     name = "payment"
 
@@ -248,7 +248,7 @@ class Payment(Service):
 
 
 class Log(Service):
-    """An order_executor.ports.Election on the real decision log. The test chooses the leader."""
+    """An order_executor.ports.Election that uses the real decision log. The test chooses the leader."""
 
     name = "log"
     crash = Unavailable("the node that led crashed")

@@ -2,7 +2,7 @@
 
 The real state machines and the real executor run in virtual time. Each case has five orders: two are approved, one is
 declined, and two compete for a last copy. One order arrives only after the first crash. Every approved order is
-refunded immediately, and all copies except the contested one are restocked.
+refunded immediately, and all copies except the contested copy are restocked.
 """
 
 import asyncio
@@ -94,7 +94,7 @@ class System:
         self.queue.put(queued_order(LATE))
 
     async def _refund_all(self) -> None:
-        """Refunds each order as soon as the queue has it as approved."""
+        """Refunds each order as soon as the queue reports that the order is approved."""
         for number in sorted(ORDERS):
             while not (record := self._record(number)).ended_index:  # noqa: ASYNC110 - the state machine has no event to await
                 await asyncio.sleep(0.001)
@@ -113,7 +113,7 @@ class System:
         return has_ended and self.refunds_requested and not self.queue.machine.unfinished_refunds(1)
 
     def check(self) -> None:
-        """Checks that each order has one outcome, that all services agree on it, and that each refund happened once."""
+        """Checks that all services agree on one outcome per order, and that each refund happened once."""
         assert self.trap.left == [], f"{self.trap.left} was never reached"
         assert self.queue.conflicts == 0
         approved = set()

@@ -35,7 +35,7 @@ from utils.rpc.transport import CLEAR_TEXT
 pytestmark = pytest.mark.system
 
 BUYERS = 50
-# The number of titles whose last copy the buyers compete for. `make last-copy` sets it to 100.
+# The number of titles whose last copy the buyers compete for. `make last-copy` sets the number to 100.
 LAST_COPIES = int(os.environ.get("LAST_COPY_ROUNDS", "3"))
 
 
@@ -65,7 +65,8 @@ def test_1_accepted_orders_complete_once_though_every_leader_is_killed(
     system: RunningSystem, http: httpx.Client
 ) -> None:
     log = CustomersLog(system)
-    # No order can complete while payment is paused, so all are in flight when the leaders are killed.
+    # No order can complete while the payment service is paused, so all orders are in flight when the leaders are
+    # killed.
     with paused(system, PAYMENT):
         log.order(http, 40)
         assert len(log.pending(http)) >= 20
@@ -164,7 +165,8 @@ def test_6_no_card_is_left_in_a_log_a_queue_or_on_a_disk(system: RunningSystem, 
     files = [path for path in system.data_directory.rglob("*") if path.is_file()]
     kept = [(str(path), path.read_bytes()) for path in files]
     kept += tables_of(database_url(system.data_directory, system.state.process(POSTGRES).port))
-    # As a control, the search must find the order id. That proves that it reads the places where card data could leak.
+    # As a control, the search must find the order id. A match proves that the search reads the places where card data
+    # could leak.
     assert sum(result["orderId"].encode() in data for _, data in kept) > 5
     marks = (card("the card's number", number), CVV)
     assert not (found := [one for place, data in kept for one in search(data, marks, place)]), report(found)
@@ -194,6 +196,6 @@ def test_the_page_sells_books(system: RunningSystem) -> None:
         assert expect_approved(page) in captures(system)
         return hook(page, "suggested-books").locator("li").first.is_visible()
 
-    # Suggestions have a short timeout, so on a busy machine an order may have none.
+    # Suggestions have a short timeout, so on a busy machine an order may get no suggestions.
     with launched_chromium() as browser:
         eventually(shows_suggestions, "an approved order comes with suggestions", timeout_s=120)

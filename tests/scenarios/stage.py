@@ -62,12 +62,12 @@ class Stage:
         self._network.separate([node.node_id], [other.node_id for other in self.others(node)])
 
     def drop_outgoing(self, node: SimulatedNode) -> None:
-        """Creates a one-way partition: the node receives messages, but those that it sends are lost."""
+        """Creates a one-way partition: the node receives messages, but its outgoing messages are lost."""
         for other in self.others(node):
             self._network.break_link(node.node_id, other.node_id)
 
     def drop_incoming(self, node: SimulatedNode) -> None:
-        """Creates a one-way partition: the node's messages arrive, but it receives none."""
+        """Creates a one-way partition: the node can send messages, but receives no messages."""
         for other in self.others(node):
             self._network.break_link(other.node_id, node.node_id)
 

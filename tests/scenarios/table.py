@@ -9,10 +9,10 @@ from utils.raft.core.replication import CoreLimits
 
 
 class Node(Bench):
-    """A core with an in-memory disk on which writes are immediately durable."""
+    """A Raft core with an in-memory disk. Writes to the disk are durable immediately."""
 
     def __init__(self, node_id: str, voters: str, terms: tuple[int, ...], term: int, limits: CoreLimits) -> None:
-        """The node is in `term`, and its log has entries with these `terms`."""
+        """Starts the node in `term`, with one log entry for each item of `terms`."""
         # Use the maximum election timeout, so that the test decides which node campaigns.
         timeout, log = 2 * ELECTION_TICKS, entries_of(*terms)
         super().__init__(node_id=node_id, voters=tuple(voters), term=term, log=log, timeout=timeout, limits=limits)
@@ -50,7 +50,10 @@ class Node(Bench):
 
 class Table:
     def __init__(self, logs: Mapping[str, tuple[int, ...]], *, term: int = 0, limits: CoreLimits | None = None) -> None:
-        """`logs` maps each node id, a letter, to the terms of its entries. All nodes are in `term`."""
+        """`logs` maps each node id (a single letter) to the terms of the node's log entries.
+
+        All nodes start in `term`.
+        """
         self.nodes = {
             node_id: Node(node_id, "".join(logs), terms, term, limits or CoreLimits())
             for node_id, terms in logs.items()
@@ -100,7 +103,7 @@ class Table:
         self.deliver()
 
     def deliver(self, takes: Callable[[RaftMessage], bool] = lambda _: True) -> None:
-        """Delivers messages until none is in flight. Drops those for which `takes` returns False."""
+        """Delivers messages until none is in flight. Drops a message if `takes` returns False."""
         while self.in_flight:
             message = self.in_flight.pop(0)
             ends = {message.sender, message.recipient}
@@ -110,9 +113,9 @@ class Table:
             self._work(message.recipient)
 
     def time_out(self, node_id: str) -> None:
-        """Advances the other non-leaders by the minimum election timeout, then expires the timeout of `node_id`.
+        """Expires the election timeout of `node_id`, and leaves its pre-vote requests in flight.
 
-        The pre-vote requests of `node_id` stay in flight.
+        First advances the clocks of the other non-leaders by the minimum election timeout.
         """
         others = [other for other in self.nodes if other != node_id and not self[other].leads()]
         self.tick(*others, ticks=ELECTION_TICKS)

@@ -16,7 +16,7 @@ from utils.raft.core.replication import CoreLimits
 def _c_needs_a_snapshot() -> Table:
     """Returns a cluster in which node c needs a snapshot of four chunks.
 
-    Node c has only the first of six entries, and the leader has compacted all six.
+    Node c has only the first of six entries, and the leader has compacted all six entries.
     """
     table = _three(limits=CoreLimits(bytes_per_chunk=4))
     table.isolate("c")
@@ -84,8 +84,8 @@ def test_a_follower_commits_no_further_than_the_leader_has_verified_figure_2_rul
     table.heartbeat("b")
     table.heartbeat("b")
     assert table["b"].core.commit_index == 3
-    # Node c restarts with a conflicting entry at index 2. Leader b's heartbeat verifies only index 1, but carries
-    # commit index 3.
+    # Node c restarts with a conflicting entry at index 2. The heartbeat from leader b checks the log only up to index
+    # 1, but carries commit index 3.
     table.restart("c")
     table.step("b", "c", AppendEntriesRequest(2, 1, 1, (), 3))
     assert table["c"].core.commit_index == 1
@@ -143,7 +143,7 @@ def test_a_delayed_snapshot_does_not_discard_acknowledged_entries_7() -> None:
     for number in range(7):
         table.propose("a", b"%d" % number)
     table.deliver(lambda message: message.recipient == "c")
-    # Node c has acknowledged all entries, but does not know that all are committed. It now receives a snapshot that
+    # Node c has acknowledged all entries, but does not know that all are committed. Node c now receives a snapshot that
     # ends beyond its commit index.
     log, base = list(table["c"].log), table["c"].base
     assert (len(log), table["c"].core.commit_index) == (8, 1)

@@ -25,7 +25,7 @@ def _led_by_a(*node_ids: str) -> Table:
 
 
 def test_two_leaders_with_uncommitted_changes_cannot_form_disjoint_majorities_4_1() -> None:
-    """Leader a removes node d, and then the new leader, node b, removes node a.
+    """Leader a removes node d. Then node b becomes the leader and removes node a.
 
     The disjoint groups {a, c} and {b, d} must not both be able to act as a majority.
     """
@@ -42,8 +42,8 @@ def test_two_leaders_with_uncommitted_changes_cannot_form_disjoint_majorities_4_
     _change(table, "b", Remove("a"))
     table.deliver(lambda message: "c" not in {message.sender, message.recipient})
     assert table["b"].core.commit_index == table["b"].core.last_index
-    # Node a would win the election with node c's vote, which makes a majority in node a's configuration. Node c refuses
-    # to vote, because node a's log lacks node b's entry.
+    # In node a's configuration, node c's vote would complete a majority. But node c refuses to vote, because node a's
+    # log lacks node b's entry.
     table.restart("a")
     table.time_out("a")
     table.deliver(lambda message: {message.sender, message.recipient} == {"a", "c"})

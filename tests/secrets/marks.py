@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 # Separators that may appear between the digits of a number.
 _SEPARATOR = rb"(?:[ .,_+-]|%20|\xc2\xa0|\\u00a0)?"
-# Shorter values would match by chance in so much data.
+# Shorter values would match by chance, because the search covers a lot of data.
 _LENGTH_MIN = 8
 # Numbers with at least this many digits are also searched for as 64-bit binary integers.
 _INTEGER_DIGITS_MIN, _INTEGER_MAX = 12, 2**64
@@ -38,7 +38,7 @@ class Mark:
 
     @cached_property
     def forms(self) -> dict[str, re.Pattern[bytes]]:
-        """One pattern for each encoding of the value, by the encoding's name."""
+        """Returns one pattern for each encoding of the value, keyed by the encoding's name."""
         plain = self.value.encode()
         forms = {
             "plain": _spaced(self.value) if self.value.isalnum() else re.escape(plain),
@@ -71,7 +71,8 @@ class ShortMark:
     value: str
 
     def __post_init__(self) -> None:
-        # The value needs more than three characters. Three encode to only four in base64, which would match by chance.
+        # The value needs more than three characters. Three characters become only four in base64, and such a short
+        # pattern would match by chance.
         assert len(self.value) > 3, self.name
 
     @cached_property
@@ -95,7 +96,7 @@ class ShortMark:
 def card(name: str, number: str) -> Mark:
     """Returns a mark (a value to search for) for a card number.
 
-    The last four digits are omitted: they may be stored.
+    The mark omits the last four digits, because the shop is allowed to store those digits.
     """
     return Mark(name, number[:-4])
 

@@ -1,4 +1,4 @@
-"""A test customer that records each sensitive value that it sends, so that leaks can be searched for."""
+"""A test customer that records the sensitive values in its requests, so that tests can search for leaks."""
 
 import itertools
 import uuid
@@ -12,10 +12,10 @@ from tests.support.plain_socket import answered
 from tests.unit.orchestrator.fakes import body
 
 TIMEOUT_S = 60.0
-# An American Express CVV has four digits. 0979 cannot occur in a time of day, so timestamps do not match it.
+# An American Express CVV has four digits. 0979 cannot occur in a time of day, so no timestamp matches this CVV.
 CVV = ShortMark("security code", "0979")
 EXPIRY = ShortMark("expiry date", "11/39")
-# These personal details appear in no other test. All orders share them, to keep the search fast.
+# These personal details appear in no other test. All orders share the same details, to keep the search fast.
 USER = {"name": "Ottoline Vandermeer", "contact": "ottoline.vandermeer@example.com"}
 ADDRESS = {"street": "17 Larkspurgate", "city": "Wetherfordham", "state": "Kent", "zip": "SW1A 1AA", "country": "UK"}
 WORDS = {"giftMessage": "For my dear aunt Philippa", "userComment": "Leave it with the blacksmith"}

@@ -8,7 +8,8 @@ import yaml
 
 COMPOSE = Path(__file__).parents[2] / "docker-compose.yaml"
 SECRET = re.compile(r"KEY|PASSWORD|SECRET|TOKEN|DATABASE_URL|CREDENTIAL")
-# Only this one-shot container may have a secret in its environment, because it copies the user's API key into a file.
+# Only this one-shot container may have a secret in its environment. The container's job is to copy the user's API key
+# into a file.
 MAKES_SECRETS = ("secrets", "GOOGLE_API_KEY")
 SERVICES = yaml.safe_load(COMPOSE.read_text())["services"]
 

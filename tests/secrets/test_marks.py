@@ -94,7 +94,7 @@ def test_data_that_may_be_stored_is_not_reported() -> None:
 
 def test_no_timestamp_is_mistaken_for_a_security_code() -> None:
     times = (f"{hour:02}{minute:02}{second:02}" for hour in range(24) for minute in range(60) for second in range(60))
-    # Timestamps in the format of certificates, checked both plain and in base64.
+    # These timestamps have the format that certificates use. The test checks them as plain text and in base64.
     text = "".join(f"261223{time}Z0\n" for time in times).encode()
     assert not forms_in(text, CVV)
     assert not forms_in(b"\n".join(base64.b64encode(bytes(before) + text) for before in range(3)), CVV)

@@ -32,8 +32,8 @@ from utils.rpc.blocking import BlockingRuntime
 pytestmark = pytest.mark.system
 
 API_KEY = Mark("Google's API key", "AIzaSyMARK-key_of_the_test-0123456789")
-# As a control, the leak search must find an approved order's id in each of these places. That proves that the search
-# reads them.
+# As a control, the leak search must find an approved order's id in each of these places. A match proves that the search
+# reads that place.
 PLACES_OF_AN_ORDER = (
     "logs/orchestrator", "logs/order_queue", "logs/payment", "order_queue_1/raft", "order_executor_1/raft",
     "db-node1/raft", "snapshot-", "payment.sqlite", "pg_wal", "table public.order_records", "the response to an order",
@@ -44,7 +44,7 @@ KEPT_IN = ("secrets", "identity")
 
 
 def approved_and_retried(shop: Shopper) -> str:
-    """Places and retries valid orders. Returns the id of an approved one."""
+    """Places and retries valid orders. Returns the id of an approved order."""
     key = shop.text("idempotency key")
     order = shop.order("approved card")
     first = shop.checkout("an order", order, **{"Idempotency-Key": key})
@@ -69,7 +69,7 @@ def read_history(shop: Shopper, order_id: str) -> None:
 
 
 def rejected(shop: Shopper) -> None:
-    """Places orders that are rejected by each verification event, for lack of stock, and by the bank."""
+    """Places orders that get rejected: by each verification event, for lack of stock, and by the bank."""
     changes: dict[str, Order] = {
         "A": {"items": []},
         "an unknown book": {"items": [{"name": "No such book", "quantity": 1}]},
@@ -229,7 +229,7 @@ def test_no_secret_is_left_anywhere(tmp_path: Path) -> None:
             "GOOGLE_API_BASE_URL": fake.url,
             "PAYMENT_CARD_SUCCESS_RATE": "1",
             "PAYMENT_BANK_SUCCESS_RATE": "0",
-            # A low threshold makes the nodes write snapshots, so that those are searched too.
+            # A low threshold makes the nodes write snapshots, so that the search covers snapshots too.
             "SNAPSHOT_ENTRIES": "50",
             "QUEUE_RECORD_INTERVAL_MS": "50",
         }
@@ -324,5 +324,6 @@ run_service(main)
         CVV,
         Mark("account", "DE893704004405320130"),
     ]
-    # The script's source contains secrets, but the traceback cannot quote them: `python -c` has no source file.
+    # The script's source contains secrets. The traceback cannot quote that source, because `python -c` has no source
+    # file.
     assert not list(search(process.stdout + process.stderr, marks, "what a crash prints"))

@@ -65,7 +65,7 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
             **receiver.settings,
             "OTEL_METRICS_EXPORTER": "prometheus,otlp",
             "OTEL_METRIC_EXPORT_INTERVAL": "1000",
-            # Export spans often, so that tests wait less and a killed process loses few of them.
+            # Export spans often, so that tests wait less and a killed process loses few spans.
             "OTEL_BSP_SCHEDULE_DELAY": "200",
             "MUTUAL_TLS": "on",
         }
@@ -142,7 +142,7 @@ def test_an_order_is_one_trace_through_every_service(shop: Shop, http: httpx.Cli
 def test_the_next_leader_continues_the_trace(shop: Shop, http: httpx.Client) -> None:
     trace_id, client_span, parent = traceparent()
     payment = shop.system.pid(PAYMENT)
-    # While payment is paused, the attempt stays in flight.
+    # While the payment service is paused, the attempt stays in flight.
     os.kill(payment, signal.SIGSTOP)
     try:
         order = order_body(("Clean Code", 1))
@@ -164,8 +164,9 @@ def test_the_next_leader_continues_the_trace(shop: Shop, http: httpx.Client) -> 
 
 
 def test_every_process_exports_its_metrics(shop: Shop) -> None:
-    """A value that Prometheus accepts can be invalid for the OTLP exporter, which then drops all of the process's
-    metrics.
+    """A value that Prometheus accepts can be invalid for the OTLP exporter.
+
+    The exporter then drops all metrics of the process.
     """
     eventually(lambda: set(shop.receiver.measured()) == set(SERVICES), "metrics come from each process")
     clusters = {name for name, metrics in shop.receiver.measured().items() if "bookstore.cluster.leading" in metrics}
