@@ -1,24 +1,27 @@
 """Runs suggestions: `python -m suggestions`."""
 
 import asyncio
-from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 
+from suggestions.backlog import Backlog
 from suggestions.book_store import BookStore
+from suggestions.book_writer import BookWriter
 from suggestions.catalogue import LiveCatalogue
 from suggestions.chooser import Chooser
 from suggestions.config import SuggestionsConfig
 from suggestions.cover_servicer import CoverServicer
 from suggestions.cover_store import CoverStore
+from suggestions.encoder import EncoderError
 from suggestions.indexer import Indexer
 from suggestions.query_encoder import QueryEncoder, find_model, open_encoder
 from suggestions.recommender import Recommender
 from suggestions.searcher import Searcher
 from suggestions.servicer import DiscoveryServicer, SuggestionsServicer
 from suggestions.stock import StockWatcher
-from suggestions.vectors import compute_vectors
+from suggestions.vectoriser import Vectoriser
+from suggestions.vectors import VectorWorker
 from utils.catalogue import sample_books
-from utils.catalogue.details import DetailsReader
 from utils.config import from_environment
 from utils.db_client.client import DatabaseClient
 from utils.generative_ai.client import open_generative_ai
@@ -37,18 +40,20 @@ async def main(stopping: asyncio.Event) -> None:
     config = from_environment(SuggestionsConfig)
     configure_logging("suggestions", config.node_id)
     store = BookStore(config.database_url)
+    writer = BookWriter(config.database_url)
     covers = CoverStore(config.database_url)
     database = DatabaseClient(config.db_nodes)
-    catalogue = LiveCatalogue(sample_books(), DetailsReader(database))
-    stock = StockWatcher(database)
+    catalogue = LiveCatalogue(sample_books(), database)
+    backlog = Backlog()
+    stock = StockWatcher(database, backlog.restock)
     encoder = QueryEncoder(partial(find_model, config.embedder_dir), partial(open_encoder, config.embedder))
     ai = open_generative_ai(config)
-    recommender = Recommender(store, catalogue.books, stock.sold_out, Chooser(ai) if ai is not None else None)
+    recommender = Recommender(store, catalogue.listings, stock.sold_out, Chooser(ai) if ai is not None else None)
     verification = VerificationPeer(SUGGESTIONS)
     server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
     verification.add_to(server)
     covers_pb2_grpc.add_CoverServiceServicer_to_server(CoverServicer(covers), server)  # type: ignore[arg-type]
-    searcher = Searcher(store, encoder, partial(server.set_serving, part=SEMANTIC_SEARCH))
+    searcher = Searcher(store, encoder, stock.sold_out, partial(server.set_serving, part=SEMANTIC_SEARCH))
     suggestions_pb2_grpc.add_SuggestionsServiceServicer_to_server(
         SuggestionsServicer(verification, recommender),
         server,  # type: ignore[arg-type]
@@ -58,16 +63,24 @@ async def main(stopping: asyncio.Event) -> None:
         server,  # type: ignore[arg-type]
     )
 
-    async def vectors_of(texts: Sequence[str]) -> list[list[float]]:
-        # Load the query encoder first, so that searches can use each vector as soon as it is stored.
-        await encoder.load()
-        return await compute_vectors(await find_model(config.embedder_dir), texts)
+    async def load_encoder() -> None:
+        # The encoder logs its error, and search then uses full text.
+        with suppress(EncoderError):
+            await encoder.load()
 
+    vectoriser = Vectoriser(
+        writer,
+        backlog,
+        VectorWorker(partial(find_model, config.embedder_dir)),
+        id_of=catalogue.id_of,
+        sold_out=stock.sold_out,
+        on_changes=recommender.invalidate_caches,
+    )
     indexer = Indexer(
-        store,
+        writer,
         catalogue,
-        vectors_of,
-        # The service reports healthy once PostgreSQL has the books. Until then, orders get fallback suggestions.
+        backlog,
+        # The service reports healthy once PostgreSQL has the tables. Until then, orders get fallback suggestions.
         on_books=server.set_serving,
         on_vectors=searcher.set_vectors,
         on_changes=recommender.invalidate_caches,
@@ -77,8 +90,9 @@ async def main(stopping: asyncio.Event) -> None:
         await server.start()
         await searcher.set_vectors(False)
         await store.open()
+        await writer.open()
         async with asyncio.TaskGroup() as group:
-            tasks = [group.create_task(part) for part in (indexer.run(), stock.run())]
+            tasks = [group.create_task(part) for part in (indexer.run(), vectoriser.run(), stock.run(), load_encoder())]
             if ai is not None:
                 group.create_task(ai.load())
             await stopping.wait()
@@ -88,6 +102,7 @@ async def main(stopping: asyncio.Event) -> None:
         await server.stop()
         await verification.close()
         await store.close()
+        await writer.close()
         await covers.close()
         await database.close()
         encoder.close()

@@ -53,6 +53,7 @@ class ReadThroughCache(Generic[_K, _V]):
             return value
         if key not in self._loads:
             self._loads[key] = asyncio.create_task(self._reload(key, self._entries, self._loads))
+            self._loads[key].add_done_callback(_retrieve_exception)
         # Shield the load, so that cancelling this caller does not cancel it for the others.
         return await asyncio.shield(self._loads[key])
 
@@ -75,3 +76,9 @@ class ReadThroughCache(Generic[_K, _V]):
             del loads[key]
         entries.put(key, value, started_at + self._age_s_max)
         return value
+
+
+def _retrieve_exception(load: asyncio.Task[Any]) -> None:
+    """Prevents asyncio from logging the error of a load whose callers have all been cancelled."""
+    if not load.cancelled():
+        load.exception()

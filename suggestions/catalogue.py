@@ -1,44 +1,86 @@
-"""The suggestions service's cached copy of the catalogue."""
+"""Follows the catalogue in the database cluster."""
 
-from collections.abc import Mapping, Sequence
-from typing import Final
+from collections.abc import AsyncGenerator, Sequence
+from dataclasses import dataclass, field
 
+from suggestions.listings import Listings
 from utils.catalogue import CatalogueBook
-from utils.catalogue.details import BookDetails, DetailsReader, catalogue_with
-from utils.observe.logging import get_logger
-from utils.rpc.errors import ServiceError
+from utils.catalogue.details import book_of, decode, own_book_id
+from utils.db_client.client import DatabaseClient, DatabaseEntry
+from utils.db_client.keys import DETAILS_PREFIX
+from utils.db_client.watch import Watcher
 
-log = get_logger()
 
-READ_TIMEOUT_S: Final = 5.0
+@dataclass
+class Update:
+    """Books that may have changed, and the keys of books that are no longer sold."""
+
+    books: list[CatalogueBook] = field(default_factory=list)
+    removed: list[str] = field(default_factory=list)
+    # True if the whole catalogue is being read again. Books that no later update names are no longer sold.
+    starts_over: bool = False
+    changes_listings: bool = False
 
 
 class LiveCatalogue:
-    """`books` is updated in place, atomically, so callers may keep a reference. Use it from a single event loop."""
+    """Keeps `listings` current, and passes descriptions on without holding them. Use it from one task."""
 
-    def __init__(self, samples: Sequence[CatalogueBook], details: DetailsReader | None = None) -> None:
-        """If `details` is None, the catalogue always consists of `samples`."""
-        self.books = list(samples)
-        self._samples = tuple(samples)
-        self._reader = details
-        self._details: Mapping[str, BookDetails] | None = None
+    def __init__(self, samples: Sequence[CatalogueBook], database: DatabaseClient) -> None:
+        self.listings = Listings(samples)
+        self._samples = {sample.key: sample for sample in samples}
+        self._edited_samples: set[str] = set()
+        self._database = database
+        self._watcher = Watcher(database, (DETAILS_PREFIX,))
+        self._starts_over = False
 
     @property
     def is_known(self) -> bool:
-        """Whether `books` is the complete catalogue. Until the first database read, it holds only the samples."""
-        return self._reader is None or self._reader.is_known
+        """Whether `listings` is the complete catalogue. Until the first database read, it holds only the samples."""
+        return self._watcher.fresh_at is not None
 
-    async def refresh(self) -> bool:
-        """Rereads the catalogue. Returns True if the catalogue has changed or this is the first successful read."""
-        if self._reader is None:
-            return False
-        try:
-            details = await self._reader.read(timeout_s=READ_TIMEOUT_S)
-        except ServiceError as error:
-            log.debug("the catalogue cannot be read", error=error.message)
-            return False
-        if not self._reader.is_known or details is self._details:
-            return False
-        self._details = details
-        self.books[:] = catalogue_with(self._samples, details)
-        return True
+    @property
+    def unedited_samples(self) -> list[CatalogueBook]:
+        """The sample books that have no details in the database, and that are therefore in no update."""
+        return [sample for key, sample in self._samples.items() if key not in self._edited_samples]
+
+    def id_of(self, key: str) -> str:
+        """Returns the id of the book with this key, even if the book has been removed."""
+        sample = self._samples.get(key)
+        return own_book_id(key) if sample is None else sample.book_id
+
+    def read_again(self) -> None:
+        """Makes `updates` yield the whole catalogue again. The listings remain until the database responds."""
+        self._watcher = Watcher(self._database, (DETAILS_PREFIX,))
+        self._starts_over = True
+
+    async def updates(self) -> AsyncGenerator[Update, None]:
+        """Yields what has changed since the previous call, a page at a time. Raises ServiceError."""
+        async for changes in self._watcher.changes():
+            if changes.starts_over or self._starts_over:
+                yield self._start_over()
+            yield self._apply(changes.entries)
+        if self._starts_over:
+            yield self._start_over()
+
+    def _start_over(self) -> Update:
+        self._starts_over = False
+        self._edited_samples.clear()
+        self.listings.reset(self._samples.values())
+        return Update(starts_over=True)
+
+    def _apply(self, entries: Sequence[DatabaseEntry]) -> Update:
+        update = Update()
+        for entry in entries:
+            key = entry.key.removeprefix(DETAILS_PREFIX)
+            details, sample = decode(key, str(entry.value)), self._samples.get(key)
+            if sample is not None:
+                self._edited_samples.add(key)
+            # A sample book with unreadable details is sold as the data file describes it.
+            book = sample if details is None else None if details.removed else book_of(key, details, sample)
+            if book is None:
+                update.removed.append(key)
+                update.changes_listings |= self.listings.remove(key)
+            else:
+                update.books.append(book)
+                update.changes_listings |= self.listings.put(book)
+        return update

@@ -1,149 +1,179 @@
-"""Keeps the books and vectors in PostgreSQL in sync with the catalogue, and reports whether they are complete."""
+"""Keeps the books in PostgreSQL in sync with the catalogue.
+
+| what happens | what the indexer does |
+|---|---|
+| Books change. | It writes those books, and queues the ones that need a new vector. |
+| The service starts, or PostgreSQL may have lost books. | It compares all books, and writes those that differ. |
+| PostgreSQL is unavailable. | It keeps the listings current, and compares all books after the recovery. |
+| The database cluster is unavailable. | It deletes nothing. An empty PostgreSQL gets the sample books. |
+"""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from contextlib import aclosing
 from typing import Final
 
-from suggestions.book_store import BookStore, StoreUnavailableError, digest_of, text_of
-from suggestions.catalogue import LiveCatalogue
-from suggestions.encoder import EncoderError
+from suggestions.backlog import Backlog
+from suggestions.book_writer import BookWriter
+from suggestions.catalogue import LiveCatalogue, Update
+from suggestions.postgres import StoreUnavailableError
 from utils.catalogue import CatalogueBook
-from utils.observe.counters import BOOKS_WITHOUT_VECTOR, count
 from utils.observe.logging import get_logger
+from utils.rpc.errors import ServiceError
 
 log = get_logger()
 
-SEED_TIMEOUT_S: Final = 20.0
-QUERY_TIMEOUT_S: Final = 2.0
+FOLLOW_INTERVAL_S: Final = 2.0
 CHECK_INTERVAL_S: Final = 2.0
 RETRY_INTERVAL_S: Final = 0.5
-# A batch takes about 5 s. Smaller batches reload the model more often; larger ones waste more work when cancelled.
-VECTORS_PER_BATCH: Final = 64
-
-
-class _CatalogueChanged(Exception):
-    """Restarts indexing after a change to the catalogue."""
+# Orders and searches share the event loop, and preparing this many books blocks it for a few milliseconds.
+BOOKS_PER_BATCH: Final = 200
 
 
 class Indexer:
-    """Writes the catalogue to PostgreSQL, and computes only the vectors that are missing or outdated."""
+    """While nothing changes, it reads one row and one empty page of changes per interval."""
 
     def __init__(
         self,
-        store: BookStore,
+        writer: BookWriter,
         catalogue: LiveCatalogue,
-        compute_vectors: Callable[[Sequence[str]], Awaitable[list[list[float]]]],
+        backlog: Backlog,
         *,
         on_books: Callable[[bool], Awaitable[None]],
         on_vectors: Callable[[bool], Awaitable[None]],
         on_changes: Callable[[], None],
     ) -> None:
-        """`compute_vectors` raises EncoderError if the model is unavailable.
+        """`on_books` receives whether PostgreSQL can serve queries, even if an import is still being written.
 
-        `on_books` receives whether PostgreSQL is reachable and has the books, and `on_vectors` whether every book has a
-        vector. `on_changes` is called when books or vectors change, so that caches can be invalidated.
+        After each check of PostgreSQL, `on_vectors` receives whether it is available and every book has a vector.
+        `on_changes` is called when books change, so that caches can be invalidated.
         """
-        self._store = store
+        self._writer = writer
         self._catalogue = catalogue
-        self._compute_vectors = compute_vectors
+        self._backlog = backlog
         self._on_books = on_books
         self._on_vectors = on_vectors
         self._on_changes = on_changes
         self._has_books: bool | None = None
-        self._lacked_vectors = True
-        # The books that this process has written to PostgreSQL.
-        self._written: frozenset[CatalogueBook] = frozenset()
-        self._backlog = 0
+        # None until the tables are prepared, and again after a failed write.
+        self._epoch: str | None = None
+        # True if PostgreSQL may lack an update that the catalogue has already yielded.
+        self._missed_updates = False
+        # True if PostgreSQL has no book beyond the catalogue, and has the sample books.
+        self._reconciled = False
+        self._has_pending_words = False
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
+        await self._check_store()
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._watch_store())
+            while True:
+                await self._follow_catalogue()
+                await asyncio.sleep(FOLLOW_INTERVAL_S)
+
+    async def _watch_store(self) -> None:
         while True:
-            try:
-                await self._write_books()
-                await self._report(True)
-                await self._index_and_watch()
-            except _CatalogueChanged:
-                log.info("the catalogue has changed", books=len(self._catalogue.books))
-                # Assume that each changed book lacks a vector until its digest is compared with the stored one.
-                self._report_backlog(len(set(self._catalogue.books) - self._written))
-                self._on_changes()
-            except StoreUnavailableError as error:
-                self._written = frozenset()
-                await self._on_vectors(False)
-                await self._report(False, str(error))
-                await asyncio.sleep(RETRY_INTERVAL_S)
+            await asyncio.sleep(CHECK_INTERVAL_S if self._has_books else RETRY_INTERVAL_S)
+            await self._check_store()
 
-    async def _write_books(self) -> None:
-        """Raises StoreUnavailableError."""
-        books = tuple(self._catalogue.books)
-        changed = [book for book in books if book not in self._written]
-        # Delete nothing until the full catalogue has been read, because deleting a book also deletes its vector.
-        keep = {book.book_id for book in books} if self._catalogue.is_known else None
-        await self._store.write_books(changed, keep, timeout_s=SEED_TIMEOUT_S)
-        self._written = frozenset(books)
-
-    async def _index_and_watch(self) -> None:
-        """Raises StoreUnavailableError, _CatalogueChanged."""
-        tasks = [asyncio.create_task(part()) for part in (self._index, self._watch)]
+    async def _check_store(self) -> None:
         try:
-            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION)
-            for task in done:
-                task.result()
-        finally:
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            if self._epoch is not None and await self._writer.epoch() != self._epoch:
+                await self._lose_store("PostgreSQL has restarted, or another program has changed its books")
+            if self._epoch is None:
+                await self._prepare_store()
+        except StoreUnavailableError as error:
+            await self._report(False, str(error))
+        else:
+            # A write may have failed during the check.
+            await self._report(self._epoch is not None)
+        await self._on_vectors(bool(self._has_books) and not self._backlog)
+
+    async def _prepare_store(self) -> None:
+        """Raises StoreUnavailableError."""
+        await self._writer.create_tables()
+        epoch = await self._writer.epoch()
+        samples = self._catalogue.unedited_samples
+        # Samples must not overwrite existing rows yet, because the rows may hold edits that have not been read.
+        if await self._writer.keys_after(""):
+            lacking = await self._writer.texts_without_vector(sample.book_id for sample in samples)
+            self._backlog.add(sample.key for sample in samples if sample.book_id in lacking)
+        else:
+            await self._write(samples)
+        self._epoch = epoch
+
+    async def _lose_store(self, cause: str) -> None:
+        self._epoch, self._missed_updates = None, True
+        await self._report(False, cause)
 
     async def _report(self, has_books: bool, cause: str = "") -> None:
         if has_books == self._has_books:
             return
         self._has_books = has_books
         if has_books:
-            log.info("PostgreSQL has the books", books=len(self._written))
+            log.info("PostgreSQL has the books")
         else:
             log.warning("PostgreSQL does not have the books", cause=cause)
         await self._on_books(has_books)
 
-    async def _watch(self) -> None:
-        """Raises _CatalogueChanged, or StoreUnavailableError if PostgreSQL is unavailable or has lost books."""
-        while not await self._catalogue.refresh():
-            await asyncio.sleep(CHECK_INTERVAL_S)
-            books = await self._store.count_books(timeout_s=QUERY_TIMEOUT_S)
-            if books < len(self._written):
-                raise StoreUnavailableError(f"PostgreSQL has {books} of {len(self._written)} books")
-        raise _CatalogueChanged
+    async def _follow_catalogue(self) -> None:
+        if self._missed_updates and self._has_books:
+            self._missed_updates = False
+            self._catalogue.read_again()
+        try:
+            async with aclosing(self._catalogue.updates()) as updates:
+                async for update in updates:
+                    await self._apply(update)
+            if self._has_books and not self._missed_updates:
+                await self._finish_writing()
+        except ServiceError as error:
+            log.debug("the catalogue cannot be read", error=error.message)
+        except StoreUnavailableError as error:
+            await self._lose_store(str(error))
 
-    async def _index(self) -> None:
-        stored = await self._store.digests(timeout_s=QUERY_TIMEOUT_S)
-        missing = [book for book in self._catalogue.books if stored.get(book.book_id) != digest_of(text_of(book))]
-        self._report_backlog(len(missing))
-        if missing:
-            self._lacked_vectors = True
-            await self._on_vectors(False)
-            try:
-                await self._compute(missing)
-            except EncoderError as error:
-                log.warning("vectors cannot be computed: using full-text search", cause=str(error))
-                return
-        # Invalidate the caches only if vectors were missing. A PostgreSQL outage alone changes no vector.
-        if self._lacked_vectors:
-            self._lacked_vectors = False
+    async def _apply(self, update: Update) -> None:
+        """Raises StoreUnavailableError."""
+        if update.starts_over:
+            self._reconciled = False
+        if update.changes_listings:
             self._on_changes()
-        await self._on_vectors(True)
+        if self._missed_updates or not self._has_books:
+            self._missed_updates = True
+            return
+        await self._write(update.books)
+        # Deleting a book also deletes its vector, so nothing is deleted before the whole catalogue has been read.
+        if self._catalogue.is_known:
+            await self._delete([self._catalogue.id_of(key) for key in update.removed])
 
-    async def _compute(self, missing: Sequence[CatalogueBook]) -> None:
-        """Raises StoreUnavailableError, EncoderError."""
-        loop = asyncio.get_running_loop()
-        started_at = loop.time()
-        log.info("computing vectors", books=len(missing))
-        for start in range(0, len(missing), VECTORS_PER_BATCH):
-            books = missing[start : start + VECTORS_PER_BATCH]
-            vectors = await self._compute_vectors([text_of(book) for book in books])
-            for book, vector in zip(books, vectors, strict=True):
-                await self._store.save_vector(book, vector, timeout_s=QUERY_TIMEOUT_S)
-            self._report_backlog(len(missing) - start - len(books))
-        log.info("vectors are stored", books=len(missing), duration_s=round(loop.time() - started_at, 1))
+    async def _finish_writing(self) -> None:
+        """Raises StoreUnavailableError."""
+        if self._catalogue.is_known and not self._reconciled:
+            await self._write(self._catalogue.unedited_samples)
+            await self._delete_unlisted()
+            self._reconciled = True
+            log.info("PostgreSQL matches the catalogue", books=len(self._catalogue.listings))
+        if self._has_pending_words:
+            self._has_pending_words = False
+            await self._writer.merge_pending_words()
 
-    def _report_backlog(self, books: int) -> None:
-        count(BOOKS_WITHOUT_VECTOR, books - self._backlog)
-        self._backlog = books
+    async def _delete_unlisted(self) -> None:
+        after = ""
+        while keys := await self._writer.keys_after(after):
+            listed = {listing.book_id for listing in self._catalogue.listings.of(keys.values())}
+            await self._delete(keys.keys() - listed)
+            after = next(reversed(keys))
+
+    async def _write(self, books: Sequence[CatalogueBook]) -> None:
+        for start in range(0, len(books), BOOKS_PER_BATCH):
+            written = await self._writer.write_books(books[start : start + BOOKS_PER_BATCH])
+            self._backlog.add(written.without_vector)
+            if written.without_vector:
+                await self._on_vectors(False)
+            if written.rows:
+                self._has_pending_words = True
+                self._on_changes()
+
+    async def _delete(self, book_ids: Collection[str]) -> None:
+        if book_ids and await self._writer.delete_books(book_ids):
+            self._on_changes()

@@ -1,12 +1,13 @@
 """all-MiniLM-L6-v2 in numpy: six BERT layers, mean pooling and L2 normalisation.
 
-It encodes one text at a time, so it needs no padding or attention mask. Set OPENBLAS_NUM_THREADS=1: on a busy machine,
-one thread per core is ten times slower.
+It concatenates the tokens of several texts and computes attention for each text separately, so it needs no padding or
+attention mask. Set OPENBLAS_NUM_THREADS=1: on a busy machine, one thread per core is ten times slower.
 """
 
 import hashlib
 import json
 from collections.abc import Sequence
+from itertools import accumulate, pairwise
 from pathlib import Path
 from typing import Any, Final
 
@@ -19,6 +20,10 @@ from suggestions.encoder import EncoderError
 
 # The weights are pinned, because different ones would invalidate the stored vectors.
 WEIGHTS_SHA256: Final = "53aa51172d142c89d9012cce15ae4d6cc0ca6895895114379cacb4fab128d9db"
+# One large matrix product is faster than several small ones.
+TEXTS_PER_PASS: Final = 8
+# The activation is computed for this many tokens at a time, so that its intermediate arrays fit in the CPU's cache.
+_GELU_ROWS: Final = 16
 
 Array = NDArray[np.float32]
 
@@ -54,19 +59,26 @@ class MiniLmEncoder:
             self._weights: dict[str, Any] = {name: file.get_tensor(name) for name in names}
 
     def encode(self, texts: Sequence[str]) -> list[list[float]]:
-        return [self._encode(text).tolist() for text in texts]
+        """Several threads may call it concurrently."""
+        groups = (texts[start : start + TEXTS_PER_PASS] for start in range(0, len(texts), TEXTS_PER_PASS))
+        return [vector.tolist() for group in groups for vector in self._encode(group)]
 
-    def _encode(self, text: str) -> Array:
-        states = self._embed(self._tokenizer.encode(text).ids)
+    def _encode(self, texts: Sequence[str]) -> list[Array]:
+        tokens = [self._tokenizer.encode(text).ids for text in texts]
+        spans = [slice(start, end) for start, end in pairwise(accumulate(map(len, tokens), initial=0))]
+        states = np.concatenate([self._embed(ids) for ids in tokens])
         for number in range(self._layers):
             layer = f"encoder.layer.{number}"
-            attended = self._dense(f"{layer}.attention.output.dense", self._attend(f"{layer}.attention.self", states))
+            parts = [self._dense(f"{layer}.attention.self.{part}", states) for part in ("query", "key", "value")]
+            context = np.concatenate([self._attend(*(part[span] for part in parts)) for span in spans])
+            attended = self._dense(f"{layer}.attention.output.dense", context)
             states = self._normalise(f"{layer}.attention.output.LayerNorm", states + attended)
-            inner = _gelu(self._dense(f"{layer}.intermediate.dense", states))
+            inner = self._dense(f"{layer}.intermediate.dense", states)
+            for start in range(0, len(inner), _GELU_ROWS):
+                inner[start : start + _GELU_ROWS] = _gelu(inner[start : start + _GELU_ROWS])
             states = self._normalise(f"{layer}.output.LayerNorm", states + self._dense(f"{layer}.output.dense", inner))
-        mean: Array = states.mean(axis=0)
-        unit: Array = mean / np.linalg.norm(mean)
-        return unit
+        means = [states[span].mean(axis=0) for span in spans]
+        return [mean / np.linalg.norm(mean) for mean in means]
 
     def _embed(self, ids: Sequence[int]) -> Array:
         weights = self._weights
@@ -75,13 +87,9 @@ class MiniLmEncoder:
         kind = weights["embeddings.token_type_embeddings.weight"][0]
         return self._normalise("embeddings.LayerNorm", words + positions + kind)
 
-    def _attend(self, name: str, states: Array) -> Array:
-        length, width = states.shape
-
-        def by_head(part: str) -> Array:
-            return self._dense(f"{name}.{part}", states).reshape(length, self._heads, -1).transpose(1, 0, 2)
-
-        query, key, value = by_head("query"), by_head("key"), by_head("value")
+    def _attend(self, *query_key_value: Array) -> Array:
+        length, width = query_key_value[0].shape
+        query, key, value = (part.reshape(length, self._heads, -1).transpose(1, 0, 2) for part in query_key_value)
         scores = query @ key.transpose(0, 2, 1) / np.sqrt(np.float32(width // self._heads))
         # Subtract the maximum before the softmax, so that the exponential cannot overflow.
         weights = np.exp(scores - scores.max(axis=-1, keepdims=True))

@@ -1,32 +1,49 @@
-"""The SQL of book_store.py. `<=>` is pgvector's cosine distance."""
+"""The SQL of book_store.py. `<=>` is pgvector's cosine distance.
+
+No query reads more than a fixed number of books. A tsquery is passed through a subquery to hide it from the planner,
+which would otherwise bet on a sequential scan for common words, and read every book if they never occur together.
+"""
+
+# ruff: noqa: S608 (only constants are interpolated)
 
 from typing import Final
 
-# WHERE filters rows after the HNSW index scan. iterative_scan continues that scan until LIMIT rows match.
-SESSION: Final = "-c hnsw.iterative_scan=strict_order -c statement_timeout=5s"
+# WHERE filters rows after the HNSW index scan. iterative_scan continues that scan until LIMIT rows match. Starting
+# parallel workers or compiling a query would take longer than any of these queries.
+SESSION: Final = (
+    "-c hnsw.iterative_scan=strict_order -c statement_timeout=5s -c max_parallel_workers_per_gather=0 -c jit=off"
+    # Otherwise, the first few books would depend on where another scan has stopped.
+    " -c synchronize_seqscans=off"
+)
+# Only this many matches are ranked, because a common word can match most of the catalogue.
+MATCHES_MAX: Final = 200
+# The number of books that are scanned to find out whether a word is common.
+FEW_BOOKS: Final = 400
 
 # MATERIALIZED computes the centre once, so that PostgreSQL can use the index. The basket has twice the weight of past
 # purchases. The sum is not normalised, because cosine distance ignores length. A NULL centre gives no rows.
 NEAREST_TO_TASTE: Final = """
-    WITH taste AS (
-        SELECT avg(embedding) FILTER (WHERE title = ANY(%(basket)s::text[])) AS wanted,
-               avg(embedding) FILTER (WHERE title = ANY(%(bought)s::text[])) AS bought
-        FROM book_embeddings JOIN books USING (book_id)
-        WHERE model = %(model)s AND title = ANY(%(basket)s::text[] || %(bought)s::text[])
+    WITH owned AS MATERIALIZED (
+        SELECT book_id, coalesce(key, title) AS key,
+            (SELECT embedding FROM book_embeddings WHERE book_id = books.book_id AND model = %(model)s)
+        FROM books
+        WHERE coalesce(key, title) = ANY(%(basket)s::text[] || %(bought)s::text[])
+    ), taste AS (
+        SELECT avg(embedding) FILTER (WHERE key = ANY(%(basket)s::text[])) AS wanted,
+               avg(embedding) FILTER (WHERE key = ANY(%(bought)s::text[])) AS bought
+        FROM owned
     ), centre AS MATERIALIZED (
         SELECT coalesce(wanted + wanted + bought, wanted, bought) AS vector FROM taste
     ), near AS (
         SELECT book_id, embedding <=> (SELECT vector FROM centre) AS distance
         FROM book_embeddings
-        WHERE model = %(model)s AND book_id <> ALL(ARRAY(
-            SELECT book_id FROM books WHERE title = ANY(%(basket)s::text[] || %(bought)s::text[])
-        ))
+        WHERE model = %(model)s AND book_id <> ALL(ARRAY(SELECT book_id FROM owned))
+            AND (SELECT vector IS NOT NULL FROM centre)
         ORDER BY distance
         LIMIT %(limit)s
     )
-    SELECT book_id, title, author
+    SELECT coalesce(key, title), book_id, title, author, isbn
     FROM near JOIN books USING (book_id)
-    WHERE distance IS NOT NULL
     ORDER BY distance, book_id
 """
 
@@ -44,35 +61,90 @@ NEAREST_TO_VECTOR: Final = """
     ORDER BY distance, book_id
 """
 
-# Weight A marks the words of titles, authors and ISBNs in the `words` tsvector.
-BY_NAME: Final = """
-    SELECT book_id, title, author
-    FROM books, plainto_tsquery('english', %(words)s) AS query
-    WHERE ts_filter(words, '{a}') @@ query
-    ORDER BY ts_rank(words, query) DESC, book_id
+EXACTLY: Final = f"""
+    SELECT coalesce(key, title), book_id, title, author FROM books WHERE plain_sku = %(sku)s AND plain_sku <> ''
+    UNION ALL
+    SELECT coalesce(key, title), book_id, title, author FROM books WHERE isbn = %(isbn)s AND isbn <> ''
+    UNION ALL
+    SELECT coalesce(key, title), book_id, title, author FROM books WHERE plain_title = %(title)s AND plain_title <> ''
+    LIMIT {MATCHES_MAX}
+"""
+
+# Weight A marks the words of titles, authors and ISBNs. This expression has its own index.
+_NAMES: Final = "ts_filter(words, '{a}')"
+# Replacing & with | matches any of the words.
+_QUERY: Final = """
+    query AS MATERIALIZED (
+        SELECT every, replace(every::text, '&', '|')::tsquery AS some
+        FROM plainto_tsquery('english', %(words)s) AS every
+    )
+"""
+_EVERY: Final = "(SELECT every FROM query)"
+_SOME: Final = "(SELECT query.some FROM query)"
+
+BY_NAME: Final = f"""
+    WITH {_QUERY}, matches AS (
+        SELECT book_id, title, author, words FROM books WHERE {_NAMES} @@ {_EVERY} LIMIT {MATCHES_MAX}
+    )
+    SELECT book_id, title, author FROM matches
+    ORDER BY ts_rank(words, {_EVERY}) DESC, book_id
     LIMIT %(limit)s
 """
 
-# Finds books whose title or author has a word that starts with `beginning`. Finds none if any book contains `word`.
-NAMES_NEAR: Final = """
+
+def _anywhere(query: str, condition: str) -> str:
+    """Selects the books that match `query` and `condition`, from only the first few books if those have enough.
+
+    A GIN scan collects all its matches before it returns one, so it is slow for a word that is in many books.
+    """
+    is_common = f"(SELECT count(*) >= greatest(%(limit)s, {FEW_BOOKS // 20}) FROM few WHERE words @@ {query})"
+    return f"""
+        SELECT * FROM few WHERE {is_common} AND words @@ {query} AND {condition}
+        UNION ALL
+        SELECT book_id, title, author, words FROM books WHERE NOT {is_common} AND words @@ {query} AND {condition}
+    """
+
+
+# The four groups of matches are disjoint, and the most promising one comes first. A group is read only if the earlier
+# groups are too small. If `lacked_model` is set, matches that have a vector of that model are skipped.
+BY_WORDS: Final = f"""
+    WITH {_QUERY}, few AS MATERIALIZED (
+        SELECT book_id, title, author, words FROM books LIMIT {FEW_BOOKS}
+    ), matches AS (
+        SELECT book_id, title, author, words FROM books WHERE {_NAMES} @@ {_EVERY}
+        UNION ALL
+        {_anywhere(_EVERY, f"NOT {_NAMES} @@ {_EVERY}")}
+        UNION ALL
+        SELECT book_id, title, author, words FROM books
+        WHERE {_EVERY} <> {_SOME} AND {_NAMES} @@ {_SOME} AND NOT words @@ {_EVERY}
+        UNION ALL
+        {_anywhere(_SOME, f"{_EVERY} <> {_SOME} AND NOT words @@ {_EVERY} AND NOT {_NAMES} @@ {_SOME}")}
+        LIMIT {MATCHES_MAX}
+    )
+    SELECT book_id, title, author FROM matches
+    WHERE %(lacked_model)s::text IS NULL
+        OR (SELECT true FROM book_embeddings WHERE book_id = matches.book_id AND model = %(lacked_model)s) IS NULL
+    ORDER BY ts_rank(words, {_SOME}) DESC, book_id
+    LIMIT %(limit)s
+"""
+
+# Finds books whose title or author has a word with one of the `beginnings`, which are ordered from longest to
+# shortest. Finds none if any book contains `word`. A common word is found sooner in a few books than in the index.
+NAMES_NEAR: Final = f"""
+    WITH query AS MATERIALIZED (SELECT plainto_tsquery('english', %(word)s) AS every)
     SELECT title, author
-    FROM books
-    WHERE ts_filter(words, '{a}') @@ to_tsquery('simple', %(beginning)s || ':*')
-        AND NOT EXISTS (SELECT FROM books WHERE words @@ plainto_tsquery('english', %(word)s))
+    FROM unnest(%(beginnings)s::text[]) AS beginning, LATERAL (
+        SELECT title, author FROM books WHERE {_NAMES} @@ to_tsquery('simple', beginning || ':*') LIMIT 50
+    ) AS named
+    WHERE NOT EXISTS (
+        SELECT FROM (SELECT words FROM books LIMIT {FEW_BOOKS}) AS few WHERE words @@ {_EVERY}
+        UNION ALL
+        (SELECT FROM books WHERE words @@ {_EVERY} LIMIT {MATCHES_MAX})
+    )
+    LIMIT 50
 """
 
-# Replacing & with | matches any of the words. If `lacked_model` is set, books with a vector of that model are skipped.
-BY_WORDS: Final = """
-    SELECT book_id, title, author
-    FROM books, CAST(replace(plainto_tsquery('english', %(words)s)::text, '&', '|') AS tsquery) AS query
-    WHERE words @@ query AND (%(lacked_model)s::text IS NULL OR NOT EXISTS (
-        SELECT FROM book_embeddings AS vector WHERE vector.book_id = books.book_id AND model = %(lacked_model)s
-    ))
-    ORDER BY ts_rank(words, query) DESC, book_id
-    LIMIT %(limit)s
-"""
-
-# The order queue creates and writes the table order_records.
+# The order queue creates and writes the table order_records. An item's `title` is the book's key.
 BOUGHT: Final = """
     SELECT DISTINCT item ->> 'title'
     FROM (
@@ -81,28 +153,4 @@ BOUGHT: Final = """
         ORDER BY ended_index DESC
         LIMIT %(orders)s
     ) AS latest, jsonb_array_elements(items) AS item
-"""
-
-UPSERT_BOOK: Final = """
-    INSERT INTO books AS old (book_id, title, author, year, subjects, description, words)
-    VALUES (
-        %(book_id)s, %(title)s, %(author)s, %(year)s, %(subjects)s, %(description)s,
-        setweight(to_tsvector('english', %(title_words)s), 'A')
-            || setweight(to_tsvector('english', %(author_words)s), 'A')
-            || setweight(to_tsvector('simple', %(isbn)s), 'A')
-            || setweight(to_tsvector('english', %(subject_words)s), 'B')
-            || setweight(to_tsvector('english', %(description_words)s), 'C')
-    )
-    ON CONFLICT (book_id) DO UPDATE
-    SET (title, author, year, subjects, description, words) = (
-        excluded.title, excluded.author, excluded.year, excluded.subjects, excluded.description, excluded.words
-    )
-    WHERE (old.title, old.author, old.year, old.subjects, old.description, old.words) IS DISTINCT FROM
-        (excluded.title, excluded.author, excluded.year, excluded.subjects, excluded.description, excluded.words)
-"""
-
-UPSERT_VECTOR: Final = """
-    INSERT INTO book_embeddings (book_id, model, text_sha256, embedding) VALUES (%s, %s, %s, %s::vector)
-    ON CONFLICT (book_id, model) DO UPDATE
-    SET (text_sha256, embedding) = (excluded.text_sha256, excluded.embedding)
 """

@@ -74,6 +74,10 @@ class QueryEncoder:
         self._vectors = ReadThroughCache(self._encode, entries_max=VECTORS_CACHED_MAX)
         self._in_flight = 0
 
+    @property
+    def is_loaded(self) -> bool:
+        return self._encoder is not None
+
     async def load(self) -> Encoder:
         """Returns the encoder, which is loaded only once. Raises EncoderError."""
         if self._loading is None:

@@ -1,44 +1,51 @@
-"""Decides in which order books are suggested."""
+"""Decides which books are suggested, and in which order."""
 
-import heapq
 import re
 from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Container, Iterable
 from typing import Final
 
-from utils.catalogue import CatalogueBook
-from utils.domain.order import Book
+from suggestions.listings import Listing
+from utils.domain import spelling
 
-# Spare candidates are needed to replace sold-out books and repeated authors, which are moved to the end.
-NEAR_MAX: Final = 40
 # Only this many books per author keep their rank. The author's other books move behind those of other authors.
 BOOKS_BY_AUTHOR_MAX: Final = 2
 
 _BETWEEN_AUTHORS: Final = re.compile(r", | and ")
+_WORD: Final = re.compile(r"\w+")
 
 
-def on_same_subjects(catalogue: Sequence[CatalogueBook], titles: Iterable[str]) -> tuple[Book, ...]:
-    """Returns the NEAR_MAX other books that share the most subjects with `titles`."""
-    basket = frozenset(titles)
-    subjects = {subject for book in catalogue if book.title in basket for subject in book.subjects}
-    others = (book for book in catalogue if book.title not in basket)
-    # nsmallest keeps ties in catalogue order, and is faster than sorting thousands of books while an order waits.
-    near = heapq.nsmallest(NEAR_MAX, others, key=lambda book: -len(subjects.intersection(book.subjects)))
-    return tuple(book.book for book in near)
+def arranged(candidates: Iterable[Listing], owned: Iterable[Listing], sold_out: Container[str]) -> list[Listing]:
+    """Keeps the first candidate in stock of each work, except for the works in `owned`.
 
-
-def arranged(books: Sequence[Book], sold_out: Collection[str]) -> tuple[Book, ...]:
-    """Moves sold-out books to the end. Just before them go each author's books beyond BOOKS_BY_AUTHOR_MAX."""
+    Each author's books beyond BOOKS_BY_AUTHOR_MAX move to the end.
+    """
+    works = {name for book in owned for name in _names_of_work(book)}
     seen: Counter[str] = Counter()
-    places: dict[Book, tuple[bool, bool]] = {}
-    for book in in_stock_first(books, sold_out):
-        authors = _BETWEEN_AUTHORS.split(book.author)
-        often = any(seen[author] >= BOOKS_BY_AUTHOR_MAX for author in authors)
-        if not often:
+    first: list[Listing] = []
+    last: list[Listing] = []
+    for book in candidates:
+        if book.key in sold_out:
+            continue
+        names = _names_of_work(book)
+        is_new = works.isdisjoint(names)
+        works.update(names)
+        if not is_new:
+            continue
+        authors = [author for author in _BETWEEN_AUTHORS.split(book.author) if author]
+        if any(seen[author] >= BOOKS_BY_AUTHOR_MAX for author in authors):
+            last.append(book)
+        else:
             seen.update(authors)
-        places[book] = (book.title in sold_out, often)
-    return tuple(sorted(places, key=places.__getitem__))
+            first.append(book)
+    return first + last
 
 
-def in_stock_first(books: Iterable[Book], sold_out: Collection[str]) -> tuple[Book, ...]:
-    return tuple(sorted(books, key=lambda book: book.title in sold_out))
+def _names_of_work(book: Listing) -> tuple[str, ...]:
+    """Two books are copies or editions of one work if they share a name: the ISBN, or the title with the author."""
+    # An earlier release told editions apart by appending the ISBN to the title.
+    title = book.title.removesuffix(f" ({book.isbn})")
+    # Sorting makes "Herbert, Frank" equal to "Frank Herbert".
+    author = sorted(_WORD.findall(spelling.without_accents(book.author).casefold()))
+    name = " ".join((spelling.key(title) or title, *author))
+    return (name, f"ISBN {book.isbn}") if book.isbn else (name,)

@@ -5,28 +5,34 @@ If a generative model is configured, it reranks these candidates.
 
 import asyncio
 import math
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Container, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from typing import Final, Literal
 
-from suggestions.book_store import BookStore, StoreUnavailableError
+from suggestions.book_store import BookStore
 from suggestions.cache import LruCache, ReadThroughCache
 from suggestions.chooser import Chooser
-from suggestions.ranking import NEAR_MAX, arranged, in_stock_first, on_same_subjects
-from utils.catalogue import CatalogueBook
+from suggestions.listings import Listing, Listings
+from suggestions.postgres import StoreUnavailableError
+from suggestions.ranking import arranged
 from utils.domain.order import Book
 from utils.generative_ai.errors import GenerativeAiError
 from utils.observe.logging import get_logger
 
 log = get_logger()
 
+# Spare candidates replace sold-out books and further copies of a work. A larger number is tried only if too few remain.
+NEAR_COUNTS: Final = (40, 160, 640)
 ENTRIES_CACHED_MAX: Final = 4_096
+# The cache for each of NEAR_COUNTS holds at most this many books, which take about 10 MB.
+NEAR_CACHED_MAX: Final = 25_600
 # Cached nearest books expire, because another replica may have stored new vectors.
 NEAR_AGE_S_MAX: Final = 60.0
 # Cached purchase histories expire quickly, so that a customer's latest order soon affects suggestions.
 BOUGHT_AGE_S_MAX: Final = 10.0
-# The timeout for each of an order's two PostgreSQL queries.
+# The timeout for each of an order's PostgreSQL queries.
 QUERY_TIMEOUT_S: Final = 0.3
 # After a failure, PostgreSQL is not queried for this long, so that other orders do not wait for a timeout.
 RETRY_INTERVAL_S: Final = 1.0
@@ -37,24 +43,30 @@ CHOICE_AGE_S_MAX: Final = 3_600.0
 # The fraction of an order's remaining time that the model may use.
 AI_SHARE: Final = 0.5
 
+Source = Literal["ai", "vectors", "static"]
+
 
 @dataclass(frozen=True)
 class Suggestions:
     """`source` is the method that selected the books."""
 
     books: tuple[Book, ...]
-    source: Literal["ai", "vectors", "static"]
+    source: Source
+
+    @classmethod
+    def of(cls, listings: Sequence[Listing], source: Source) -> "Suggestions":
+        return cls(tuple(listing.book for listing in listings), source)
 
 
 @dataclass(frozen=True)
 class Taste:
-    """The titles in a basket and the customer's past purchases. Suggestions are based on them and exclude them."""
+    """The keys of the books in a basket and of past purchases. Suggestions are based on them and exclude them."""
 
     basket: frozenset[str]
     bought: frozenset[str] = frozenset()
 
     @property
-    def titles(self) -> frozenset[str]:
+    def keys(self) -> frozenset[str]:
         return self.basket | self.bought
 
 
@@ -64,64 +76,68 @@ class Recommender:
     def __init__(
         self,
         store: BookStore,
-        catalogue: Sequence[CatalogueBook],
-        sold_out: Callable[[], Collection[str]],
+        listings: Listings,
+        sold_out: Callable[[], Container[str]],
         chooser: Chooser | None = None,
     ) -> None:
         self._store = store
-        self._catalogue = catalogue
+        self._listings = listings
         self._sold_out = sold_out
         self._chooser = chooser
-        self._near = ReadThroughCache(self._query_near, entries_max=ENTRIES_CACHED_MAX, age_s_max=NEAR_AGE_S_MAX)
+        self._near = {
+            count: ReadThroughCache(
+                partial(self._query_near, count), entries_max=NEAR_CACHED_MAX // count, age_s_max=NEAR_AGE_S_MAX
+            )
+            for count in NEAR_COUNTS
+        }
         self._bought = ReadThroughCache(self._query_bought, entries_max=ENTRIES_CACHED_MAX, age_s_max=BOUGHT_AGE_S_MAX)
         self._paused_until = 0.0
         self.invalidate_caches()
 
     def invalidate_caches(self) -> None:
-        """Call this when there are new vectors."""
-        self._near.clear()
+        """Call this when books or vectors have changed."""
+        for cache in self._near.values():
+            cache.clear()
         # Use a new cache, so that model calls still in flight store their outdated choices in the discarded cache.
-        self._choices: LruCache[tuple[Taste, int], tuple[Book, ...]] = LruCache(ENTRIES_CACHED_MAX)
+        self._choices: LruCache[tuple[Taste, int], Sequence[Listing]] = LruCache(ENTRIES_CACHED_MAX)
 
     async def suggest(
-        self, titles: Collection[str], limit: int, *, customer_hash: str = "", deadline: float = math.inf
+        self, keys: Collection[str], limit: int, *, customer_hash: str = "", deadline: float = math.inf
     ) -> Suggestions:
         """Returns at most `limit` books for an order before `deadline`, in event loop time. Never fails.
 
-        The result excludes the basket and the customer's known past purchases.
+        The result excludes sold-out books, and all editions of the basket and of the customer's known past purchases.
         """
         if limit == 0:
             return Suggestions((), "static")
-        taste = Taste(frozenset(titles), await self._bought_by(customer_hash))
+        taste = Taste(frozenset(keys), await self._bought_by(customer_hash))
         if self._chooser is None:
-            return await self._suggest_near(taste, limit)
-        choices, key = self._choices, (taste, limit)
-        chosen = choices.get(key)
-        if chosen is None:
-            near = await self._suggest_near(taste, max(limit, CANDIDATES))
-            if not near.books:
-                return near
+            return Suggestions.of(*await self._candidates(taste, limit))
+        choices, sold_out = self._choices, self._sold_out()
+        chosen = choices.get((taste, limit))
+        if chosen is None or any(listing.key in sold_out for listing in chosen):
+            near, source = await self._candidates(taste, max(limit, CANDIDATES))
+            if not near:
+                return Suggestions((), source)
             # Orders do not share model calls, so that stopping one order cannot cancel another order's call.
             loop = asyncio.get_running_loop()
-            sold_out = self._sold_out()
-            in_stock = [book for book in near.books if book.title not in sold_out]
+            by_book = {listing.book: listing for listing in near}
+            titles = sorted(listing.title for listing in self._listings.of(taste.basket))
             try:
-                chosen = await self._chooser.choose(
-                    sorted(taste.basket),
-                    in_stock if len(in_stock) >= limit else near.books,
-                    limit,
-                    timeout_s=(deadline - loop.time()) * AI_SHARE,
+                books = await self._chooser.choose(
+                    titles, list(by_book), limit, timeout_s=(deadline - loop.time()) * AI_SHARE
                 )
             except GenerativeAiError:
-                return Suggestions(near.books[:limit], near.source)
+                return Suggestions.of(near[:limit], source)
+            chosen = [by_book[book] for book in books]
             # Cache a choice among fallback candidates only briefly, so that it is replaced once PostgreSQL recovers.
-            age_s_max = CHOICE_AGE_S_MAX if near.source == "vectors" else NEAR_AGE_S_MAX
-            choices.put(key, chosen, loop.time() + age_s_max)
-        return Suggestions(in_stock_first(chosen, self._sold_out()), "ai")
+            age_s_max = CHOICE_AGE_S_MAX if source == "vectors" else NEAR_AGE_S_MAX
+            choices.put((taste, limit), chosen, loop.time() + age_s_max)
+        return Suggestions.of(chosen, "ai")
 
-    async def recommend(self, titles: Collection[str], limit: int) -> Suggestions:
+    async def recommend(self, keys: Collection[str], limit: int) -> Suggestions:
         """Returns books for a basket before checkout, without calling the generative model. Never fails."""
-        return await self._suggest_near(Taste(frozenset(titles)), limit)
+        return Suggestions.of(*await self._candidates(Taste(frozenset(keys)), limit))
 
     async def _bought_by(self, customer_hash: str) -> frozenset[str]:
         """Returns the customer's past purchases, or an empty set if there is no hash or PostgreSQL is unavailable."""
@@ -132,19 +148,30 @@ class Recommender:
         except StoreUnavailableError:
             return frozenset()
 
-    async def _suggest_near(self, taste: Taste, limit: int) -> Suggestions:
-        try:
-            books = await self._near.get(taste)
-        except StoreUnavailableError:
-            books = ()
-        source: Literal["vectors", "static"] = "vectors" if books else "static"
-        found = books or on_same_subjects(self._catalogue, taste.titles)
-        new = [book for book in found if book.title not in taste.titles]
-        return Suggestions(arranged(new, self._sold_out())[:limit], source)
+    async def _candidates(self, taste: Taste, limit: int) -> tuple[list[Listing], Source]:
+        keys = taste.keys
+        owned = self._listings.of(keys)
+        books: list[Listing] = []
+        for count, cache in self._near.items():
+            try:
+                near = await cache.get(taste)
+            except StoreUnavailableError:
+                break
+            books = arranged((book for book in near if book.key not in keys), owned, self._sold_out())
+            if len(books) >= limit or len(near) < count:
+                break
+        if books:
+            return books[:limit], "vectors"
+        for count in NEAR_COUNTS:
+            similar = self._listings.on_same_subjects(owned, self._sold_out(), count)
+            books = arranged(similar, owned, self._sold_out())
+            if len(books) >= limit or len(similar) < count:
+                break
+        return books[:limit], "static"
 
-    async def _query_near(self, taste: Taste) -> tuple[Book, ...]:
+    async def _query_near(self, count: int, taste: Taste) -> tuple[Listing, ...]:
         with self._pause_after_failure():
-            return await self._store.nearest_to_taste(taste.basket, taste.bought, NEAR_MAX, timeout_s=QUERY_TIMEOUT_S)
+            return await self._store.nearest_to_taste(taste.basket, taste.bought, count, timeout_s=QUERY_TIMEOUT_S)
 
     async def _query_bought(self, customer_hash: str) -> frozenset[str]:
         with self._pause_after_failure():

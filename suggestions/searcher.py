@@ -1,7 +1,7 @@
 """Semantic and full-text search of the catalogue."""
 
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Container
 from dataclasses import dataclass
 from difflib import get_close_matches
 from itertools import zip_longest
@@ -10,7 +10,6 @@ from typing import Final, Literal
 from stdnum import isbn
 
 from suggestions.book_store import BookStore
-from suggestions.encoder import EncoderError
 from suggestions.query_encoder import EncoderBusyError, QueryEncoder
 from utils.domain.order import Book
 from utils.domain.spelling import code, without_accents
@@ -38,38 +37,49 @@ class Found:
 class Searcher:
     """Searches by vector. Uses full-text search if the encoder is busy, and for books that have no vector yet."""
 
-    def __init__(self, store: BookStore, encoder: QueryEncoder, on_semantic: Callable[[bool], Awaitable[None]]) -> None:
+    def __init__(
+        self,
+        store: BookStore,
+        encoder: QueryEncoder,
+        sold_out: Callable[[], Container[str]],
+        on_semantic: Callable[[bool], Awaitable[None]],
+    ) -> None:
         """`on_semantic` is called with True if semantic search covers all books, and with False otherwise."""
         self._store = store
         self._encoder = encoder
+        self._sold_out = sold_out
         self._on_semantic = on_semantic
-        self._complete = False
+        self._complete: bool | None = None
 
     async def set_vectors(self, complete: bool) -> None:
-        """Records whether every book has a vector. If `complete`, waits until the encoder loads or fails to load."""
-        if complete:
-            try:
-                await self._encoder.load()
-            except EncoderError:
-                complete = False
-        self._complete = complete
-        await self._on_semantic(complete)
+        """Records whether every book has a vector. Call it periodically, because the encoder loads on its own."""
+        complete = complete and self._encoder.is_loaded
+        if complete != self._complete:
+            self._complete = complete
+            await self._on_semantic(complete)
 
     async def search(self, query: str, limit: int) -> Found:
         """Returns at most `limit` books. Raises StoreUnavailableError."""
         # Normalise case and whitespace, which the model ignores, so that such variants share a cached vector.
         text = " ".join(query.lower().split())
-        if number := _ISBN.fullmatch(code(text)):
+        number = _ISBN.fullmatch(code(text))
+        exact = await self._exactly(text, isbn.compact(number[1], convert=True) if number else "")
+        if number:
             # An ISBN needs an exact match, so semantic search is skipped.
-            digits = isbn.compact(number[1], convert=True)
-            found = Found(await self._store.by_name(digits, limit, timeout_s=QUERY_TIMEOUT_S), "full-text")
+            found = Found((), "full-text")
         else:
-            text = await self._respelt(text)
+            text = text if exact else await self._respelt(text)
             found = await self._by_meaning(text, limit) or Found(
                 await self._store.by_words(text, limit, timeout_s=QUERY_TIMEOUT_S), "full-text"
             )
         count(f"suggestions.search.{found.ranking}")
-        return found
+        return Found(tuple(dict.fromkeys((*exact, *found.books)))[:limit], found.ranking)
+
+    async def _exactly(self, text: str, isbn_digits: str) -> list[Book]:
+        """Copies in stock come first, because a shop of used books may list many that it has sold."""
+        copies = await self._store.exactly(text, isbn_digits, timeout_s=QUERY_TIMEOUT_S)
+        sold_out = self._sold_out()
+        return [copy.book for copy in sorted(copies, key=lambda copy: copy.key in sold_out)]
 
     async def _respelt(self, text: str) -> str:
         """Spell-corrects the longest word against titles and authors: "leo tolstoi" becomes "leo tolstoy"."""
@@ -97,4 +107,4 @@ class Searcher:
             others = await self._store.by_words(text, limit, only_without_vector=True, timeout_s=QUERY_TIMEOUT_S)
             # Interleave the two lists, because vector distances and full-text ranks are not comparable.
             near = tuple(book for pair in zip_longest(near, others) for book in pair if book is not None)
-        return Found(tuple(dict.fromkeys((*named, *near)))[:limit], "semantic")
+        return Found((*named, *near), "semantic")

@@ -5,7 +5,7 @@ import re
 from collections.abc import Sequence
 from typing import Any, Final
 
-from suggestions.book_store import StoreUnavailableError
+from suggestions.postgres import StoreUnavailableError
 from suggestions.recommender import Recommender, Suggestions
 from suggestions.searcher import Searcher
 from utils.domain.order import ITEMS_MAX, TITLE_LENGTH_MAX

@@ -1,33 +1,38 @@
 """Caches which books are sold out, so that suggestions need no inventory read per order."""
 
 import asyncio
+import time
+from collections.abc import Callable, Container
 from typing import Final
 
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import STOCK_PREFIX
+from utils.db_client.watch import Changes, Watcher
 from utils.observe.logging import get_logger
 from utils.rpc.errors import ServiceError
 
 log = get_logger()
 
 REFRESH_INTERVAL_S: Final = 2.0
-READ_TIMEOUT_S: Final = 3.0
 # Inventory data older than this limit is ignored, because sold-out books may have been restocked since.
 AGE_S_MAX: Final = 30.0
 
 
 class StockWatcher:
-    """Polls the inventory in one background task, and serves the latest result."""
+    """Follows the changes of the inventory in one background task."""
 
-    def __init__(self, database: DatabaseClient) -> None:
-        self._database = database
-        self._sold_out: frozenset[str] = frozenset()
-        self._known_until = 0.0
+    def __init__(self, database: DatabaseClient, on_restock: Callable[[str], None] = lambda _key: None) -> None:
+        """`on_restock` receives the key of each sold-out book that becomes available again."""
+        self._watcher = Watcher(database, (STOCK_PREFIX,))
+        self._on_restock = on_restock
+        # The garbage collector would traverse a set, but skips a dict of strings.
+        self._sold_out: dict[str, None] = {}
         self._failing = False
 
-    def sold_out(self) -> frozenset[str]:
-        """Returns the titles whose copies are all sold or reserved, or an empty set if the data is too old."""
-        return self._sold_out if asyncio.get_running_loop().time() < self._known_until else frozenset()
+    def sold_out(self) -> Container[str]:
+        """Returns the keys of the books whose copies are all sold or reserved, or none if the data is too old."""
+        fresh_at = self._watcher.fresh_at
+        return self._sold_out if fresh_at is not None and time.monotonic() < fresh_at + AGE_S_MAX else ()
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
@@ -36,10 +41,10 @@ class StockWatcher:
             await asyncio.sleep(REFRESH_INTERVAL_S)
 
     async def refresh(self) -> None:
-        """Reads the inventory once. If that fails, the previous result is used until it expires."""
-        started_at = asyncio.get_running_loop().time()
+        """Reads the latest changes. If that fails, the previous result is used until it expires."""
         try:
-            stock = await self._database.read_all_stale(STOCK_PREFIX, timeout_s=READ_TIMEOUT_S)
+            async for changes in self._watcher.changes():
+                self._apply(changes)
         except ServiceError as error:
             if not self._failing:
                 log.warning("the inventory cannot be read", error=error.message)
@@ -48,13 +53,14 @@ class StockWatcher:
         if self._failing:
             log.info("the inventory can be read again")
         self._failing = False
-        if stock.stale_ms is None:
-            return
-        known_until = started_at - stock.stale_ms / 1_000 + AGE_S_MAX
-        # Ignore a lagging replica whose data is older than the cached result.
-        if known_until < self._known_until:
-            return
-        self._known_until = known_until
-        self._sold_out = frozenset(
-            entry.key.removeprefix(STOCK_PREFIX) for entry in stock.entries if int(entry.value) <= entry.reserved
-        )
+
+    def _apply(self, changes: Changes) -> None:
+        if changes.starts_over:
+            self._sold_out = {}
+        for entry in changes.entries:
+            key = entry.key.removeprefix(STOCK_PREFIX)
+            if int(entry.value) <= entry.reserved:
+                self._sold_out[key] = None
+            elif key in self._sold_out:
+                del self._sold_out[key]
+                self._on_restock(key)

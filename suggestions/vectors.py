@@ -1,58 +1,101 @@
 """Computes book vectors in a separate process, so that indexing does not delay orders and searches.
 
-`python -m suggestions.vectors FOLDER` reads a JSON array of texts from stdin and writes their vectors to stdout. FOLDER
-contains the model files.
+`python -m suggestions.vectors FOLDER` reads JSON arrays of texts from stdin, one per line, and writes a line with their
+vectors to stdout. FOLDER contains the model files. The process exits at the end of its input.
 """
 
 import asyncio
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
 from suggestions.encoder import EncoderError
-from suggestions.minilm import MiniLmEncoder
+from suggestions.minilm import TEXTS_PER_PASS, MiniLmEncoder
 from utils import portability
 
 NICENESS: Final = 19
 # The niceness of this process's session relative to other sessions. At 19, indexing would starve on a busy machine.
 SESSION_NICENESS: Final = 10
+# The threads share one copy of the model, and each needs up to 50 MB more.
+THREADS_MAX: Final = 4
+_CPU_QUOTA: Final = Path("/sys/fs/cgroup/cpu.max")
+_LINE_BYTES_MAX: Final = 2**24
 
 
-async def compute_vectors(model: Path, texts: Sequence[str]) -> list[list[float]]:
-    """Returns a vector for each text. Raises EncoderError."""
-    process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "suggestions.vectors", str(model),
-        stdin=asyncio.subprocess.PIPE,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.PIPE,
-        # A separate session lets _lower_priority set the session's niceness without affecting the service.
-        start_new_session=True,
-    )  # fmt: skip
-    try:
-        vectors, stderr = await process.communicate(msgspec.json.encode(texts))
-    except asyncio.CancelledError:
-        process.kill()
-        raise
-    if process.returncode:
-        raise EncoderError(stderr.decode().strip() or f"the encoder exited with status {process.returncode}")
-    return msgspec.json.decode(vectors, type=list[list[float]])
+class VectorWorker:
+    """Starts the process on demand, and keeps it with its loaded model until `close`. Use it from one task."""
+
+    def __init__(self, find_model: Callable[[], Awaitable[Path]]) -> None:
+        self._find_model = find_model
+        self._process: asyncio.subprocess.Process | None = None
+
+    async def encode(self, texts: Sequence[str]) -> list[list[float]]:
+        """Returns a vector for each text. Raises EncoderError. After a cancellation, call `close`."""
+        process = self._process = self._process or await self._start()
+        assert process.stdin is not None
+        assert process.stdout is not None
+        process.stdin.write(msgspec.json.encode(texts) + b"\n")
+        line = await process.stdout.readline()
+        if not line.endswith(b"\n"):
+            _, stderr = await process.communicate()
+            self._process = None
+            raise EncoderError(stderr.decode().strip() or f"the encoder exited with status {process.returncode}")
+        return msgspec.json.decode(line, type=list[list[float]])
+
+    async def close(self) -> None:
+        """Ends the process, which frees about 150 MB. A later call of `encode` starts another one."""
+        process, self._process = self._process, None
+        if process is not None:
+            with suppress(ProcessLookupError):
+                process.kill()
+            await process.communicate()
+
+    async def _start(self) -> asyncio.subprocess.Process:
+        return await asyncio.create_subprocess_exec(
+            sys.executable, "-m", "suggestions.vectors", str(await self._find_model()),
+            stdin=asyncio.subprocess.PIPE,
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.PIPE,
+            limit=_LINE_BYTES_MAX,
+            # A separate session lets _lower_priority set the session's niceness without affecting the service.
+            start_new_session=True,
+        )  # fmt: skip
+
+
+def thread_count(cores: int, quota_file: Path = _CPU_QUOTA) -> int:
+    """Leaves one core of a container's CPU quota unused, because an exhausted quota also pauses the service."""
+    # Without a quota, the file is missing or starts with "max".
+    with suppress(OSError, ValueError):
+        quota_us, period_us = map(int, quota_file.read_text().split())
+        cores = min(cores, quota_us // period_us - 1)
+    return max(1, min(cores, THREADS_MAX))
 
 
 def _lower_priority() -> None:
-    """Lowers the CPU priority, so that indexing runs mostly on idle cores."""
+    """Lowers the CPU priority, so that indexing runs mostly on idle cores. Later threads inherit the priority."""
     os.nice(NICENESS)
     portability.set_session_niceness(SESSION_NICENESS)
+
+
+def _serve(encoder: MiniLmEncoder) -> None:
+    with ThreadPoolExecutor(thread_count(os.cpu_count() or 1)) as threads:
+        for line in sys.stdin.buffer:
+            texts = msgspec.json.decode(line, type=list[str])
+            groups = (texts[start : start + TEXTS_PER_PASS] for start in range(0, len(texts), TEXTS_PER_PASS))
+            vectors = [vector for group in threads.map(encoder.encode, groups) for vector in group]
+            sys.stdout.buffer.write(msgspec.json.encode(vectors) + b"\n")
+            sys.stdout.buffer.flush()
 
 
 if __name__ == "__main__":
     _lower_priority()
     try:
-        encoder = MiniLmEncoder(Path(sys.argv[1]))
+        _serve(MiniLmEncoder(Path(sys.argv[1])))
     except EncoderError as cause:
         raise SystemExit(str(cause)) from None
-    inputs = msgspec.json.decode(sys.stdin.buffer.read(), type=list[str])
-    sys.stdout.buffer.write(msgspec.json.encode(encoder.encode(inputs)))

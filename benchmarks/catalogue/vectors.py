@@ -8,7 +8,7 @@ import numpy as np
 import psycopg
 from psycopg.rows import namedtuple_row
 
-from suggestions.book_store import digest_of, text_of
+from suggestions.book_rows import digest_of, text_of
 from suggestions.encoder import DIMENSIONS, MODEL
 from suggestions.minilm import MiniLmEncoder
 from suggestions.model import fetch

@@ -23,13 +23,14 @@ from typing import Any, Final
 
 from benchmarks.processes import running_postgres
 from benchmarks.suggestions.metrics import Quality, quality
-from suggestions.book_store import BookStore, text_of
-from suggestions.catalogue import LiveCatalogue
-from suggestions.indexer import Indexer
+from suggestions.book_rows import text_of
+from suggestions.book_store import BookStore
+from suggestions.book_writer import BookWriter
+from suggestions.listings import Listings
 from suggestions.query_encoder import QueryEncoder, find_model, open_encoder
 from suggestions.recommender import Recommender
 from suggestions.searcher import Searcher
-from suggestions.vectors import compute_vectors
+from suggestions.vectors import VectorWorker
 from utils.catalogue import load_catalogue
 from utils.observe.logging import configure_logging
 
@@ -53,22 +54,11 @@ async def shop() -> AsyncIterator[tuple[BookStore, QueryEncoder]]:
     # The encoder is fastest with one thread (suggestions/minilm.py).
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     encoder = QueryEncoder(partial(find_model, ""), partial(open_encoder, "numpy"))
-    complete = asyncio.Event()
     with tempfile.TemporaryDirectory(prefix="bookstore-") as directory, running_postgres(Path(directory)) as (url, _):
+        await _store_catalogue(url)
         store = BookStore(url)
-        indexer = Indexer(
-            store,
-            LiveCatalogue(CATALOGUE),
-            _vectors_of,
-            on_books=_ignore,
-            on_vectors=_ignore,
-            on_changes=complete.set,
-        )
-        indexing = asyncio.create_task(indexer.run())
         try:
             await store.open()
-            await complete.wait()
-            indexing.cancel()
             await encoder.load()
             yield store, encoder
         finally:
@@ -76,8 +66,18 @@ async def shop() -> AsyncIterator[tuple[BookStore, QueryEncoder]]:
             encoder.close()
 
 
-async def _vectors_of(texts: Sequence[str]) -> list[list[float]]:
-    return await compute_vectors(await find_model(""), texts)
+async def _store_catalogue(database_url: str) -> None:
+    writer, worker = BookWriter(database_url), VectorWorker(partial(find_model, ""))
+    texts = {book.book_id: text_of(book) for book in CATALOGUE}
+    try:
+        await writer.open()
+        vectors = await worker.encode(list(texts.values()))
+        await writer.create_tables()
+        await writer.write_books(CATALOGUE)
+        await writer.save_vectors(texts, vectors)
+    finally:
+        await worker.close()
+        await writer.close()
 
 
 class Rankings:
@@ -86,7 +86,7 @@ class Rankings:
     def __init__(self, store: BookStore, searcher: Searcher) -> None:
         self._store = store
         self._searcher = searcher
-        self._recommender = Recommender(store, CATALOGUE, frozenset)
+        self._recommender = Recommender(store, Listings(CATALOGUE), frozenset)
 
     async def search_by_vectors(self, query: str) -> Sequence[str]:
         async with asyncio.timeout(TIMEOUT_S):
@@ -136,7 +136,7 @@ async def main() -> None:
     }
     summary: dict[str, Any] = {}
     async with shop() as (store, encoder):
-        searcher = Searcher(store, encoder, _ignore)
+        searcher = Searcher(store, encoder, frozenset, _ignore)
         await searcher.set_vectors(True)
         rankings = Rankings(store, searcher)
         ways: dict[str, dict[str, Ranking]] = {

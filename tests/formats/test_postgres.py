@@ -10,8 +10,9 @@ import pytest
 
 from order_queue import record_store
 from order_queue.record_store import RecordStore
-from suggestions import book_store
-from suggestions.book_store import BookStore, StoreUnavailableError
+from suggestions import book_writer
+from suggestions.book_writer import BookWriter
+from suggestions.postgres import StoreUnavailableError
 from tests.formats.written import GOLDEN, STEPS, completed_orders, written_rows
 from tests.support.postgres import PostgresServer, running_postgres
 from utils.schema import migrate
@@ -98,10 +99,11 @@ async def test_tables_of_a_later_version_are_left_alone(postgres: PostgresServer
     with pytest.raises(psycopg.NotSupportedError, match=f"schema_versions .* order_records of format {later} cannot"):
         await records.write(completed_orders())
     await records.close()
-    books = BookStore(postgres.dsn)
+    books = BookWriter(postgres.dsn)
     await books.open()
-    with pytest.raises(StoreUnavailableError, match=f"{book_store.COMPONENT} of format 2 cannot be read"):
-        await books.write_books((), None, timeout_s=20)
+    later = len(book_writer.STEPS) + 1
+    with pytest.raises(StoreUnavailableError, match=f"{book_writer.COMPONENT} of format {later} cannot be read"):
+        await books.create_tables()
     await books.close()
     with psycopg.connect(postgres.dsn) as connection:
         found = connection.execute("SELECT to_regclass('order_records'), to_regclass('books')").fetchone()

@@ -15,7 +15,7 @@ from order_queue.commands import COMMAND as QUEUE_COMMAND
 from order_queue.queue_machine import SNAPSHOT as QUEUE_SNAPSHOT, QueueMachine
 from payment import payments
 from payment.simulated_gateway import SimulatedGateway
-from suggestions import book_store, cover_store
+from suggestions import book_writer, cover_store
 from tests.formats import samples
 from tests.support.payment import PaymentCore
 from utils.catalogue import details
@@ -58,7 +58,7 @@ MACHINES: Final[dict[str, tuple[Format[Any], type[Machine] | Any]]] = {
     "database": (DATABASE_SNAPSHOT, DatabaseMachine),
     "decision_log": (DECISION_SNAPSHOT, DecisionLog),
 }
-STEPS: Final = {"order_records": record_store.STEPS, "books": book_store.STEPS, "covers": cover_store.STEPS}
+STEPS: Final = {"order_records": record_store.STEPS, "books": book_writer.STEPS, "covers": cover_store.STEPS}
 
 
 def applied(name: str, commands: Iterable[bytes]) -> Machine:

@@ -4,8 +4,10 @@ import asyncio
 from collections import Counter
 from collections.abc import Collection
 
-from suggestions.book_store import BookStore, StoreUnavailableError
+from suggestions.book_store import BookStore
 from suggestions.chooser import Chooser
+from suggestions.listings import Listing, Listings, listing_of
+from suggestions.postgres import StoreUnavailableError
 from suggestions.recommender import Recommender
 from tests.integration.generative_ai.real_client import client
 from tests.support.fake_generative_ai import FakeGenerativeAi, Reply, hangs, refuses, says
@@ -26,17 +28,17 @@ class Store(BookStore):
 
     async def nearest_to_taste(
         self, basket: Collection[str], bought: Collection[str], limit: int, *, timeout_s: float
-    ) -> tuple[Book, ...]:
+    ) -> tuple[Listing, ...]:
         if self.unavailable:
             raise StoreUnavailableError("simulated outage")
-        return NEAR[:limit]
+        return tuple(map(listing_of, CATALOGUE[30:50]))[:limit]
 
     async def bought(self, customer_hash: str, *, timeout_s: float) -> frozenset[str]:
         return frozenset({NEAR[0].title})
 
 
 def recommender_with(ai: GenerativeAi, store: Store | None = None, sold_out: Collection[str] = ()) -> Recommender:
-    return Recommender(store or Store(), CATALOGUE, lambda: sold_out, Chooser(ai))
+    return Recommender(store or Store(), Listings(CATALOGUE), lambda: sold_out, Chooser(ai))
 
 
 def chooses(*books: Book) -> Reply:
@@ -65,6 +67,17 @@ async def test_a_choice_is_cached_per_basket(fake: FakeGenerativeAi) -> None:
         recommender.invalidate_caches()
         fake.reply = chooses(NEAR[5])
         assert (await recommender.suggest(["1984", "Dune"], 3)).books[0] == NEAR[5]
+
+
+async def test_a_cached_choice_is_replaced_when_one_of_its_books_sells_out(fake: FakeGenerativeAi) -> None:
+    sold_out: set[str] = set()
+    async with client(fake.url) as ai:
+        recommender = recommender_with(ai, sold_out=sold_out)
+        fake.reply = chooses(NEAR[3])
+        assert (await recommender.suggest(["Dune"], 1)).books == (NEAR[3],)
+        sold_out.add(NEAR[3].title)
+        fake.reply = chooses(NEAR[5])
+        assert (await recommender.suggest(["Dune"], 1)).books == (NEAR[5],)
 
 
 async def test_the_prompt_omits_sold_out_books_and_past_purchases(fake: FakeGenerativeAi) -> None:

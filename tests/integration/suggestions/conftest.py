@@ -1,8 +1,10 @@
 import os
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 
 import pytest
 
+from suggestions.book_store import BookStore
+from suggestions.book_writer import BookWriter
 from tests.support.postgres import PostgresServer, running_postgres
 
 # Must be set before numpy is imported. On a busy machine, one OpenBLAS thread per core is ten times slower.
@@ -13,3 +15,19 @@ os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 def postgres() -> Iterator[PostgresServer]:
     with running_postgres() as server:
         yield server
+
+
+@pytest.fixture
+async def store(postgres: PostgresServer) -> AsyncIterator[BookStore]:
+    store = BookStore(postgres.dsn)
+    await store.open()
+    yield store
+    await store.close()
+
+
+@pytest.fixture
+async def writer(postgres: PostgresServer) -> AsyncIterator[BookWriter]:
+    writer = BookWriter(postgres.dsn)
+    await writer.open()
+    yield writer
+    await writer.close()

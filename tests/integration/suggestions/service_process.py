@@ -10,7 +10,8 @@ from dataclasses import dataclass
 
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
-from suggestions.book_store import BookStore
+from suggestions.book_rows import text_of
+from suggestions.book_writer import BookWriter
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
 from utils.catalogue import load_catalogue
@@ -135,10 +136,10 @@ async def running(postgres: PostgresServer, db_nodes: Sequence[str] = (NOWHERE,)
 async def store_vectors(postgres: PostgresServer, vectors: Mapping[str, Sequence[float]]) -> None:
     """Stores vectors by title, as if a previous run of the service had computed them."""
     catalogue = load_catalogue()
-    store = BookStore(postgres.dsn)
-    await store.open()
-    await store.write_books(catalogue, None, timeout_s=20)
-    for book in catalogue:
-        if book.title in vectors:
-            await store.save_vector(book, vectors[book.title], timeout_s=20)
-    await store.close()
+    books = [book for book in catalogue if book.title in vectors]
+    writer = BookWriter(postgres.dsn)
+    await writer.open()
+    await writer.create_tables()
+    await writer.write_books(catalogue)
+    await writer.save_vectors({book.book_id: text_of(book) for book in books}, [vectors[book.title] for book in books])
+    await writer.close()

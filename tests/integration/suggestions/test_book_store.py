@@ -3,20 +3,20 @@
 import asyncio
 import contextlib
 import random
-from collections.abc import AsyncIterator
 from itertools import pairwise
-from pathlib import Path
 
 import msgspec
-import psycopg
 import pytest
 
-import suggestions as schema
-from suggestions.book_store import BookStore, StoreUnavailableError, digest_of, text_of
+from suggestions.book_rows import digest_of, text_of
+from suggestions.book_store import BookStore
+from suggestions.book_writer import BookWriter
 from suggestions.encoder import DIMENSIONS
+from suggestions.postgres import StoreUnavailableError
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
 from utils.catalogue import CatalogueBook, load_catalogue
+from utils.catalogue.details import BookDetails, book_of
 
 BOOKS = load_catalogue()[:4]
 A, B, C, D = BOOKS
@@ -29,57 +29,52 @@ def direction(*numbers: float) -> list[float]:
 VECTORS = {A: direction(1, 0), B: direction(0.9, 0.1), C: direction(0, 1), D: direction(-1, 0)}
 
 
-@pytest.fixture
-async def store(postgres: PostgresServer) -> AsyncIterator[BookStore]:
-    store = BookStore(postgres.dsn)
-    await store.open()
-    yield store
-    await store.close()
+async def seed(writer: BookWriter, *books: CatalogueBook) -> None:
+    await writer.create_tables()
+    await writer.write_books(books)
 
 
-async def seed(store: BookStore, *books: CatalogueBook) -> None:
-    await store.write_books(books, {book.book_id for book in books}, timeout_s=20)
+async def save(writer: BookWriter, *books: CatalogueBook) -> None:
+    await writer.save_vectors({book.book_id: text_of(book) for book in books}, [VECTORS[book] for book in books])
 
 
-async def save(store: BookStore, *books: CatalogueBook) -> None:
-    for book in books:
-        await store.save_vector(book, VECTORS[book], timeout_s=5)
+async def has_book_a(store: BookStore, timeout_s: float = 5) -> bool:
+    return [book.book for book in await store.exactly(A.title, timeout_s=timeout_s)] == [A.book]
 
 
-async def titles_near(store: BookStore, *titles: str) -> list[str]:
-    return [book.title for book in await store.nearest_to_taste(titles, (), 3, timeout_s=5)]
+async def titles_near(store: BookStore, *basket: str, bought: str = "", limit: int = 3) -> list[str]:
+    return [book.title for book in await store.nearest_to_taste(basket, [bought], limit, timeout_s=5)]
 
 
-async def test_nearest_to_the_mean_of_the_basket_come_first(store: BookStore) -> None:
-    await seed(store, *BOOKS)
-    await save(store, *BOOKS)
+async def test_nearest_to_the_mean_of_the_basket_come_first(store: BookStore, writer: BookWriter) -> None:
+    await seed(writer, *BOOKS)
+    await save(writer, *BOOKS)
     assert await titles_near(store, A.title) == [B.title, C.title, D.title]
     assert await titles_near(store, C.title, D.title) == [B.title, A.title]
-    assert await store.nearest_to_taste([A.title], (), 1, timeout_s=5) == (B.book,)
+    assert await titles_near(store, A.title, limit=1) == [B.title]
 
 
-async def test_nothing_is_near_a_basket_without_vectors(store: BookStore) -> None:
-    await seed(store, *BOOKS)
-    await save(store, A, B)
+async def test_nothing_is_near_a_basket_without_vectors(store: BookStore, writer: BookWriter) -> None:
+    await seed(writer, *BOOKS)
+    await save(writer, A, B)
     assert await titles_near(store, C.title) == []
     assert await titles_near(store, "no such book") == []
     assert await titles_near(store, A.title, C.title) == [B.title]
 
 
-async def test_past_purchases_have_half_the_weight_of_the_basket(store: BookStore) -> None:
-    await seed(store, *BOOKS)
-    await save(store, *BOOKS)
-    by_past = await store.nearest_to_taste((), [A.title], 3, timeout_s=5)
-    assert by_past == (B.book, C.book, D.book)
+async def test_past_purchases_have_half_the_weight_of_the_basket(store: BookStore, writer: BookWriter) -> None:
+    await seed(writer, *BOOKS)
+    await save(writer, *BOOKS)
+    assert await titles_near(store, bought=A.title) == [B.title, C.title, D.title]
     # The taste vector is the weighted sum 2C + D of those books' vectors, which is nearer to book B than to book A.
-    assert await store.nearest_to_taste([C.title], [D.title], 3, timeout_s=5) == (B.book, A.book)
-    assert await store.nearest_to_taste([A.title], [C.title], 3, timeout_s=5) == (B.book, D.book)
-    assert await store.nearest_to_taste([D.title], ["no such book"], 1, timeout_s=5) == (C.book,)
+    assert await titles_near(store, C.title, bought=D.title) == [B.title, A.title]
+    assert await titles_near(store, A.title, bought=C.title) == [B.title, D.title]
+    assert await titles_near(store, D.title, bought="no such book", limit=1) == [C.title]
 
 
-async def test_books_are_found_by_a_vector_and_not_beyond_a_distance(store: BookStore) -> None:
-    await seed(store, *BOOKS)
-    await save(store, *BOOKS)
+async def test_books_are_found_by_a_vector_and_not_beyond_a_distance(store: BookStore, writer: BookWriter) -> None:
+    await seed(writer, *BOOKS)
+    await save(writer, *BOOKS)
 
     async def near(distance_max: float, limit: int = 9) -> list[str]:
         vector = direction(2, 0)
@@ -91,8 +86,10 @@ async def test_books_are_found_by_a_vector_and_not_beyond_a_distance(store: Book
     assert await near(0.5) == [A.title, B.title]
 
 
-async def test_books_are_found_by_their_words_in_any_form_and_without_accents(store: BookStore) -> None:
-    await seed(store, *load_catalogue())
+async def test_books_are_found_by_their_words_in_any_form_and_without_accents(
+    store: BookStore, writer: BookWriter
+) -> None:
+    await seed(writer, *load_catalogue())
 
     async def found(text: str) -> list[str]:
         return [book.title for book in await store.by_words(text, 3, timeout_s=5)]
@@ -109,88 +106,61 @@ async def test_books_are_found_by_their_words_in_any_form_and_without_accents(st
     assert await store.names_near("whale", timeout_s=5) == await store.names_near("tolstoy", timeout_s=5) == ()
     assert (await found("whales"))[0] == "Moby-Dick"
     (whales,) = (book for book in load_catalogue() if book.title == "Moby-Dick")
-    await store.save_vector(whales, VECTORS[A], timeout_s=5)
+    await writer.save_vectors({whales.book_id: text_of(whales)}, [VECTORS[A]])
     assert whales.book not in await store.by_words("whales", 3, only_without_vector=True, timeout_s=5)
     # Books that match more words rank first, and a match in the title outranks one in the description.
     assert (await found("dragons on the moon"))[0] == "The Girl with the Dragon Tattoo"
     assert await found("the and of") == []
     assert await found("'); DROP TABLE prices; -- & | ! <-> :*") == []
-    assert await store.count_books(timeout_s=5) == len(load_catalogue())
+    assert await has_book_a(store)
 
 
-async def test_books_are_found_by_their_other_titles_and_isbns(store: BookStore) -> None:
+async def test_books_are_found_by_their_other_titles_and_isbns(store: BookStore, writer: BookWriter) -> None:
     (orwell,) = (book for book in load_catalogue() if book.title == "1984")
-    await seed(store, A, msgspec.structs.replace(orwell, isbn="9780451524935"))
+    await seed(writer, A, msgspec.structs.replace(orwell, isbn="9780451524935"))
     for name in ("1984", "nineteen eighty-four", "9780451524935"):
         assert await store.by_name(name, 3, timeout_s=5) == (orwell.book,)
 
 
-async def test_words_are_filled_in_where_an_earlier_version_left_none(
-    store: BookStore, postgres: PostgresServer
-) -> None:
-    with psycopg.connect(postgres.dsn) as connection:
-        earlier = Path(schema.__file__).with_name("schema.sql").read_text()
-        created = earlier[: earlier.index("-- What full-text search compares")]
-        connection.execute(created)
-        for book in BOOKS:
-            connection.execute(
-                "INSERT INTO books VALUES (%s, %s, %s, %s, %s, %s)",
-                (book.book_id, book.title, book.author, book.year, list(book.subjects), book.description),
-            )
-    await seed(store, *BOOKS)
-    assert await store.by_words("alphabets", 3, timeout_s=5) == (A.book,)
+async def test_exact_matches_are_by_sku_isbn_or_whole_title(store: BookStore, writer: BookWriter) -> None:
+    copies = [
+        book_of(f"It [{sku}]", BookDetails(title="It", isbn="9780451524935", sku=sku)) for sku in ("Bk 1-12", "Bk 11-2")
+    ]
+    await seed(writer, A, *copies)
+
+    async def keys(text: str, isbn: str = "") -> list[str]:
+        return sorted(book.key for book in await store.exactly(text, isbn, timeout_s=5))
+
+    assert await keys("bk  1-12") == [copies[0].key]
+    # Full-text search would drop this title as a stop word.
+    assert await keys("it") == await keys("", "9780451524935") == [copy.key for copy in copies]
+    assert await keys("?") == await keys("bk") == []
 
 
-async def test_vectors_stay_when_the_catalogue_is_seeded_again(store: BookStore) -> None:
-    await seed(store, *BOOKS)
-    await save(store, *BOOKS)
-    await seed(store, *BOOKS)
-    assert await store.digests(timeout_s=5) == {book.book_id: digest_of(text_of(book)) for book in BOOKS}
-
-
-async def test_books_follow_the_catalogue(store: BookStore, postgres: PostgresServer) -> None:
-    await seed(store, *BOOKS)
-    await save(store, *BOOKS)
-    # Book D is removed, books A and B swap titles, and book C gets a new description.
-    renamed = (msgspec.structs.replace(A, title=B.title), msgspec.structs.replace(B, title=A.title))
-    changed = msgspec.structs.replace(C, description="Another description that is long enough to be one.")
-    await seed(store, *renamed, changed)
-    with psycopg.connect(postgres.dsn) as connection:
-        rows = connection.execute("SELECT book_id, title, description FROM books ORDER BY book_id").fetchall()
-    assert rows == [(book.book_id, book.title, book.description) for book in (*renamed, changed)]
-    assert await store.count_books(timeout_s=5) == 3
-    stored = await store.digests(timeout_s=5)
-    assert D.book_id not in stored
-    assert stored[C.book_id] != digest_of(text_of(changed))
-
-
-async def test_replicas_may_seed_at_the_same_time(postgres: PostgresServer) -> None:
-    stores = [BookStore(postgres.dsn) for _ in range(4)]
-    try:
-        for store in stores:
-            await store.open()
-        await asyncio.gather(*(seed(store, *BOOKS) for store in stores))
-        assert await stores[0].count_books(timeout_s=5) == len(BOOKS)
-    finally:
-        for store in stores:
-            await store.close()
+async def test_a_basket_names_books_by_key_and_results_have_the_title(store: BookStore, writer: BookWriter) -> None:
+    await seed(writer, *BOOKS)
+    await save(writer, *BOOKS)
+    await writer.write_books([msgspec.structs.replace(book, title="Same") for book in (A, B)])
+    (near,) = await store.nearest_to_taste([A.key], (), 1, timeout_s=5)
+    assert (near.key, near.book_id, near.title) == (B.key, B.book_id, "Same")
+    assert await titles_near(store, "Same") == []
 
 
 async def test_store_times_out_on_a_stopped_or_hung_server_and_reconnects(
-    store: BookStore, postgres: PostgresServer
+    store: BookStore, writer: BookWriter, postgres: PostgresServer
 ) -> None:
-    await seed(store, *BOOKS)
+    await seed(writer, *BOOKS)
     loop = asyncio.get_running_loop()
 
     async def unavailable() -> None:
         started_at = loop.time()
         with pytest.raises(StoreUnavailableError):
-            await store.count_books(timeout_s=0.3)
+            await has_book_a(store, 0.3)
         assert loop.time() - started_at < 1
 
     async def is_available() -> bool:
         try:
-            assert await store.count_books(timeout_s=0.3) == len(BOOKS)
+            assert await has_book_a(store, 0.3)
         except StoreUnavailableError:
             return False
         return True
@@ -206,14 +176,14 @@ async def test_store_times_out_on_a_stopped_or_hung_server_and_reconnects(
     await eventually_async(is_available, "the store reconnects", 10)
 
 
-async def test_query_may_be_cancelled(store: BookStore) -> None:
-    await seed(store, *BOOKS)
-    query = asyncio.create_task(store.count_books(timeout_s=5))
+async def test_query_may_be_cancelled(store: BookStore, writer: BookWriter) -> None:
+    await seed(writer, *BOOKS)
+    query = asyncio.create_task(has_book_a(store))
     await asyncio.sleep(0)
     query.cancel()
     with pytest.raises(asyncio.CancelledError):
         await query
-    assert await store.count_books(timeout_s=5) == len(BOOKS)
+    assert await has_book_a(store)
 
 
 def test_texts_of_all_books_differ() -> None:
@@ -221,9 +191,9 @@ def test_texts_of_all_books_differ() -> None:
     assert all(one != other for one, other in pairwise(digests))
 
 
-async def test_cancelled_queries_leak_no_connections(store: BookStore) -> None:
-    await seed(store, *BOOKS)
-    await save(store, *BOOKS)
+async def test_cancelled_queries_leak_no_connections(store: BookStore, writer: BookWriter) -> None:
+    await seed(writer, *BOOKS)
+    await save(writer, *BOOKS)
     random_source = random.Random(1)
 
     async def give_up() -> None:
@@ -235,4 +205,4 @@ async def test_cancelled_queries_leak_no_connections(store: BookStore) -> None:
             await give_up()
 
     await asyncio.gather(*(give_up_often() for _ in range(12)))
-    assert await store.count_books(timeout_s=5) == len(BOOKS)
+    assert await has_book_a(store)

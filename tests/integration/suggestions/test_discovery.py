@@ -5,7 +5,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from suggestions.book_store import text_of
+from suggestions.book_rows import text_of
 from suggestions.encoder import DIMENSIONS
 from tests.integration.db_node.database_cluster import database_processes
 from tests.integration.suggestions.service_process import NOT_SERVING, SERVING, Service, running, store_vectors
@@ -14,8 +14,9 @@ from tests.support.model import encoder
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
 from utils.catalogue import load_catalogue
+from utils.catalogue.details import BookDetails, encode, own_book_id
 from utils.db_client.client import DatabaseClient
-from utils.db_client.keys import stock_key
+from utils.db_client.keys import details_key, stock_key
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc
 from utils.rpc.errors import InvalidArgument, Unavailable
 
@@ -91,7 +92,7 @@ async def test_recommendations_match_the_basket(postgres: PostgresServer) -> Non
         assert len((await service.recommend("no such book")).books) == 3
 
 
-async def test_sold_out_books_rank_last_until_restocked(postgres: PostgresServer, tmp_path: Path) -> None:
+async def test_sold_out_books_are_not_suggested_until_restocked(postgres: PostgresServer, tmp_path: Path) -> None:
     await store_vectors(postgres, a_line_of("Dune", "Emma", "Faust", "Solaris", "Beloved"))
     async with database_processes(tmp_path) as nodes:
         client = DatabaseClient(nodes.addresses)
@@ -103,6 +104,31 @@ async def test_sold_out_books_rank_last_until_restocked(postgres: PostgresServer
             await expect_suggestions(service, "", ["Faust", "Solaris", "Beloved"])
             await client.write(stock_key("Emma"), 1, timeout_s=20)
             await expect_suggestions(service, "", ["Emma", "Faust", "Solaris"])
+        await client.close()
+
+
+async def test_search_finds_a_corrected_title_and_every_copy(postgres: PostgresServer, tmp_path: Path) -> None:
+    await store_vectors(postgres, a_line_of("Dune"))
+    first, second = "The Quiet Mil", "The Quiet Mill"
+    async with database_processes(tmp_path) as nodes, running(postgres, nodes.addresses) as service:
+        client = DatabaseClient(nodes.addresses)
+
+        async def expect(query: str, *books: tuple[str, str]) -> None:
+            async def are_found() -> bool:
+                found = (await service.search(query, limit=len(books))).books
+                return {(book.book_id, book.title) for book in found} == {(own_book_id(k), t) for k, t in books}
+
+            await eventually_async(are_found, f"{query} finds {books}")
+
+        await service.eventually_healthy(SERVING)
+        await client.write(details_key(first), encode(BookDetails(isbn="9780451524935", sku="U-1")), timeout_s=20)
+        await expect("u-1", (first, first))
+        for key, sku in ((first, "U-1"), (second, "U-2")):
+            details = BookDetails(title=second, isbn="9780451524935", sku=sku)
+            await client.write(details_key(key), encode(details), timeout_s=20)
+        for query in ("0-451-52493-4", "quiet mill"):
+            await expect(query, (first, second), (second, second))
+        await expect("U-2", (second, second))
         await client.close()
 
 

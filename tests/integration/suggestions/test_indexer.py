@@ -1,151 +1,239 @@
-"""The indexer writes the catalogue whenever PostgreSQL is available, and computes each vector once."""
+"""PostgreSQL follows the catalogue through outages of either side, and each vector is computed once."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
+from typing import Any
 
 import msgspec
+import psycopg
 import pytest
 
-from suggestions.book_store import BookStore, digest_of, text_of
+from suggestions.backlog import Backlog
+from suggestions.book_rows import text_of
+from suggestions.book_writer import BookWriter
 from suggestions.catalogue import LiveCatalogue
 from suggestions.encoder import DIMENSIONS, EncoderError
 from suggestions.indexer import Indexer
+from suggestions.vectoriser import Vectoriser
+from suggestions.vectors import VectorWorker
 from tests.support.postgres import PostgresServer
-from utils.catalogue import CatalogueBook, load_catalogue
+from tests.support.waiting import eventually_async
+from tests.unit.suggestions.fake_database import FakeDatabase
+from utils.catalogue import load_catalogue
+from utils.catalogue.details import BookDetails, book_of, details_of
 
-BOOKS = load_catalogue()[:5]
-Encode = Callable[[Sequence[str]], Awaitable[list[list[float]]]]
+SAMPLES = load_catalogue()[:2]
+A, B = SAMPLES
+KELP = BookDetails(author="Ada Marsh", description="A year among the seaweed.")
 
 
-class CountingEncoder:
-    """Records the texts that it has encoded."""
+class FakeWorker(VectorWorker):
+    """Records the texts that it has been given, and blocks until `may_return` is set."""
 
     def __init__(self) -> None:
         self.texts: list[str] = []
+        self.may_return = asyncio.Event()
+        self.may_return.set()
+        self.failing = False
+        self.is_running = False
 
     async def encode(self, texts: Sequence[str]) -> list[list[float]]:
+        if self.failing:
+            raise EncoderError("no weights")
+        self.is_running = True
         self.texts += texts
+        await self.may_return.wait()
         return [[float(len(text)), 1.0, *[0.0] * (DIMENSIONS - 2)] for text in texts]
 
+    async def close(self) -> None:
+        self.is_running = False
 
-class Reports:
-    """Records the indexer's callbacks, and lets a test wait for them."""
 
-    def __init__(self) -> None:
-        self.has_books: bool | None = None
-        self.indexed = asyncio.Event()
+class Shop:
+    """Runs an indexer and a vectoriser on a real PostgreSQL, and records what they report."""
+
+    def __init__(self, postgres: PostgresServer) -> None:
+        self.postgres = postgres
+        self.database = FakeDatabase()
+        self.database.put_details("Kelp", KELP)
+        self.worker = FakeWorker()
+        self.health: list[bool] = []
+        self.has_vectors = False
         self.changes = 0
-        self._said = asyncio.Condition()
 
-    async def on_books(self, has_books: bool) -> None:
-        async with self._said:
-            self.has_books = has_books
-            self._said.notify_all()
+    @asynccontextmanager
+    async def running(self) -> AsyncIterator[None]:
+        async def on_books(has_books: bool) -> None:
+            self.health.append(has_books)
 
-    async def on_vectors(self, complete: bool) -> None:
-        if complete:
-            self.indexed.set()
-        else:
-            self.indexed.clear()
+        async def on_vectors(complete: bool) -> None:
+            self.has_vectors = complete
 
-    def on_changes(self) -> None:
-        self.changes += 1
+        def on_changes() -> None:
+            self.changes += 1
 
-    async def books(self, has_books: bool) -> None:
-        async with asyncio.timeout(20), self._said:
-            await self._said.wait_for(lambda: self.has_books is has_books)
+        writer, backlog = BookWriter(self.postgres.dsn), Backlog()
+        self.catalogue = LiveCatalogue(SAMPLES, self.database)
+        indexer = Indexer(
+            writer, self.catalogue, backlog, on_books=on_books, on_vectors=on_vectors, on_changes=on_changes
+        )
+        vectoriser = Vectoriser(
+            writer, backlog, self.worker, id_of=self.catalogue.id_of, sold_out=frozenset, on_changes=on_changes
+        )
+        await writer.open()
+        try:
+            async with asyncio.TaskGroup() as group:
+                tasks = [group.create_task(part.run()) for part in (indexer, vectoriser)]
+                yield
+                for task in tasks:
+                    task.cancel()
+        finally:
+            await writer.close()
 
+    def sql(self, statement: str) -> list[Any]:
+        with psycopg.connect(self.postgres.dsn) as connection:
+            cursor = connection.execute(statement)
+            return cursor.fetchall() if cursor.description else []
 
-@asynccontextmanager
-async def running(
-    postgres: PostgresServer, encode: Encode, books: Sequence[CatalogueBook] = BOOKS
-) -> AsyncIterator[tuple[Reports, BookStore]]:
-    store, reports = BookStore(postgres.dsn), Reports()
-    await store.open()
-    indexer = Indexer(
-        store,
-        LiveCatalogue(books),
-        encode,
-        on_books=reports.on_books,
-        on_vectors=reports.on_vectors,
-        on_changes=reports.on_changes,
-    )
-    task = asyncio.create_task(indexer.run())
-    try:
-        yield reports, store
-    finally:
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
-        await store.close()
+    def titles(self) -> list[str]:
+        return [title for (title,) in self.sql("SELECT title FROM books ORDER BY title")]
 
+    async def polls(self, number: int = 3) -> None:
+        """Waits until the indexer has polled the database `number` more times."""
+        reads = self.database.reads + number
+        await until(lambda: self.database.reads >= reads)
 
-async def test_vectors_are_computed_once_and_again_only_for_a_changed_text(postgres: PostgresServer) -> None:
-    encoder = CountingEncoder()
-    async with running(postgres, encoder.encode) as (reports, store), asyncio.timeout(20):
-        await reports.indexed.wait()
-        assert encoder.texts == [text_of(book) for book in BOOKS]
-        assert await store.digests(timeout_s=5) == {book.book_id: digest_of(text_of(book)) for book in BOOKS}
-
-    # Restart with one changed description and one new book.
-    changed = msgspec.structs.replace(BOOKS[0], description="Another description that is long enough to be one.")
-    new = load_catalogue()[5]
-    encoder.texts.clear()
-    async with running(postgres, encoder.encode, (changed, *BOOKS[1:], new)) as (reports, store), asyncio.timeout(20):
-        await reports.indexed.wait()
-        assert encoder.texts == [text_of(changed), text_of(new)]
+    async def expect_indexed(self, *titles: str) -> None:
+        await self.polls()
+        await until(lambda: self.has_vectors and self.titles() == list(titles))
+        assert self.sql("SELECT count(*) FROM book_embeddings") == [(len(titles),)]
 
 
-async def test_no_vector_is_computed_twice(postgres: PostgresServer) -> None:
-    encoder = CountingEncoder()
-    async with running(postgres, encoder.encode) as (reports, _store), asyncio.timeout(20):
-        await reports.indexed.wait()
-    async with running(postgres, encoder.encode) as (reports, _store), asyncio.timeout(20):
-        await reports.indexed.wait()
-    assert len(encoder.texts) == len(BOOKS)
+async def until(condition: Callable[[], object]) -> None:
+    async def holds() -> bool:
+        try:
+            return bool(condition())
+        except psycopg.errors.UndefinedTable:
+            return False
+
+    await eventually_async(holds, "the indexer has caught up", 20)
 
 
-async def test_books_are_stored_before_their_vectors(postgres: PostgresServer) -> None:
-    async def fail(_texts: Sequence[str]) -> list[list[float]]:
-        raise EncoderError("no weights")
-
-    async with running(postgres, fail) as (reports, store):
-        await reports.books(True)
-        assert await store.count_books(timeout_s=5) == len(BOOKS)
-        assert await store.digests(timeout_s=5) == {}
-        assert not reports.indexed.is_set()
-
-
-async def test_postgres_outage_and_recovery_are_reported(
-    postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("suggestions.indexer.CHECK_INTERVAL_S", 0.1)
-    postgres.stop()
-    async with running(postgres, CountingEncoder().encode) as (reports, store):
-        await reports.books(False)
-        postgres.start()
-        await reports.books(True)
-        async with asyncio.timeout(20):
-            await reports.indexed.wait()
-        postgres.stop()
-        await reports.books(False)
-        assert not reports.indexed.is_set()
-        postgres.start()
-        async with asyncio.timeout(20):
-            await reports.indexed.wait()
-        assert await store.count_books(timeout_s=5) == len(BOOKS)
-        # The vectors are unchanged after PostgreSQL recovers, so the indexer reports no further change.
-        assert reports.changes == 1
+@pytest.fixture
+def shop(postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch) -> Shop:
+    for name in ("FOLLOW_INTERVAL_S", "CHECK_INTERVAL_S", "RETRY_INTERVAL_S"):
+        monkeypatch.setattr(f"suggestions.indexer.{name}", 0.02)
+    for name in ("STORE_RETRY_S", "ENCODER_RETRY_S", "WORKER_IDLE_S_MAX"):
+        monkeypatch.setattr(f"suggestions.vectoriser.{name}", 0.02)
+    monkeypatch.setattr("suggestions.book_writer.IDS_PER_PAGE", 2)
+    return Shop(postgres)
 
 
-async def test_deleted_books_are_restored(postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("suggestions.indexer.CHECK_INTERVAL_S", 0.1)
-    async with running(postgres, CountingEncoder().encode) as (reports, store):
-        await reports.books(True)
-        other = BookStore(postgres.dsn)
-        await other.open()
-        await other.write_books((), {BOOKS[0].book_id}, timeout_s=5)
-        await other.close()
-        await reports.books(False)
-        await reports.books(True)
-        assert await store.count_books(timeout_s=5) == len(BOOKS)
+async def test_edits_and_removals_reach_postgres_without_reading_other_books(shop: Shop) -> None:
+    async with shop.running():
+        await shop.expect_indexed("Book A", "Book B", "Kelp")
+        shop.worker.texts.clear()
+        corrected = msgspec.structs.replace(A, title="Kelp")
+        shop.database.put_details(A.key, details_of(corrected))
+        shop.database.put_details(B.key, BookDetails(removed=True))
+        await shop.expect_indexed("Kelp", "Kelp")
+        assert (shop.worker.texts, shop.database.entries_read, shop.health) == ([text_of(corrected)], 3, [True])
+        assert [book.title for book in shop.catalogue.listings.of([A.key, B.key])] == ["Kelp"]
+        await until(lambda: not shop.worker.is_running)
+
+
+async def test_a_restart_rewrites_no_row_and_computes_no_vector(shop: Shop) -> None:
+    shop.database.put_details(A.key, BookDetails(title="Edited"))
+    shop.database.put_details(B.key, BookDetails(removed=True))
+    async with shop.running():
+        await shop.expect_indexed("Edited", "Kelp")
+    rows = shop.sql("SELECT xmin, xmax, ctid FROM books")
+    shop.worker.texts.clear()
+    async with shop.running():
+        await shop.expect_indexed("Edited", "Kelp")
+    assert (shop.sql("SELECT xmin, xmax, ctid FROM books"), shop.worker.texts) == (rows, [])
+
+
+async def test_a_change_during_a_batch_loses_no_vector_and_leaves_none_outdated(shop: Shop) -> None:
+    async with shop.running():
+        await shop.expect_indexed("Book A", "Book B", "Kelp")
+        shop.worker.texts.clear()
+        shop.worker.may_return.clear()
+        for key in ("Edited", "Removed", "Unchanged"):
+            shop.database.put_details(key, KELP)
+        await until(lambda: len(shop.worker.texts) == 3)
+        shop.database.put_details("Edited", BookDetails())
+        shop.database.put_details("Removed", BookDetails(removed=True))
+        await shop.polls()
+        assert not shop.has_vectors
+        shop.worker.may_return.set()
+        await shop.expect_indexed("Book A", "Book B", "Edited", "Kelp", "Unchanged")
+        assert shop.worker.texts[3:] == [text_of(book_of("Edited", BookDetails()))]
+
+
+async def test_books_are_stored_before_their_vectors_and_the_encoder_is_retried(shop: Shop) -> None:
+    shop.worker.failing = True
+    async with shop.running():
+        await shop.polls()
+        assert (shop.titles(), shop.health, shop.has_vectors) == (["Book A", "Book B", "Kelp"], [True], False)
+        shop.worker.failing = False
+        await shop.expect_indexed("Book A", "Book B", "Kelp")
+
+
+async def test_an_outage_of_postgres_is_reported_and_loses_no_change_and_no_vector(shop: Shop) -> None:
+    shop.postgres.stop()
+    async with shop.running():
+        await until(lambda: shop.health == [False] and shop.catalogue.listings.get("Kelp"))
+        shop.postgres.start()
+        await shop.expect_indexed("Book A", "Book B", "Kelp")
+        shop.worker.may_return.clear()
+        shop.database.put_details("Wrack", KELP)
+        await until(lambda: len(shop.worker.texts) == 4)
+        shop.postgres.stop()
+        shop.worker.may_return.set()
+        await until(lambda: shop.health == [False, True, False])
+        shop.database.put_details("Kelp", BookDetails(removed=True))
+        await until(lambda: shop.catalogue.listings.get("Kelp") is None)
+        shop.postgres.start()
+        await shop.expect_indexed("Book A", "Book B", "Wrack")
+        assert (len(shop.worker.texts), shop.health[-1]) == (4, True)
+
+
+@pytest.mark.parametrize(
+    "loss",
+    [
+        "DELETE FROM books WHERE title <> 'Book A'",
+        "TRUNCATE books CASCADE",
+        "DROP SCHEMA public CASCADE; CREATE SCHEMA public",
+    ],
+)
+async def test_lost_books_are_restored(shop: Shop, loss: str) -> None:
+    async with shop.running():
+        await shop.expect_indexed("Book A", "Book B", "Kelp")
+        await asyncio.to_thread(shop.sql, loss)
+        await until(lambda: shop.health[:3] == [True, False, True])
+        await shop.expect_indexed("Book A", "Book B", "Kelp")
+
+
+async def test_nothing_is_deleted_until_the_catalogue_is_known(shop: Shop) -> None:
+    shop.database.unavailable = True
+    async with shop.running():
+        await shop.expect_indexed("Book A", "Book B")
+        shop.database.unavailable = False
+        await shop.expect_indexed("Book A", "Book B", "Kelp")
+    shop.database.empty()
+    shop.database.put_details(B.key, BookDetails(removed=True))
+    shop.database.stale_ms = None
+    async with shop.running():
+        await shop.expect_indexed("Book A", "Book B", "Kelp")
+        shop.database.stale_ms = 5
+        await shop.expect_indexed("Book A")
+
+
+async def test_an_emptied_database_leaves_only_the_samples(shop: Shop) -> None:
+    shop.database.put_details(A.key, BookDetails(title="Edited"))
+    async with shop.running():
+        await shop.expect_indexed("Book B", "Edited", "Kelp")
+        shop.database.empty()
+        await shop.expect_indexed("Book A", "Book B")

@@ -2,16 +2,18 @@
 
 import math
 import re
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
 import psycopg
 import pytest
 
-from suggestions.book_store import BookStore
+from suggestions import queries
+from suggestions.book_writer import STEPS
 from suggestions.encoder import DIMENSIONS, MODEL
-from suggestions.queries import BY_WORDS, NEAREST_TO_TASTE, NEAREST_TO_VECTOR, SESSION
-from tests.support.postgres import PostgresServer
+from suggestions.queries import NEAREST_TO_TASTE, NEAREST_TO_VECTOR, SESSION
+from tests.integration.suggestions.service_process import store_vectors
+from tests.support.postgres import PostgresServer, running_postgres
 from utils.catalogue import load_catalogue
 
 CATALOGUE = load_catalogue()
@@ -34,21 +36,33 @@ MANY = """
     )::vector
     FROM made
 """
+COMMON = """
+    INSERT INTO books (book_id, key, title, plain_title, author, year, subjects, description, words)
+    SELECT number, number, title, title, '', 2000, '{}', repeat('x', 600),
+        setweight(to_tsvector(title), 'A') || 'stori:2'
+    FROM generate_series(1, 20000) AS number, LATERAL (SELECT (ARRAY['love', 'murder'])[number % 2 + 1] AS title) AS one
+"""
 
 
 @pytest.fixture
 async def connection(postgres: PostgresServer) -> AsyncIterator[psycopg.Connection[Any]]:
     """Connects to a database with the catalogue and a vector for each book."""
-    store = BookStore(postgres.dsn)
-    await store.open()
-    await store.write_books(CATALOGUE, None, timeout_s=20)
-    for number, book in enumerate(CATALOGUE):
-        angle = number / len(CATALOGUE)
-        vector = [math.cos(angle), math.sin(angle), *[0.0] * (DIMENSIONS - 2)]
-        await store.save_vector(book, vector, timeout_s=5)
-    await store.close()
+    angles = {book.title: number / len(CATALOGUE) for number, book in enumerate(CATALOGUE)}
+    rest = [0.0] * (DIMENSIONS - 2)
+    await store_vectors(postgres, {title: [math.cos(angle), math.sin(angle), *rest] for title, angle in angles.items()})
     with psycopg.connect(postgres.dsn, options=SESSION, autocommit=True) as connection:
         connection.execute("ANALYZE")
+        yield connection
+
+
+@pytest.fixture(scope="module")
+def common_words() -> Iterator[psycopg.Connection[Any]]:
+    """Connects to a database in which half of the titles are "Love" and the other half are "Murder"."""
+    with running_postgres() as postgres, psycopg.connect(postgres.dsn, autocommit=True) as connection:
+        for step in STEPS:
+            connection.execute(step)
+        connection.execute(COMMON)
+        connection.execute("VACUUM ANALYZE")
         yield connection
 
 
@@ -73,6 +87,31 @@ def test_few_books_are_scanned_sequentially_and_the_index_agrees(
     assert len({*found} & {*exact}) >= 0.9 * len(exact)
 
 
+@pytest.mark.parametrize(
+    ("query", "named"),
+    [
+        (queries.BY_NAME, {"words": "love"}),
+        (queries.BY_NAME, {"words": "love murder"}),
+        (queries.BY_WORDS, {"words": "story", "lacked_model": MODEL}),
+        (queries.BY_WORDS, {"words": "love murder", "lacked_model": None}),
+        (queries.NAMES_NEAR, {"word": "story", "beginnings": ["story", "stor", "sto"]}),
+        (queries.NAMES_NEAR, {"word": "murdre", "beginnings": ["murdre", "murdr", "murd", "mur"]}),
+        (queries.EXACTLY, {"sku": "love", "isbn": "", "title": "love"}),
+    ],
+)
+def test_a_common_word_reads_a_bounded_number_of_books(
+    common_words: psycopg.Connection[Any], query: str, named: dict[str, Any]
+) -> None:
+    [([explained],)] = common_words.execute(f"EXPLAIN (ANALYZE, FORMAT JSON) {query}", {**named, "limit": 20})
+    assert books_read(explained["Plan"]) <= queries.FEW_BOOKS + queries.MATCHES_MAX
+
+
+def books_read(node: dict[str, Any]) -> float:
+    rows = (node["Actual Rows"] + node.get("Rows Removed by Filter", 0)) * node["Actual Loops"]
+    own: float = rows if node.get("Relation Name") == "books" else 0
+    return own + sum(map(books_read, node.get("Plans", ())))
+
+
 @pytest.mark.slow
 def test_many_books_are_searched_by_the_index(connection: psycopg.Connection[Any]) -> None:
     # Inserting 4,000 books may exceed the session's statement timeout.
@@ -83,7 +122,7 @@ def test_many_books_are_searched_by_the_index(connection: psycopg.Connection[Any
         assert BY_NEARNESS in plan(connection, query, named)
     for model in (None, MODEL):
         named = {"words": "w77 w78", "limit": 5, "lacked_model": model}
-        assert re.search("Index Scan on books_by_words", plan(connection, BY_WORDS, named))
+        assert re.search("Index Scan on books_by_words", plan(connection, queries.BY_WORDS, named))
     rows = connection.execute(QUERIES["taste"][0], QUERIES["taste"][1]).fetchall()
     assert len(rows) == 40
-    assert not {"dune", "emma"} & {row[0] for row in rows}
+    assert not {"dune", "emma"} & {row[1] for row in rows}

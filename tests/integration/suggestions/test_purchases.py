@@ -1,7 +1,5 @@
 """The store reads what a customer bought from the records that the order queue writes."""
 
-from collections.abc import AsyncIterator
-
 import msgspec
 import psycopg
 import pytest
@@ -15,14 +13,6 @@ from utils.domain.order import PricedItem
 from utils.domain.order_record import OrderRecord, OrderState
 
 ADA, BOB = "a" * 32, "b" * 32
-
-
-@pytest.fixture
-async def store(postgres: PostgresServer) -> AsyncIterator[BookStore]:
-    store = BookStore(postgres.dsn)
-    await store.open()
-    yield store
-    await store.close()
 
 
 def completed(number: int, customer_hash: str, *titles: str, approved: bool = True) -> OrderRecord:

@@ -13,7 +13,7 @@ from typing import Any
 import numpy as np
 import pytest
 
-from suggestions.book_store import text_of
+from suggestions.book_rows import text_of
 from suggestions.encoder import DIMENSIONS
 from tests.integration.suggestions.service_process import NOT_SERVING, SERVING, running, store_vectors
 from tests.support.model import encoder

@@ -1,6 +1,7 @@
 """Concurrent callers share one load. Values are reloaded after a failure and after they expire."""
 
 import asyncio
+import gc
 
 import pytest
 
@@ -51,17 +52,22 @@ async def test_errors_reach_every_caller_and_are_not_cached() -> None:
     assert loader.keys == ["a", "a"]
 
 
-async def test_failure_that_nobody_waits_for_is_silent() -> None:
+async def test_failure_that_nobody_waits_for_is_silent(caplog: pytest.LogCaptureFixture) -> None:
     loader = Loader()
     loader.failing = True
     loader.may_return.clear()
     cache = ReadThroughCache(loader, entries_max=5)
-    with pytest.raises(TimeoutError):
-        async with asyncio.timeout(0):
-            await cache.get("a")
+    caller = asyncio.create_task(cache.get("a"))
+    await asyncio.sleep(0)
+    caller.cancel()
+    await asyncio.wait([caller])
     loader.may_return.set()
     await asyncio.sleep(0)
     await asyncio.sleep(0)
+    # asyncio logs an unretrieved exception when its task is garbage-collected.
+    del caller
+    gc.collect()
+    assert caplog.messages == []
     loader.failing = False
     assert await cache.get("a") == "A"
 

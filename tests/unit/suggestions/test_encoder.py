@@ -47,7 +47,8 @@ def test_vectors_are_normalised_and_independent_of_the_batch(encoder: MiniLmEnco
     alone = encoder.encode(["a desert planet"])[0]
     together = encoder.encode(["a wizard's school", "a desert planet", ""])
     assert len(alone) == DIMENSIONS
-    assert together[1] == alone
+    # The size of a matrix product affects its rounding.
+    assert together[1] == pytest.approx(alone, abs=1e-6)
     assert [math.hypot(*vector) for vector in together] == pytest.approx([1, 1, 1])
 
 

@@ -1,4 +1,4 @@
-"""Suggestions need at most two queries for each order, and no order fails or waits because of PostgreSQL."""
+"""Suggestions need few queries for each order, and no order fails or waits because of PostgreSQL."""
 
 import asyncio
 from collections.abc import Collection, Sequence
@@ -7,14 +7,16 @@ import pytest
 from hypothesis import given, strategies as st
 
 from suggestions import recommender as module
-from suggestions.book_store import BookStore, StoreUnavailableError
+from suggestions.book_store import BookStore
 from suggestions.chooser import Chooser
-from suggestions.ranking import NEAR_MAX
+from suggestions.listings import Listing, Listings
+from suggestions.postgres import StoreUnavailableError
 from suggestions.recommender import Recommender, Suggestions
 from utils.catalogue import CatalogueBook, load_catalogue
 from utils.domain.order import Book
 
 CATALOGUE = load_catalogue()
+LISTINGS = Listings(CATALOGUE)
 NEAREST = (Book("x", "X", "Somebody"),)
 CUSTOMER = "0123456789abcdef" * 2
 
@@ -27,17 +29,18 @@ class FakeStore(BookStore):
         self.titles_bought = frozenset(bought)
         self.unavailable = False
         self.queries: list[tuple[set[str], set[str]]] = []
+        self.limits: list[int] = []
         self.customers: list[str] = []
         self.may_respond = asyncio.Event()
         self.may_respond.set()
 
     async def nearest_to_taste(
         self, basket: Collection[str], bought: Collection[str], limit: int, *, timeout_s: float
-    ) -> tuple[Book, ...]:
+    ) -> tuple[Listing, ...]:
         self.queries.append((set(basket), set(bought)))
-        assert limit == NEAR_MAX
+        self.limits.append(limit)
         await self._respond()
-        return self.books
+        return tuple(Listing(book.title, book.book_id, book.title, book.author) for book in self.books[:limit])
 
     async def bought(self, customer_hash: str, *, timeout_s: float) -> frozenset[str]:
         self.customers.append(customer_hash)
@@ -67,7 +70,7 @@ class FakeChooser(Chooser):
 
 
 def of(store: FakeStore, sold_out: Collection[str] = (), chooser: Chooser | None = None) -> Recommender:
-    return Recommender(store, CATALOGUE, lambda: sold_out, chooser)
+    return Recommender(store, LISTINGS, lambda: sold_out, chooser)
 
 
 async def test_nearest_books_come_from_vectors_and_are_cached() -> None:
@@ -170,7 +173,7 @@ async def test_a_choice_by_subject_is_replaced_soon_after_recovery(monkeypatch: 
 
 
 async def test_memory_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "ENTRIES_CACHED_MAX", 2)
+    monkeypatch.setattr(module, "NEAR_CACHED_MAX", 2 * module.NEAR_COUNTS[0])
     store = FakeStore()
     recommender = of(store)
     for title in ("a", "b", "a", "c", "a", "b"):
@@ -212,10 +215,28 @@ async def test_a_failed_history_query_falls_back_to_the_basket() -> None:
     assert (len(store.customers), len(store.queries)) == (1, 0)
 
 
-async def test_books_in_stock_are_suggested_before_those_that_are_sold_out() -> None:
+async def test_sold_out_books_are_not_suggested() -> None:
     books = tuple(Book(title, title, title) for title in "abcd")
     result = await of(FakeStore(books), sold_out={"a", "c"}).suggest(["Dune"], 3)
-    assert [book.title for book in result.books] == ["b", "d", "a"]
+    assert [book.title for book in result.books] == ["b", "d"]
+
+
+@pytest.mark.parametrize(("gone", "limits"), [(37, [40]), (38, [40, 160]), (600, [40, 160, 640])])
+async def test_more_candidates_are_read_only_if_too_few_are_in_stock(gone: int, limits: list[int]) -> None:
+    books = tuple(Book(str(number), f"Title {number}", f"Author {number}") for number in range(1_000))
+    store = FakeStore(books)
+    result = await of(store, sold_out={book.title for book in books[:gone]}).suggest(["Dune"], 3)
+    assert (result.books, store.limits) == (books[gone : gone + 3], limits)
+
+
+async def test_books_on_the_same_subjects_are_suggested_if_all_near_books_are_sold_out() -> None:
+    result = await of(FakeStore(), sold_out={"X"}).suggest(["Dune"], 3)
+    assert (result.source, len(result.books)) == ("static", 3)
+
+
+async def test_another_copy_of_a_book_in_the_basket_is_not_suggested() -> None:
+    copy = Book("own-1", "DUNE", "Herbert, Frank")
+    assert (await of(FakeStore((copy, *NEAREST))).recommend(["Dune"], 3)).books == NEAREST
 
 
 async def test_static_suggestions_respect_inventory_and_past_purchases() -> None:
@@ -260,4 +281,4 @@ def test_no_book_in_the_basket_or_bought_before_is_ever_suggested(
     assert len(suggested.books) <= 8
     titles = [book.title for book in suggested.books]
     assert len(set(titles)) == len(titles)
-    assert [title in sold_out for title in titles] == sorted(title in sold_out for title in titles)
+    assert sold_out.isdisjoint(titles)

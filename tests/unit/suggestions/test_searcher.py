@@ -4,14 +4,17 @@ from collections.abc import Sequence
 
 import pytest
 
-from suggestions.book_store import BookStore, StoreUnavailableError
-from suggestions.encoder import Encoder, EncoderError
+from suggestions.book_store import BookStore
+from suggestions.listings import Listing
+from suggestions.postgres import StoreUnavailableError
 from suggestions.query_encoder import EncoderBusyError, QueryEncoder
 from suggestions.searcher import Found, Searcher
 from utils.domain.order import Book
 
 NEAR = (Book("near", "Near", "Somebody"),)
 NAMED = Book("named", "Named", "Somebody")
+COPIES = (Listing("first", "own-1", "1984", "George Orwell"), Listing("second", "own-2", "1984", "George Orwell"))
+FIRST, SECOND = (copy.book for copy in COPIES)
 WORDED = (Book("worded", "Worded", "Somebody"),)
 
 
@@ -19,14 +22,18 @@ class FakeStore(BookStore):
     def __init__(self) -> None:
         self.unavailable = False
         self.has_vectors = True
+        self.sku = ""
 
     async def nearest_to_vector(
         self, vector: Sequence[float], limit: int, *, distance_max: float, timeout_s: float
     ) -> tuple[Book, ...]:
         return self._respond(NEAR[:limit] if self.has_vectors else ())
 
+    async def exactly(self, text: str, isbn: str = "", *, timeout_s: float) -> tuple[Listing, ...]:
+        return COPIES if isbn == "9780451524935" else COPIES[1:] if text == self.sku else ()
+
     async def by_name(self, text: str, limit: int, *, timeout_s: float) -> tuple[Book, ...]:
-        return self._respond((NAMED, *NEAR) if text in {"named", "9780451524935"} else ())
+        return self._respond((NAMED, *NEAR) if text == "named" else ())
 
     async def by_words(
         self, text: str, limit: int, *, only_without_vector: bool = False, timeout_s: float
@@ -45,17 +52,13 @@ class FakeStore(BookStore):
 
 class FakeEncoder(QueryEncoder):
     def __init__(self) -> None:
-        self.load_failure: EncoderError | None = None
+        self.loaded = True
         self.busy = False
         self.texts: list[str] = []
 
-    async def load(self) -> Encoder:
-        if self.load_failure is not None:
-            raise self.load_failure
-        return self
-
-    def encode(self, texts: Sequence[str]) -> list[list[float]]:
-        raise AssertionError("the searcher asks for vectors")
+    @property
+    def is_loaded(self) -> bool:
+        return self.loaded
 
     async def vector_of(self, text: str) -> list[float]:
         self.texts.append(text)
@@ -68,8 +71,9 @@ class Search:
     def __init__(self) -> None:
         self.store = FakeStore()
         self.encoder = FakeEncoder()
+        self.sold_out: set[str] = set()
         self.reported: list[bool] = []
-        self.searcher = Searcher(self.store, self.encoder, self._record)
+        self.searcher = Searcher(self.store, self.encoder, lambda: self.sold_out, self._record)
 
     async def _record(self, semantic: bool) -> None:
         self.reported.append(semantic)
@@ -100,7 +104,7 @@ async def test_full_text_is_used_while_the_encoder_is_busy(search: Search) -> No
 
 
 async def test_full_text_is_used_if_the_encoder_cannot_be_loaded(search: Search) -> None:
-    search.encoder.load_failure = EncoderError("no weights")
+    search.encoder.loaded = False
     search.encoder.busy = True
     await search.searcher.set_vectors(True)
     assert search.reported == [False]
@@ -151,6 +155,23 @@ async def test_misspelt_titles_and_authors_are_corrected(search: Search, typed: 
 )
 async def test_an_isbn_finds_only_exact_matches(search: Search, typed: str) -> None:
     await search.searcher.set_vectors(True)
-    assert (await search.searcher.search(typed, 5)).books == (NAMED, *NEAR)
+    assert (await search.searcher.search(typed, 5)).books == (FIRST, SECOND)
     assert (await search.searcher.search("978-0-451-52494-2", 5)).books == ()
     assert search.encoder.texts == []
+
+
+async def test_copies_in_stock_come_before_sold_out_copies(search: Search) -> None:
+    search.sold_out.add("first")
+    assert (await search.searcher.search("9780451524935", 5)).books == (SECOND, FIRST)
+
+
+async def test_a_sku_match_comes_first_and_is_not_spell_corrected(search: Search) -> None:
+    await search.searcher.set_vectors(True)
+    search.store.sku = "tolstoi"
+    assert (await search.searcher.search("TOLSTOI", 5)).books == (SECOND, *NEAR)
+    assert search.encoder.texts == ["tolstoi"]
+
+
+async def test_a_sku_may_look_like_an_isbn(search: Search) -> None:
+    search.store.sku = "1234567890"
+    assert (await search.searcher.search("1234567890", 5)).books == (SECOND,)

@@ -1,0 +1,67 @@
+"""The queue of books that need a vector."""
+
+import asyncio
+from collections.abc import Container, Iterable, Iterator
+from contextlib import contextmanager
+
+from utils.observe.counters import BOOKS_WITHOUT_VECTOR, count
+
+
+class Backlog:
+    """Holds book keys. Books in stock come first, and among them the latest. Use it from a single event loop."""
+
+    def __init__(self) -> None:
+        self._waiting: dict[str, None] = {}
+        # A waiting book moves here if it is sold out when its turn comes.
+        self._postponed: dict[str, None] = {}
+        self._taken = 0
+        self._reported = 0
+        self._has_books = asyncio.Event()
+
+    def __len__(self) -> int:
+        """Includes the batch that is in progress."""
+        return len(self._waiting) + len(self._postponed) + self._taken
+
+    async def wait_for_books(self) -> None:
+        await self._has_books.wait()
+
+    def add(self, keys: Iterable[str]) -> None:
+        for key in keys:
+            self._postponed.pop(key, None)
+            self._waiting[key] = None
+        self._report()
+
+    def restock(self, key: str) -> None:
+        """Moves a postponed book to the front."""
+        if key in self._postponed:
+            self.add((key,))
+
+    @contextmanager
+    def batch(self, size: int, sold_out: Container[str]) -> Iterator[list[str]]:
+        """Yields up to `size` keys, and puts them back if the block raises. Take only one batch at a time."""
+        keys: list[str] = []
+        while self._waiting and len(keys) < size:
+            key, _ = self._waiting.popitem()
+            if key in sold_out:
+                self._postponed[key] = None
+            else:
+                keys.append(key)
+        while self._postponed and len(keys) < size:
+            keys.append(self._postponed.popitem()[0])
+        self._taken = len(keys)
+        try:
+            yield keys
+        except BaseException:
+            self.add(reversed(keys))
+            raise
+        finally:
+            self._taken = 0
+            self._report()
+
+    def _report(self) -> None:
+        count(BOOKS_WITHOUT_VECTOR, len(self) - self._reported)
+        self._reported = len(self)
+        if self._reported:
+            self._has_books.set()
+        else:
+            self._has_books.clear()

@@ -1,0 +1,171 @@
+"""Writes books and their vectors to PostgreSQL in bulk."""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+import msgspec
+import psycopg
+
+from suggestions.book_rows import BookRow, digest_of, row_of, text_of
+from suggestions.encoder import MODEL
+from suggestions.postgres import Postgres, StoreUnavailableError
+from utils.catalogue import CatalogueBook
+from utils.domain.spelling import without_accents
+from utils.schema import migrate
+
+COMPONENT: Final = "books"
+# The schema migrations, which utils.schema applies.
+STEPS: Final = tuple(Path(__file__).with_name(name).read_bytes() for name in ("schema.sql", "schema_2.sql"))
+CHECK_TIMEOUT_S: Final = 2.0
+WRITE_TIMEOUT_S: Final = 60.0
+IDS_PER_PAGE: Final = 2_000
+
+# The trigger in schema_2.sql reads `bookstore.writer`. A cached plan is unsuitable, because an import makes the tables
+# a thousand times larger within a minute.
+_SESSION: Final = (
+    f"-c bookstore.writer=indexer -c statement_timeout={WRITE_TIMEOUT_S:.0f}s -c plan_cache_mode=force_custom_plan"
+    " -c enable_seqscan=off -c jit=off"
+)
+# A restored backup may hold fewer books under the same epoch, but it has another start time or another table.
+_EPOCH: Final = "SELECT concat_ws(' ', epoch, pg_postmaster_start_time(), 'books'::regclass::oid) FROM books_epoch"
+# The columns are those of BookRow, followed by the digest of the vector's text.
+_STORED: Final = """
+    SELECT book_id, key, title, author, year, subjects, description, also_called, isbn, plain_sku, plain_title, (
+        SELECT text_sha256 FROM book_embeddings WHERE book_id = books.book_id AND model = %(model)s
+    )
+    FROM books WHERE book_id = ANY(%(book_ids)s)
+"""
+# All replicas lock the rows in the same order, so they cannot deadlock.
+_UPSERT_BOOKS: Final = """
+    INSERT INTO books (
+        book_id, key, title, author, year, subjects, description, also_called, isbn, plain_sku, plain_title, words
+    )
+    SELECT book_id, key, title, author, year, subjects, description, also_called, isbn, plain_sku, plain_title,
+        setweight(to_tsvector('english', title_words), 'A')
+            || setweight(to_tsvector('english', author_words), 'A')
+            || setweight(to_tsvector('simple', isbn), 'A')
+            || setweight(to_tsvector('english', subject_words), 'B')
+            || setweight(to_tsvector('english', description_words), 'C')
+    FROM json_to_recordset(%(rows)s::json) AS given (
+        book_id text, key text, title text, author text, year integer, subjects text[], description text,
+        also_called text[], isbn text, plain_sku text, plain_title text,
+        title_words text, author_words text, subject_words text, description_words text
+    )
+    ORDER BY book_id
+    ON CONFLICT (book_id) DO UPDATE
+    SET (key, title, author, year, subjects, description, also_called, isbn, plain_sku, plain_title, words) = (
+        excluded.key, excluded.title, excluded.author, excluded.year, excluded.subjects, excluded.description,
+        excluded.also_called, excluded.isbn, excluded.plain_sku, excluded.plain_title, excluded.words
+    )
+"""
+# The join skips books that were deleted while their vectors were being computed.
+_UPSERT_VECTORS: Final = """
+    INSERT INTO book_embeddings (book_id, model, text_sha256, embedding)
+    SELECT book_id, %(model)s, digest, embedding::vector
+    FROM unnest(%(book_ids)s::text[], %(digests)s::bytea[], %(vectors)b::text[]) AS given (book_id, digest, embedding)
+        JOIN books USING (book_id)
+    ORDER BY book_id
+    FOR KEY SHARE OF books
+    ON CONFLICT (book_id, model) DO UPDATE
+    SET (text_sha256, embedding) = (excluded.text_sha256, excluded.embedding)
+"""
+_IDS: Final = "SELECT book_id, coalesce(key, title) FROM books WHERE book_id > %(after)s ORDER BY 1 LIMIT %(limit)s"
+_MERGE_PENDING: Final = "SELECT gin_clean_pending_list('books_by_words'), gin_clean_pending_list('books_by_name')"
+
+
+class Written(NamedTuple):
+    """`rows` is the number of books that differed. `without_vector` has the keys of those that need a vector."""
+
+    rows: int
+    without_vector: list[str]
+
+
+class BookWriter:
+    """Has its own connections, so that no search waits for a write. Every method can raise StoreUnavailableError."""
+
+    def __init__(self, database_url: str) -> None:
+        # The indexer checks PostgreSQL, writes books and saves vectors concurrently.
+        self._postgres = Postgres(database_url, connections_max=3, session=_SESSION)
+
+    async def open(self) -> None:
+        await self._postgres.open()
+
+    async def close(self) -> None:
+        await self._postgres.close()
+
+    async def create_tables(self) -> None:
+        await self._postgres.run(lambda connection: migrate(connection, COMPONENT, STEPS), WRITE_TIMEOUT_S)
+
+    async def epoch(self) -> str | None:
+        """Returns a value that changes whenever PostgreSQL may have lost books, or None if it has no tables."""
+        try:
+            rows = await self._postgres.fetch(_EPOCH, {}, CHECK_TIMEOUT_S)
+        except StoreUnavailableError as error:
+            if isinstance(error.__cause__, psycopg.errors.UndefinedTable):
+                return None
+            raise
+        # An emptied table of epochs is an epoch of its own.
+        return str(rows[0][0]) if rows else ""
+
+    async def write_books(self, books: Sequence[CatalogueBook]) -> Written:
+        """Upserts the books that differ from their rows, in one statement. Stored vectors are preserved."""
+        rows = [row_of(book) for book in books]
+        stored = await self._stored([row.book_id for row in rows])
+        changed: list[dict[str, Any]] = []
+        without_vector: list[str] = []
+        for book, row in zip(books, rows, strict=True):
+            stored_row, digest = stored.get(row.book_id, (None, None))
+            if row != stored_row:
+                changed.append(_with_words(row))
+            if digest != digest_of(text_of(row)):
+                without_vector.append(book.key)
+        if changed:
+            await self._execute(_UPSERT_BOOKS, {"rows": msgspec.json.encode(changed).decode()})
+        return Written(len(changed), without_vector)
+
+    async def delete_books(self, book_ids: Collection[str]) -> int:
+        """Deletes the books with their vectors, and returns how many there were."""
+        return await self._execute("DELETE FROM books WHERE book_id = ANY(%(book_ids)s)", {"book_ids": list(book_ids)})
+
+    async def keys_after(self, book_id: str) -> dict[str, str]:
+        """Returns the keys of the next IDS_PER_PAGE books by their ids, in the order of the ids."""
+        return dict(await self._postgres.fetch(_IDS, {"after": book_id, "limit": IDS_PER_PAGE}, WRITE_TIMEOUT_S))
+
+    async def merge_pending_words(self) -> None:
+        """Empties the pending lists of the GIN indexes, which every search would otherwise scan."""
+        await self._execute(_MERGE_PENDING, {})
+
+    async def texts_without_vector(self, book_ids: Iterable[str]) -> dict[str, str]:
+        """Returns, by id, the texts of those of the books that are stored without a current vector."""
+        stored = await self._stored(list(book_ids))
+        texts = ((book_id, text_of(row), digest) for book_id, (row, digest) in stored.items())
+        return {book_id: text for book_id, text, digest in texts if digest != digest_of(text)}
+
+    async def save_vectors(self, texts: Mapping[str, str], vectors: Sequence[Sequence[float]]) -> None:
+        """`texts` has the encoded texts by book id, in the order of `vectors`."""
+        parameters = {
+            "model": MODEL,
+            "book_ids": list(texts),
+            "digests": [digest_of(text) for text in texts.values()],
+            "vectors": [msgspec.json.encode(vector).decode() for vector in vectors],
+        }
+        await self._execute(_UPSERT_VECTORS, parameters)
+
+    async def _stored(self, book_ids: list[str]) -> dict[str, tuple[BookRow, bytes | None]]:
+        rows = await self._postgres.fetch(_STORED, {"model": MODEL, "book_ids": book_ids}, WRITE_TIMEOUT_S)
+        return {row[0]: (BookRow(*row[:-1]), row[-1]) for row in rows}
+
+    async def _execute(self, statement: str, parameters: dict[str, Any]) -> int:
+        cursor = await self._postgres.run(lambda connection: connection.execute(statement, parameters), WRITE_TIMEOUT_S)
+        return cursor.rowcount
+
+
+def _with_words(row: BookRow) -> dict[str, Any]:
+    return {
+        **msgspec.structs.asdict(row),
+        "title_words": without_accents(" ".join((row.title, *row.also_called))),
+        "author_words": without_accents(row.author),
+        "subject_words": without_accents(" ".join(row.subjects)),
+        "description_words": without_accents(row.description),
+    }

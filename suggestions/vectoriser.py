@@ -1,0 +1,101 @@
+"""Computes and stores the vectors of the books in the backlog."""
+
+import asyncio
+import itertools
+from collections.abc import Callable, Container, Mapping, Sequence
+from typing import Final
+
+from suggestions.backlog import Backlog
+from suggestions.book_writer import BookWriter
+from suggestions.encoder import EncoderError
+from suggestions.postgres import StoreUnavailableError
+from suggestions.vectors import VectorWorker
+from utils.observe.logging import get_logger
+
+log = get_logger()
+
+# A batch takes about 2 s of CPU time, which is the most that a restart can lose.
+VECTORS_PER_BATCH: Final = 64
+# The worker outlives an empty backlog by this long, because the next books of an import may be on their way.
+WORKER_IDLE_S_MAX: Final = 10.0
+STORE_RETRY_S: Final = 1.0
+ENCODER_RETRY_S: Final = 60.0
+
+
+class Vectoriser:
+    """Runs independently of the indexer, so a change to the catalogue never interrupts a batch."""
+
+    def __init__(
+        self,
+        writer: BookWriter,
+        backlog: Backlog,
+        worker: VectorWorker,
+        *,
+        id_of: Callable[[str], str],
+        sold_out: Callable[[], Container[str]],
+        on_changes: Callable[[], None],
+    ) -> None:
+        """`on_changes` is called when the last missing vector has been stored, so that caches can be invalidated."""
+        self._writer = writer
+        self._backlog = backlog
+        self._worker = worker
+        self._id_of = id_of
+        self._sold_out = sold_out
+        self._on_changes = on_changes
+
+    async def run(self) -> None:
+        """Runs until it is cancelled."""
+        try:
+            while True:
+                await self._wait_for_books()
+                await self._empty_backlog()
+                self._on_changes()
+        finally:
+            await self._worker.close()
+
+    async def _wait_for_books(self) -> None:
+        try:
+            async with asyncio.timeout(WORKER_IDLE_S_MAX):
+                await self._backlog.wait_for_books()
+        except TimeoutError:
+            await self._worker.close()
+            await self._backlog.wait_for_books()
+
+    async def _empty_backlog(self) -> None:
+        loop = asyncio.get_running_loop()
+        started_at, computed = loop.time(), 0
+        log.info("computing vectors", books=len(self._backlog))
+        while self._backlog:
+            try:
+                with self._backlog.batch(VECTORS_PER_BATCH, self._sold_out()) as keys:
+                    computed += await self._compute(keys)
+            except StoreUnavailableError:
+                # The indexer logs the outage.
+                await asyncio.sleep(STORE_RETRY_S)
+            except EncoderError as error:
+                log.warning("vectors cannot be computed: using full-text search", cause=str(error))
+                await asyncio.sleep(ENCODER_RETRY_S)
+        log.info("vectors are stored", books=computed, duration_s=round(loop.time() - started_at, 1))
+
+    async def _compute(self, keys: Sequence[str]) -> int:
+        """Returns the number of stored vectors. Raises StoreUnavailableError, EncoderError."""
+        # Since the books were queued, they may have been removed, or another replica may have stored their vectors.
+        texts = await self._writer.texts_without_vector(map(self._id_of, keys))
+        if texts:
+            # Copies of one book often have the same text.
+            distinct = list(dict.fromkeys(texts.values()))
+            vectors = dict(zip(distinct, await self._worker.encode(distinct), strict=True))
+            await self._save(texts, [vectors[text] for text in texts.values()])
+        return len(texts)
+
+    async def _save(self, texts: Mapping[str, str], vectors: Sequence[Sequence[float]]) -> None:
+        """Retries until PostgreSQL is available, so that no computed vector is lost."""
+        for attempt in itertools.count():
+            try:
+                await self._writer.save_vectors(texts, vectors)
+            except StoreUnavailableError as error:
+                if attempt == 0:
+                    log.warning("vectors cannot be stored yet", cause=str(error))
+                await asyncio.sleep(STORE_RETRY_S)
+            else:
+                return

@@ -1,0 +1,48 @@
+"""The worker process keeps its model between batches, runs at the lowest priority, and reports why it failed."""
+
+from functools import partial
+from pathlib import Path
+
+import psutil
+import pytest
+
+from suggestions.encoder import EncoderError
+from suggestions.query_encoder import find_model
+from suggestions.vectors import NICENESS, VectorWorker, thread_count
+from tests.support import model
+
+
+async def test_one_process_serves_all_batches_until_it_dies_or_is_closed() -> None:
+    texts = [f"volume {number}" for number in range(20)]
+    others = set(psutil.Process().children())
+    worker = VectorWorker(partial(find_model, str(model.model_files())))
+    try:
+        vectors = await worker.encode(texts)
+        (process,) = set(psutil.Process().children()) - others
+        assert vectors == [pytest.approx(vector, abs=1e-6) for vector in model.encoder().encode(texts)]
+        assert len(await worker.encode(["whales"])) == 1
+        assert (set(psutil.Process().children()) - others, process.nice()) == ({process}, NICENESS)
+        process.kill()
+        with pytest.raises(EncoderError, match="exited with status -9"):
+            await worker.encode(["whales"])
+        assert len(await worker.encode(["whales"])) == 1
+    finally:
+        await worker.close()
+    assert set(psutil.Process().children()) <= others
+
+
+async def test_a_missing_model_is_named(tmp_path: Path) -> None:
+    with pytest.raises(EncoderError, match=r"model\.safetensors cannot be read"):
+        await VectorWorker(partial(find_model, str(tmp_path))).encode(["whales " * 20_000])
+
+
+@pytest.mark.parametrize(
+    ("cores", "quota", "threads"),
+    [(2, None, 2), (64, "max 100000", 4), (8, "100000 100000", 1), (8, "300000 100000", 2)],
+)
+def test_threads_use_all_cores_but_spare_a_cpu_quota(
+    tmp_path: Path, cores: int, quota: str | None, threads: int
+) -> None:
+    if quota is not None:
+        (tmp_path / "cpu.max").write_text(quota)
+    assert thread_count(cores, tmp_path / "cpu.max") == threads
