@@ -21,7 +21,7 @@ log = get_logger()
 _CODES = {404: "not_found", 405: "method_not_allowed"}
 _METHODS = frozenset({"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"})
 _HEALTH_PATHS = frozenset({"/healthz", "/readyz"})
-_QUIET_PATHS = _HEALTH_PATHS | {"/books", "/books/search", "/books/recommendations"}
+_QUIET_ROUTES = _HEALTH_PATHS | {"/books", "/books/<book_id>", "/books/search", "/books/recommendations"}
 
 
 def create_app(routes: Routes, *others: Blueprint, cors_origins: Sequence[str]) -> Flask:
@@ -107,7 +107,7 @@ def _finish(response: Response) -> Response:
     # Requests that edge.py refuses are logged only as a count, so that a flood does not fill the log.
     if PROBLEM in request.environ:
         return response
-    is_quiet = request.path in _QUIET_PATHS or request.blueprint == "covers"
+    is_quiet = _route() in _QUIET_ROUTES or request.blueprint == "covers"
     if not is_quiet or response.status_code >= 500:
         log.info(
             "response sent",

@@ -22,7 +22,7 @@ WAIT_S: Final = 3.0
 
 
 class BookFinder:
-    """Thread-safe. An exact match comes from the cache. Any other result is first checked against the primary."""
+    """Thread-safe. A match by id or title comes from the cache. Other results are checked against the primary."""
 
     def __init__(self, database: BlockingDatabase, follower: CatalogueFollower) -> None:
         self._database = database
@@ -36,7 +36,7 @@ class BookFinder:
         catalogue = self._catalogue(0)
         matches = [_exact(catalogue, item) for item in items]
         try:
-            if not all(matches):
+            if not all(map(_is_certain, items, matches)):
                 matches = self._match_on_primary(catalogue, items)
             return [self._priced(_only(found, f"/items/{position}/name")) for position, found in enumerate(matches)]
         except ServiceError as error:
@@ -119,6 +119,11 @@ def _exact(catalogue: Catalogue, item: RequestedItem) -> list[Entry]:
     if item.book_id:
         return catalogue.with_id(item.book_id)
     return catalogue.with_title(item.name, CANDIDATES_MAX + 1) or catalogue.with_key(item.name)
+
+
+def _is_certain(item: RequestedItem, matches: Sequence[Entry]) -> bool:
+    """A former title is not certain, because a book that was added a moment ago may have that title."""
+    return bool(matches) and (bool(item.book_id) or matches[0].title in {item.name, ""})
 
 
 def _loose(catalogue: Catalogue, item: RequestedItem) -> list[Entry]:

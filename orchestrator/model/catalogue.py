@@ -21,6 +21,7 @@ EDITIONS_MAX: Final = 20
 # The best editions are chosen among this many books with the same ISBN, and as many with the same title and author.
 _EDITIONS_COMPARED: Final = 100
 _ARTICLE: Final = re.compile(r"\A\s*(the|an?)\s+", re.IGNORECASE)
+_SHARP: Final = re.compile(r"(?<=\w)#")
 _DETAILS: Final = msgspec.json.Decoder(BookDetails)
 
 
@@ -195,5 +196,6 @@ def _edition_names(book: CatalogueBook) -> Iterator[str]:
 
 
 def _loose(title: str) -> str:
-    """Drops case, accents, punctuation and a leading article."""
+    """Drops case, accents, punctuation and a leading article. "C", "C++" and "C#" stay different."""
+    title = _SHARP.sub("sharp", title).replace("++", "plusplus")
     return spelling.key(_ARTICLE.sub("", title).replace("&", " and "))

@@ -137,6 +137,12 @@ def test_titles_of_punctuation_are_not_spellings_of_each_other(shop: Shop) -> No
     assert (shop.sells("?"), shop.sells("!")) == ("?", None)
 
 
+def test_the_names_of_programming_languages_are_not_spellings_of_each_other(shop: Shop) -> None:
+    shop.add("Effective C++")
+    assert shop.sells("effective c++") == "Effective C++"
+    assert (shop.sells("Effective C#"), shop.sells("Effective C")) == (None, None)
+
+
 def test_an_exact_match_needs_no_database_read(shop: Shop) -> None:
     shop.database.prices_cents["Lab Edition 1"] = 100
     shop.add("Emma")
@@ -155,6 +161,10 @@ def test_a_book_that_was_added_a_moment_ago_can_be_ordered(running: Shop) -> Non
     assert running.sells(by_id("The Quiet Mill")) == "The Quiet Mill"
     running.database.add("Quiet Mill [2]", title="Quiet Mill")
     assert running.sells("Quiet Mill") == "Quiet Mill [2]"
+    running.database.add("Kelp", title="Kelp Harvest")
+    assert running.sells("Kelp Harvest") == "Kelp"
+    running.database.add("Kelp [2]", title="Kelp")
+    assert running.sells("Kelp") == "Kelp [2]"
     running.database.add("Emma [2]", stock=4, title="Emma")
     assert running.finder.stock("Emma").stock == 4
 
