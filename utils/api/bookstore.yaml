@@ -269,7 +269,7 @@ paths:
         - name: id
           in: query
           description: Returns only the books with these ids. It cannot be combined with other parameters.
-          schema: {type: array, maxItems: 100, items: {type: string, minLength: 1, maxLength: 200}}
+          schema: {type: array, maxItems: 100, items: {$ref: "#/components/schemas/BookId"}}
         - name: originalTitle
           in: query
           description: |
@@ -350,7 +350,7 @@ paths:
         - name: id
           in: query
           description: The id of a book in the basket. Repeat the parameter for each book. Unknown ids are ignored.
-          schema: {type: array, items: {type: string, minLength: 1, maxLength: 200}, minItems: 1, maxItems: 100}
+          schema: {type: array, items: {$ref: "#/components/schemas/BookId"}, minItems: 1, maxItems: 100}
         - name: title
           in: query
           description: A title in the basket. Repeat the parameter for each title. Unknown titles are ignored.
@@ -686,9 +686,7 @@ components:
             properties:
               bookId:
                 description: The book's id. If it is given, `name` is ignored.
-                type: string
-                minLength: 1
-                maxLength: 200
+                $ref: "#/components/schemas/BookId"
               name:
                 description: |
                   The title. If no book has exactly this title, the title under which a book was first added is
@@ -765,6 +763,11 @@ components:
     OrderId:
       type: string
       pattern: "^[0-9a-f]{32}$"
+    BookId:
+      description: Identifies a book for as long as the shop exists, even if its title changes.
+      type: string
+      maxLength: 64
+      pattern: "^[a-z0-9]+(-[a-z0-9]+)*$"
     Book:
       type: object
       required: [bookId, title, author]
