@@ -299,6 +299,7 @@ paths:
                     minimum: 0
         "400": {$ref: "#/components/responses/QueryInvalid"}
         "429": {$ref: "#/components/responses/TooManyRequests"}
+        "431": {$ref: "#/components/responses/QueryTooLong"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
   /books/search:
@@ -377,6 +378,7 @@ paths:
                     enum: [vectors, static]
         "400": {$ref: "#/components/responses/QueryInvalid"}
         "429": {$ref: "#/components/responses/TooManyRequests"}
+        "431": {$ref: "#/components/responses/QueryTooLong"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
   /books/{bookId}:
@@ -575,6 +577,8 @@ components:
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
+    QueryTooLong:
+      description: The URL and the headers exceed 16 KiB. Split the list of books. This response has no body.
     NotFound:
       description: "`order_not_found`, `book_not_found`, `cover_not_found`, or `not_found` if there is no such path."
       content:

@@ -50,7 +50,10 @@ def test_every_operation_describes_its_errors() -> None:
         # An overloaded server can refuse any request except /healthz, so every other path must document 429 and 503.
         assert path == "/healthz" or {"429", "503"} <= responses.keys(), path
         for status, response in responses.items():
-            if int(status) >= 400:
+            if status == "431":
+                # The HTTP server refuses such a request before the application can format an error.
+                assert "content" not in resolve(response)
+            elif int(status) >= 400:
                 described = resolve(response)["content"]["application/json"]["schema"]
                 parts = [resolve(part) for part in described.get("allOf", [described])]
                 assert error in parts, f"{method} {path} {status}"
