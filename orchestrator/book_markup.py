@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from utils.domain.money import format_cents
+from utils.domain.money import CURRENCY_CODE, format_cents
 
 Entry = Mapping[str, Any]
 
@@ -33,7 +33,7 @@ def product(book: Entry, origin: str) -> dict[str, Any]:
         "@type": "Offer",
         "url": url,
         "price": format_cents(book["priceCents"]),
-        "priceCurrency": "EUR",
+        "priceCurrency": CURRENCY_CODE,
         "availability": _SCHEMA + ("InStock" if book["stock"] > 0 else "OutOfStock"),
         "itemCondition": _term(book["condition"], _CONDITIONS),
     }

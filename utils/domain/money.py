@@ -2,6 +2,8 @@
 
 from typing import Final
 
+# The ISO 4217 code of the currency in which the shop sells.
+CURRENCY_CODE: Final = "EUR"
 SHIPPING_CENTS: Final = {"Standard": 0, "Express": 499, "Next-Day": 999}
 
 # The largest amount of one order is far below the largest signed 64-bit integer.

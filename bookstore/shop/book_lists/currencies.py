@@ -5,6 +5,8 @@ from typing import Final
 
 import msgspec
 
+from utils.domain.money import CURRENCY_CODE
+
 
 class Currency(msgspec.Struct, frozen=True):
     """`name` is the plural that messages use. `pattern` matches the currency's symbol, code and names."""
@@ -13,7 +15,10 @@ class Currency(msgspec.Struct, frozen=True):
     pattern: re.Pattern[str]
 
 
-SHOP_CURRENCY: Final = Currency("euros", re.compile(r"€|(?<![^\W\d_])eur(?:os?|odes)?(?![^\W\d_])", re.IGNORECASE))
+_CURRENCIES: Final = {
+    "EUR": Currency("euros", re.compile(r"€|(?<![^\W\d_])eur(?:os?|odes)?(?![^\W\d_])", re.IGNORECASE)),
+}
+SHOP_CURRENCY: Final = _CURRENCIES[CURRENCY_CODE]
 
 # ISO 4217 codes and everyday names. Codes that are also common words, such as ALL and TOP, are left out.
 _FOREIGN_NAMES: Final = (

@@ -5,7 +5,6 @@ from decimal import Decimal
 from typing import Final
 
 from stdnum import ean, isbn as isbn_numbers
-from stdnum.exceptions import ValidationError
 
 from bookstore.shop.book_lists import texts
 from bookstore.shop.book_lists.cells import Cell
@@ -68,11 +67,8 @@ def _digits(cell: Cell) -> str:
 
 
 def _validated(digits: str) -> str:
-    try:
-        if len(digits) == 13:
-            return str(ean.validate(digits))
-        if len(digits) == 10 and digits.strip("0"):
-            return str(isbn_numbers.validate(digits, convert=True))
-    except ValidationError:
-        pass
+    if len(digits) == 13 and digits.isdecimal() and ean.calc_check_digit(digits[:12]) == digits[12]:
+        return digits
+    if len(digits) == 10 and digits.strip("0") and isbn_numbers.is_valid(digits):
+        return str(isbn_numbers.to_isbn13(digits))
     raise CellError("is not a valid ISBN: look for a wrong digit")

@@ -102,7 +102,8 @@ def has_name(heading: str, name: str) -> bool:
 
 
 def _status_key(text: str) -> str:
-    return text if text == "-1" else name_key(text)
+    # The sign of a number matters, because WooCommerce writes 1 for a published product and -1 for a draft.
+    return re.sub(r"[.,]0+$", "", spelling.code(text)) if re.search(r"\d", text) else name_key(text)
 
 
 _STATUSES: Final = {_status_key(name): status for status, names in DATA.statuses.items() for name in listed(names)}

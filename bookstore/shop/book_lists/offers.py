@@ -1,7 +1,10 @@
 """Reads what a record says about a sale: the price, the copies, and whether the book is for sale at all."""
 
+import contextlib
 import datetime as dt
 import functools
+import re
+import time
 from decimal import ROUND_HALF_UP, Decimal
 from typing import Final
 
@@ -149,7 +152,9 @@ def _own_currency(cell: Cell) -> bool:
 
 
 def _date(cell: Cell) -> dt.date:
-    try:
-        return dt.date.fromisoformat(texts.line(cell)[:10])
-    except ValueError:
-        raise CellError("is not a clear date: write it as 2030-12-31") from None
+    day = re.split(r"[ T]", texts.line(cell))[0]
+    # The order of the day and the month in 01/02/2030 depends on the country, so that form is refused.
+    for form in ("%Y-%m-%d", "%Y/%m/%d", "%d.%m.%Y"):
+        with contextlib.suppress(ValueError):
+            return dt.date(*time.strptime(day, form)[:3])
+    raise CellError("is not a clear date: write it as 2030-12-31")

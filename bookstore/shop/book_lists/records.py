@@ -112,7 +112,9 @@ class RecordMaker:
             self._notes.add(number, remark, kind="mojibake")
             text = repaired
         if self._has_html:
-            text = texts.without_html(text) if role == "description" else texts.without_entities(text)
+            # Outside a description, a tag without an end tag is more likely to be text, as in "The <br> Element".
+            is_html = role == "description" or "</" in text
+            text = texts.without_html(text) if is_html else texts.without_entities(text)
         stripped = text.strip(" \0\t\n\xa0\u200b\ufeff")
         is_placeholder = len(stripped) < 5 and role in _WITH_PLACEHOLDERS and stripped.casefold() in _PLACEHOLDERS
         return "" if is_placeholder or not stripped else text

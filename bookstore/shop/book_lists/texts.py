@@ -29,6 +29,8 @@ _LOST_LETTER: Final = re.compile(r"(.?)\?([^\W\d_])")
 _LOST_WORDS: Final = re.compile(r"\?[? ]*\?")
 # Wrongly decoded text is repaired only if the result is Western text. This keeps a correct "CAFÉ’S" unchanged.
 _WESTERN_TEXT: Final = re.compile(r"[\x00-\x7f\xa0-\xff\u2010-\u20ac]*")
+# These letters are the first bytes of Western characters in UTF-8, decoded as cp1252 or cp1257.
+_LEAD_BYTE: Final = re.compile("[ÂÃâĀĆā]")
 _YEAR: Final = re.compile(r"(?<!\d)(1\d{3}|20\d\d)(?!\d)")
 _COMPACT_DATE: Final = re.compile(r"(1\d{3}|20\d\d)[01]\d(?:[0-3]\d)?")
 _ANCIENT: Final = re.compile(r"(-?)(\d{1,4})(?:\.0+)?\s*(bce?)?", re.IGNORECASE)
@@ -65,6 +67,8 @@ def _character(entity: re.Match[str]) -> str:
 
 def without_html(text: str) -> str:
     """Returns the text that a browser would show for HTML, and any other text without its character references."""
+    if "<" not in text and "&" not in text:
+        return text
     if not _TAG.search(text):
         # Some systems escape the HTML once more.
         text = without_entities(text)
@@ -75,7 +79,7 @@ def without_html(text: str) -> str:
 
 def repair_mojibake(text: str) -> str:
     """Repairs mojibake such as "BrontÃ«", which Excel saves after opening UTF-8 in another encoding."""
-    for encoding in ("cp1252", "cp1257"):
+    for encoding in ("cp1252", "cp1257") if _LEAD_BYTE.search(text) else ():
         with contextlib.suppress(UnicodeError):
             repaired = text.encode(encoding).decode()
             if _WESTERN_TEXT.fullmatch(repaired):
@@ -86,6 +90,8 @@ def repair_mojibake(text: str) -> str:
 def line(cell: Cell) -> str:
     """Returns the cell as one line of normalized text."""
     text = cell if isinstance(cell, str) else plain(cell)
+    if text.isascii() and text.isprintable() and "  " not in text and not text.startswith("'"):
+        return text.strip()
     if _ESCAPED_FORMULA.match(text):
         text = text[1:]
     # Exports from fixed-width columns may be padded with NUL.

@@ -50,6 +50,8 @@ class Variants:
             self._apply_options(record, product)
             if product:
                 self._inherit(record, product)
+            elif "parent" in record.cells and not found:
+                record.notes.add(number, "the variation's parent is not in the file, so the parent's status is unknown")
             if (product or record).text("kind") == "not a book":
                 record.notes.add(number, "the product is a gift card, a group or an external link, and is left out")
             else:

@@ -35,7 +35,7 @@ def test_html_in_a_description_becomes_text(cell: str, text: str) -> None:
 
 
 def test_entities_are_decoded_before_subjects_are_split_and_merged() -> None:
-    found = sheet(Title="Salt &amp; Debt", Categories="Fiction > Ships &amp; Harbours", Subjects="Sea; Fiction")
+    found = sheet(Title="<i>Salt</i> &amp; Debt", Categories="Fiction > Ships &amp; Harbours", Subjects="Sea; Fiction")
     assert values(found, "title", "subjects") == [("Salt & Debt", ("Fiction", "Ships & Harbours", "Sea"))]
 
 

@@ -50,6 +50,7 @@ def test_a_total_is_told_from_a_delivery_and_from_other_numbers(
         ("Staatus", "müüdud", False), ("Active", "no", False), ("Archived", "Y", False), ("Archived", "N", None),
         ("Sold?", "x", False), ("Date sold", "2024-05-01", False), ("Published", "FALSE", False),
         ("Published", "1999", None), ("Veröffentlicht", "-1", False), ("Tax status", "taxable", None),
+        ("Published", "−1", False), ("Published", "1.0", True),
     ],
 )  # fmt: skip
 def test_a_status_says_whether_the_book_is_for_sale(heading: str, cell: str, for_sale: bool | None) -> None:

@@ -166,6 +166,7 @@ def test_prices_as_people_write_them(price: str, cents: int) -> None:
         ("Price", "12.50 Kč", "is in Kč"),
         ("Price (cents)", "12.50", "is not a whole number of cents"),
         ("Status", "at the binder", "is not a known status"),
+        ("Status", "(1)", "is not a known status"),
         ("Status", "S", "is not a known status"),
         ("Title", "a" * 201, "has more than 200 characters"),
         ("Author", "Stanis?aw Lem", "a letter that was lost"),

@@ -13,12 +13,12 @@ import msgspec
 
 from bookstore.shop.book_lists.cells import BrokenCell, Cell
 from bookstore.shop.book_lists.onix.tags import text, texts, with_code
+from utils.domain.money import CURRENCY_CODE
 
 FOR_SALE: Final = "for sale"
 NOT_FOR_SALE: Final = "not for sale"
 
 _SUPPLY: Final = "ProductSupply/SupplyDetail"
-_EURO: Final = "EUR"
 # List 58, in order of preference: the fixed, importer's fixed, agency and recommended retail prices including tax.
 _RETAIL_WITH_TAX: Final = ("04", "34", "42", "02")
 _RETAIL_WITHOUT_TAX: Final = ("03", "33", "41", "01")
@@ -50,7 +50,7 @@ class Price(msgspec.Struct, frozen=True):
 
     @property
     def is_usable(self) -> bool:
-        return isinstance(self.amount, Decimal) and self.amount > 0 and self.currency == _EURO
+        return isinstance(self.amount, Decimal) and self.amount > 0 and self.currency == CURRENCY_CODE
 
 
 class _Offer(msgspec.Struct, frozen=True):
@@ -68,10 +68,10 @@ def price(record: Element, header: Element, today: str) -> Price:
     if not offers:
         return Price()
     if valid := [offer for offer in offers if not offer.objection]:
-        best = min(valid, key=lambda offer: (offer.currency != _EURO, _RETAIL_WITH_TAX.index(offer.kind)))
-        amounts = {Decimal(offer.amount) for offer in valid if offer.currency == _EURO}
+        best = min(valid, key=lambda offer: (offer.currency != CURRENCY_CODE, _RETAIL_WITH_TAX.index(offer.kind)))
+        amounts = {Decimal(offer.amount) for offer in valid if offer.currency == CURRENCY_CODE}
         return Price(Decimal(best.amount), best.currency, len(amounts) > 1)
-    nearest = min(offers, key=lambda offer: (offer.currency != _EURO, offer.kind not in _RETAIL_WITH_TAX))
+    nearest = min(offers, key=lambda offer: (offer.currency != CURRENCY_CODE, offer.kind not in _RETAIL_WITH_TAX))
     reason = f"{nearest.objection}: the ONIX record has no current consumer price that includes tax"
     return Price(BrokenCell(f"{nearest.amount} {nearest.currency}".strip(), reason))
 

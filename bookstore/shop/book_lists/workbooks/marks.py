@@ -12,6 +12,7 @@ import msgspec
 import pycountry
 
 from bookstore.shop.book_lists.cells import BrokenCell, Cell, check_size
+from bookstore.shop.book_lists.currencies import SHOP_CURRENCY
 
 NO_VALUE: Final = BrokenCell("=…", "is a formula without a value: recalculate the workbook and save it again")
 
@@ -19,7 +20,6 @@ NO_VALUE: Final = BrokenCell("=…", "is a formula without a value: recalculate 
 # Other brackets hold colours and conditions, and the character after "_" or "*" only pads the cell.
 _FORMAT_PART: Final = re.compile(r'\[\$([^\]-]*)[^\]]*\]|"([^"]*)"|\\(.)|\[[^\]]*\]|[_*].|General|(.)', re.DOTALL)
 _WORD: Final = re.compile(r"[^\s\d#?.,()+\-]+")
-_EURO: Final = frozenset({"€", "eur", "euro", "euros"})
 _CURRENCY_WORDS: Final = frozenset(
     "kr zł kč ft lei fr sfr kn km din tl r rs rp rm лв р руб грн 円 元 dollars pounds".split()  # noqa: SIM905
 )
@@ -109,7 +109,7 @@ def unit_of_format(format_id: int, codes: Mapping[int, str]) -> Unit | None:
 
 
 def unit_of_currency(currency: str) -> Unit | None:
-    return None if currency.casefold() in _EURO else Unit(currency)
+    return None if SHOP_CURRENCY.pattern.fullmatch(currency) else Unit(currency)
 
 
 def unit_in_text(shown: str) -> Unit | None:
