@@ -1,7 +1,6 @@
 """Records what calamine omits from a sheet: errors, formulas without a value, and the units of number formats."""
 
 import re
-import unicodedata
 from array import array
 from collections.abc import Callable, Mapping
 from decimal import Decimal
@@ -9,10 +8,9 @@ from typing import IO, Final
 from xml.parsers import expat
 
 import msgspec
-import pycountry
 
 from bookstore.shop.book_lists.cells import BrokenCell, Cell, check_size
-from bookstore.shop.book_lists.currencies import SHOP_CURRENCY
+from bookstore.shop.book_lists.currencies import SHOP_CURRENCY, foreign_currency
 
 NO_VALUE: Final = BrokenCell("=…", "is a formula without a value: recalculate the workbook and save it again")
 
@@ -20,9 +18,8 @@ NO_VALUE: Final = BrokenCell("=…", "is a formula without a value: recalculate 
 # Other brackets hold colours and conditions, and the character after "_" or "*" only pads the cell.
 _FORMAT_PART: Final = re.compile(r'\[\$([^\]-]*)[^\]]*\]|"([^"]*)"|\\(.)|\[[^\]]*\]|[_*].|General|(.)', re.DOTALL)
 _WORD: Final = re.compile(r"[^\s\d#?.,()+\-]+")
-_CURRENCY_WORDS: Final = frozenset(
-    "kr zł kč ft lei fr sfr kn km din tl r rs rp rm лв р руб грн 円 元 dollars pounds".split()  # noqa: SIM905
-)
+# These abbreviations name a currency next to a number, but are too ambiguous to be looked for in a header.
+_ABBREVIATIONS: Final = frozenset({"r", "rm", "rp", "kn", "km", "din", "tl", "лв", "р", "руб", "грн"})
 _BUILT_IN_PERCENT: Final = (9, 10)
 _BUILT_IN_CURRENCY: Final = (5, 6, 7, 8, 42, 44)
 
@@ -117,10 +114,8 @@ def unit_in_text(shown: str) -> Unit | None:
     for word in _WORD.findall(shown):
         if word == "%":
             return Unit("%")
-        has_symbol = any(unicodedata.category(character) == "Sc" for character in word)
-        is_code = word.isupper() and pycountry.currencies.get(alpha_3=word) is not None
-        if "€" not in word and (has_symbol or is_code or word.casefold() in _CURRENCY_WORDS):
-            return unit_of_currency(word)
+        if foreign_currency(word) or word.casefold() in _ABBREVIATIONS:
+            return Unit(word)
     return None
 
 
