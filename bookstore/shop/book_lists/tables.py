@@ -15,7 +15,7 @@ from bookstore.shop.errors import InvalidInputError
 
 __all__ = ["BYTES_MAX", "ROWS_MAX", "BrokenCell", "Cell", "FileTable", "FileTables", "Row", "is_empty", "read_tables"]
 
-# This limit admits an export of 200,000 books whose descriptions have the maximum length.
+# This limit admits an export of 200,000 books that take 5 KB each, which is eight times a typical book.
 BYTES_MAX: Final = 1024 * 1024 * 1024
 # ONIX takes several kilobytes for each book, but it is never held in memory as a whole.
 ONIX_BYTES_MAX: Final = 4 * BYTES_MAX

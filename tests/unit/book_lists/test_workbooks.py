@@ -12,7 +12,7 @@ from bookstore.shop.book_lists.tables import BrokenCell, Cell, FileTables, read_
 from bookstore.shop.book_lists.workbooks import sheets
 from bookstore.shop.errors import InvalidInputError
 
-# LibreOffice 7.4 saved one sheet in these three formats.
+# LibreOffice 7.4 saved these files.
 SAVED = Path(__file__).with_name("workbooks")
 SHEET = "xl/worksheets/sheet1.xml"
 ERROR = "is a spreadsheet error: correct the formula, or type the value"
@@ -134,6 +134,10 @@ def test_errors_and_formulas_are_found_even_in_cells_without_an_address(xml: str
 def test_an_oversized_or_damaged_workbook_is_refused(data: bytes, message: str) -> None:
     with pytest.raises(InvalidInputError, match=message):
         read(data)
+
+
+def test_a_code_from_a_csv_export_survives_being_saved_as_xls() -> None:
+    assert read_tables(SAVED / "codes.xls").tables[0].rows == [["Title", "SKU"], ["Kelp", "00123"]]
 
 
 def test_a_workbook_that_unpacks_to_too_much_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -44,7 +44,8 @@ class Unit(msgspec.Struct, frozen=True):
 # The file does not name this currency. A spreadsheet shows the currency of the computer that opens the file.
 LOCAL_CURRENCY: Final = Unit("¤")
 
-Mark = Unit | BrokenCell
+# A unit qualifies the cell's number. Any other mark replaces the cell.
+Mark = Unit | BrokenCell | str
 
 
 class SheetMarks:
@@ -79,7 +80,7 @@ class SheetMarks:
             rows.extend([] for _ in range(row + 1 - len(rows)))
             cells = rows[row]
             cells.extend([""] * (column + 1 - len(cells)))
-            if isinstance(mark, BrokenCell):
+            if not isinstance(mark, Unit):
                 cells[column] = mark
             elif isinstance(number := cells[column], Decimal):
                 cells[column] = mark.shown(number)

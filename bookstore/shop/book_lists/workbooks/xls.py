@@ -8,6 +8,7 @@ from bookstore.shop.book_lists.workbooks.marks import PasswordError, SheetMarks,
 
 _EOF, _FILE_PASS, _BOUND_SHEET, _FORMAT, _XF = 0x000A, 0x002F, 0x0085, 0x041E, 0x00E0
 _NUMBER, _RK, _MUL_RK, _FORMULA, _BOOL_ERR = 0x0203, 0x027E, 0x00BD, 0x0006, 0x0205
+_STRING_TOKEN: Final = b"\x17"
 _ERRORS: Final = {0: "#NULL!", 7: "#DIV/0!", 15: "#VALUE!", 23: "#REF!", 29: "#NAME?", 36: "#NUM!", 42: "#N/A"}
 # A compound file keeps streams below this size in small sectors, inside the stream of its root entry.
 _MINI_STREAM_BYTES, _MINI_SECTOR_BYTES = 4096, 64
@@ -52,9 +53,18 @@ def _sheet(records: Iterator[tuple[int, bytes]], units: Sequence[Unit | None]) -
         # A formula's result is not a number if it ends in two bytes 0xFF. Its first byte is then 2 for an error.
         elif kind == _FORMULA and body[12:14] == b"\xff\xff" and body[6] == 2:
             marks.add(row, column, error_cell(_ERRORS.get(body[8], "")))
+        elif kind == _FORMULA and (text := _constant_text(body[22:])):
+            # LibreOffice stores 0 as the result of a formula such as ="00123" that it has read from a CSV file.
+            marks.add(row, column, text)
         else:
             marks.add(row, column, units[style])
     return marks
+
+
+def _constant_text(tokens: bytes) -> str:
+    """Returns the text of a formula that consists of one string, or "" for any other formula."""
+    is_one_string = tokens.startswith(_STRING_TOKEN) and len(tokens) == 3 + tokens[1] * (1 + (tokens[2] & 1))
+    return _text(tokens[2:], tokens[1]) if is_one_string else ""
 
 
 def _records(stream: bytes, offset: int) -> Iterator[tuple[int, bytes]]:
