@@ -54,6 +54,12 @@ export class Catalogue {
     });
   }
 
+  // A search is complete only when the books that it found have been loaded too.
+  get #isSearching() {
+    const { state, found } = this.#search;
+    return state === "searching" || found.some((bookId) => this.#books.get(bookId) === undefined);
+  }
+
   #show() {
     this.#unavailable = false;
     this.#search.isWhole = !this.#books.hasMoreParts;
@@ -93,8 +99,7 @@ export class Catalogue {
       }
     }
     this.#filter();
-    const isComplete = this.#search.state !== "searching" && found.length === this.#search.found.length;
-    if (this.#scrollY !== undefined && isComplete) {
+    if (this.#scrollY !== undefined && !this.#isSearching) {
       scrollTo(0, this.#scrollY);
       this.#scrollY = undefined;
       history.replaceState({ ...history.state, scrollY: undefined }, "");
@@ -137,7 +142,7 @@ export class Catalogue {
     showAll.hidden = (this.#all || shown.length <= SHOWN_AT_FIRST) && !hasMore;
     showAll.textContent = hasMore ? `Show more of ${this.#books.total.toLocaleString("en")} books` : `Show all ${shown.length} books`;
     if (!this.#unavailable) {
-      this.#showStatus(wanted.length ? foundText(this.#search, named.length, about.length) : titlesText(Math.max(this.#books.total, shown.length)));
+      this.#showStatus(wanted.length ? foundText(this.#search, this.#isSearching, named.length, about.length) : titlesText(Math.max(this.#books.total, shown.length)));
     }
   }
 
@@ -157,8 +162,8 @@ function titlesText(count) {
 }
 
 // Semantic search returns the nearest books even if they are barely related, so the text says which matches are exact.
-function foundText({ text, state }, named, about) {
-  if (state === "searching" && !named) {
+function foundText({ text, state }, isSearching, named, about) {
+  if (isSearching && !named) {
     return "Searching…";
   }
   if (about && ISBN.test(text)) {

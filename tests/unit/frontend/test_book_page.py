@@ -112,6 +112,17 @@ def test_a_book_s_page_shares_the_basket_and_follows_the_stock(page: Page, url: 
     expect(page.locator("#basket-count")).to_have_text("5")
 
 
+def test_a_book_is_ordered_from_its_own_page(page: Page, url: str, shop: FakeOrchestrator) -> None:
+    shop.may_complete.set()
+    page.goto(f"{url}book/own-used")
+    page.get_by_role("button", name="Add to basket").click()
+    hook(page, "terms-accepted").check()
+    press(page)
+    expect(hook(page, "alert-success")).to_contain_text("Order completed successfully!")
+    assert shop.posted[0].body["items"][-1] == {"bookId": "own-used", "quantity": 1}
+    expect(page.locator("#in-basket")).to_be_empty()
+
+
 def test_a_book_s_page_leads_back_to_the_search_and_to_a_new_one(page: Page) -> None:
     search, titles = page.get_by_role("searchbox"), page.locator("#book-list .book:visible h3")
     search.fill("cyberpunk")
