@@ -106,7 +106,7 @@ def edit_book(shop: Shop, name: str, *, title: str | None = None, **fields: Unpa
     """
     given: Mapping[str, object] = fields if title is None else {"title": title, **fields}
     filled = {field: text for field, text in given.items() if str(text).strip()}
-    row = read_fields({"title": "unused", **filled})
+    row = read_fields(filled)
     values = {field: getattr(row, "price_cents" if field == "price" else field) for field in filled}
     if empty := [field for field in given if field not in DETAIL_FIELDS and values.get(field) in (None, "")]:
         raise InvalidInputError(f"a book must have a value for {' and '.join(empty)}")

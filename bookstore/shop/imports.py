@@ -189,8 +189,8 @@ def wait_until_indexed(shop: Shop, on_progress: Callable[[int, int], None] = lam
 
 
 def _changes_stock(compared: Comparison, *, restore: bool) -> bool:
-    is_any_restored = not restore and any(change.is_new for change in compared.changes)
-    return is_any_restored or compared.counts_ignored > 0 or any(change.copies_added for change in compared.changes)
+    offers_a_book = not restore and any(change.is_new for change in compared.changes)
+    return offers_a_book or compared.counts_ignored > 0 or any(change.copies_added for change in compared.changes)
 
 
 def _without_count(change: Change) -> Change:
