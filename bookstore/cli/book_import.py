@@ -2,18 +2,16 @@
 
 import argparse
 import sys
-from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
-from bookstore.cli.book_output import console, describe_change, progress_bar
+from bookstore.cli.book_output import console, describe_change, print_first, progress_bar
 from bookstore.cli.nodes import Commands, addressed_nodes
 from bookstore.shop import imports
 from bookstore.shop.book_lists.rows import BookRows
 from bookstore.shop.connection import Shop
 
 SHOWN_MAX: Final = 20
-_T = TypeVar("_T")
 
 
 def add_action(actions: Commands) -> None:
@@ -95,8 +93,8 @@ def _show_preview(preview: imports.ImportPreview, limit: int | None, *, is_encod
     if is_encoding_guessed:
         # The warning about a guessed encoding is always the first note.
         notes[0] += " (--encoding)"
-    _print_first(notes, limit, "notes", indent="")
-    _print_first(preview.changes, limit, "changes", describe_change)
+    print_first(notes, limit, "notes", indent="")
+    print_first(preview.changes, limit, "changes", describe_change)
     new = sum(change.is_new for change in preview.changes)
     withdrawn = sum(change.is_withdrawal for change in preview.changes)
     counts = f"{new:,} new, {len(preview.changes) - new - withdrawn:,} changed, {preview.unchanged:,} unchanged"
@@ -105,14 +103,4 @@ def _show_preview(preview: imports.ImportPreview, limit: int | None, *, is_encod
         console.print(warning, style="yellow")
     if rows := len({problem.row for problem in preview.problems}):
         console.print("1 row has a problem:" if rows == 1 else f"{rows:,} rows have a problem:", style="red")
-        _print_first(preview.problems, limit, "problems")
-
-
-def _print_first(
-    items: Sequence[_T], limit: int | None, name: str, describe: Callable[[_T], str] = str, *, indent: str = "  "
-) -> None:
-    shown = items[:limit]
-    for item in shown:
-        console.print(indent + describe(item))
-    if more := len(items) - len(shown):
-        console.print(f"{indent}and {more:,} more (--all shows all {name})")
+        print_first(preview.problems, limit, "problems")

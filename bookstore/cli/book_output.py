@@ -1,7 +1,7 @@
 """Prints books, and changes to them."""
 
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Callable, Sequence
+from typing import Final, TypeVar
 
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
@@ -11,6 +11,7 @@ from bookstore.shop.book_lists.shop_book import Change, ShopBook
 
 LISTED_MAX: Final = 200
 _LONG_FIELDS: Final = ("subjects", "description")
+_T = TypeVar("_T")
 
 # Rich must not interpret :books: or [paperback] in a title as an emoji or markup.
 console = Console(soft_wrap=True, highlight=False, markup=False, emoji=False)
@@ -31,6 +32,16 @@ def print_books(found: Sequence[ShopBook], total: int) -> None:
         table.add_row(*(fields[column.lower()] for column in columns), book.book_id)
     print_table(table, markup=False)
     console.print(f"{len(found):,} of {total:,} books" + (f", the first {LISTED_MAX}" * (len(found) > LISTED_MAX)))
+
+
+def print_first(
+    items: Sequence[_T], limit: int | None, name: str, describe: Callable[[_T], str] = str, *, indent: str = "  "
+) -> None:
+    shown = items[:limit]
+    for item in shown:
+        console.print(indent + describe(item))
+    if more := len(items) - len(shown):
+        console.print(f"{indent}and {more:,} more (--all shows all {name})")
 
 
 def describe_change(change: Change) -> str:

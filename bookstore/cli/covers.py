@@ -4,21 +4,15 @@ import argparse
 import sys
 import warnings
 from collections import Counter
-from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from rich.console import Console
-from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
-
+from bookstore.cli.book_output import console, print_first, progress_bar
 from bookstore.cli.nodes import Commands, addressed_nodes, parse_address
 from bookstore.shop import covers
 from bookstore.shop.connection import Shop
 
 SHOWN_MAX: Final = 20
-
-# Rich must not interpret :books: or [paperback] in a title as an emoji or markup.
-console = Console(soft_wrap=True, highlight=False, markup=False, emoji=False)
 
 
 def add_actions(actions: Commands) -> None:
@@ -30,6 +24,7 @@ def add_actions(actions: Commands) -> None:
     many = actions.add_parser("covers", help="set covers from a folder of images named by ISBN or SKU")
     many.add_argument("folder", type=Path)
     many.add_argument("--yes", action="store_true", help="apply the changes instead of only previewing them")
+    many.add_argument("--all", action="store_true", help=f"show all changes and problems, not the first {SHOWN_MAX}")
     for parser in (one, many):
         parser.add_argument(
             "--suggestions",
@@ -49,7 +44,9 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     suggestions = _suggestions_node(data_directory, arguments) if stores_images else ""
     with Shop(database_nodes=database, suggestions_node=suggestions) as shop:
         if is_folder:
-            _set_from_folder(shop, arguments.folder, applies=arguments.yes)
+            _set_from_folder(
+                shop, arguments.folder, applies=arguments.yes, shown_max=None if arguments.all else SHOWN_MAX
+            )
         elif arguments.clear:
             change = covers.clear_cover(shop, arguments.book)
             result = "has no cover to clear" if change.after == change.before else "has its generated cover again"
@@ -69,19 +66,19 @@ def _suggestions_node(data_directory: Path, arguments: argparse.Namespace) -> st
     return addressed_nodes(data_directory, arguments, "suggestions")[0]
 
 
-def _set_from_folder(shop: Shop, folder: Path, *, applies: bool) -> None:
+def _set_from_folder(shop: Shop, folder: Path, *, applies: bool, shown_max: int | None) -> None:
     process = covers.apply_folder if applies else covers.preview_folder
-    with Progress(TextColumn("Images"), BarColumn(), MofNCompleteColumn(), console=console, transient=True) as bar:
-        task = bar.add_task("", total=None)
+    with progress_bar() as bar:
+        task = bar.add_task("Images", total=None)
         report = process(shop, folder, lambda done, total: bar.update(task, completed=done, total=total))
-    _print_first([_description(change) for change in report.changes])
+    print_first(report.changes, shown_max, "changes", _description)
     replaced = sum(bool(change.book.details.cover) for change in report.changes)
     console.print(
         f"Covers: {len(report.changes) - replaced:,} new, {replaced:,} replaced, {report.unchanged:,} unchanged."
     )
     for kind, count in Counter(problem.kind for problem in report.problems).items():
         console.print(f"Skipped {count:,} {kind} file{'s' * (count > 1)}:", style="red")
-        _print_first([problem for problem in report.problems if problem.kind == kind])
+        print_first([problem for problem in report.problems if problem.kind == kind], shown_max, "problems")
     if report.changes:
         console.print(
             "Done. The storefront shows the covers within seconds."
@@ -94,10 +91,3 @@ def _set_from_folder(shop: Shop, folder: Path, *, applies: bool) -> None:
 
 def _description(change: covers.CoverChange) -> str:
     return f"{'replaced' if change.book.details.cover else 'new'}: {change.name} → {change.book.describe()}"
-
-
-def _print_first(lines: Sequence[object]) -> None:
-    for line in lines[:SHOWN_MAX]:
-        console.print(f"  {line}")
-    if len(lines) > SHOWN_MAX:
-        console.print(f"  and {len(lines) - SHOWN_MAX:,} more")

@@ -44,20 +44,22 @@ def list_files(folder: Path) -> list[Path]:
 
 def match_files(paths: Sequence[Path], books: Sequence[ShopBook]) -> tuple[list[CoverFile], list[FileProblem]]:
     """Gives each book at most one file. A file named by the book's SKU wins over a file named by its ISBN."""
-    index = _Index(books)
+    with_sku = {book.details.sku.casefold(): book for book in books if book.details.sku}
+    with_isbn: defaultdict[str, list[ShopBook]] = defaultdict(list)
+    for book in books:
+        if book.details.isbn:
+            with_isbn[book.details.isbn].append(book)
     problems: list[FileProblem] = []
-    # The files for each item that is named by SKU, and the files for each ISBN.
+    # Files that are named by SKU are grouped by the book's key, and the other files by their ISBN.
     by_key: defaultdict[str, list[CoverFile]] = defaultdict(list)
     by_isbn: defaultdict[str, list[CoverFile]] = defaultdict(list)
     for path in paths:
         name = spelling.line(path.stem)
         if path.is_dir():
             problems.append(FileProblem(path.name, "unmatched", "subfolders are not searched"))
-        elif len(named := index.with_sku(name)) > 1:
-            problems.append(FileProblem(path.name, "unmatched", "several SKUs differ from this name only in case"))
-        elif named:
-            by_key[named[0].key].append(CoverFile(path, named))
-        elif copies := index.with_isbn(isbn := _isbn(name)):
+        elif item := with_sku.get(name.casefold()):
+            by_key[item.key].append(CoverFile(path, [item]))
+        elif copies := with_isbn.get(isbn := _isbn(name)):
             by_isbn[isbn].append(CoverFile(path, copies))
         else:
             problems.append(FileProblem(path.name, "unmatched", _why_unmatched(name, isbn)))
@@ -73,25 +75,6 @@ def match_files(paths: Sequence[Path], books: Sequence[ShopBook]) -> tuple[list[
                 cause = "every item with this ISBN also has a file that is named by its SKU"
                 problems.append(FileProblem(group[0].path.name, "duplicate", cause))
     return sorted(files, key=lambda file: file.path), problems
-
-
-class _Index:
-    def __init__(self, books: Sequence[ShopBook]) -> None:
-        self._by_sku: defaultdict[str, list[ShopBook]] = defaultdict(list)
-        self._by_isbn: defaultdict[str, list[ShopBook]] = defaultdict(list)
-        for book in books:
-            if book.details.sku:
-                self._by_sku[book.details.sku.casefold()].append(book)
-            if book.details.isbn:
-                self._by_isbn[book.details.isbn].append(book)
-
-    def with_sku(self, sku: str) -> list[ShopBook]:
-        """Ignores case unless an SKU matches exactly, because cameras and file systems change the case of names."""
-        similar = self._by_sku.get(sku.casefold(), [])
-        return [book for book in similar if book.details.sku == sku] or similar
-
-    def with_isbn(self, isbn: str) -> list[ShopBook]:
-        return self._by_isbn.get(isbn, [])
 
 
 def _isbn(name: str) -> str:

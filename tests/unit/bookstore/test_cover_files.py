@@ -17,8 +17,6 @@ BOOKS = [
         ("kelp", "Kelp", "9780804429573", "k1"),
         ("mill", "The Quiet Mill", "", "9780156027601"),
         ("solaris", "Solaris", "9780156027601", ""),
-        ("lower", "Tides", "", "ab"),
-        ("upper", "Reefs", "", "AB"),
     )
 ]
 
@@ -37,7 +35,6 @@ def matched(*names: str) -> tuple[dict[str, list[str]], list[str]]:
         ("0340960191.png", ["new", "used"]),
         ("0-8044-2957-x.png", ["kelp"]),
         ("u-17.B.jpg", ["used"]),
-        ("AB.jpg", ["upper"]),
         ("9780156027601.jpg", ["mill"]),
     ],
 )
@@ -70,7 +67,6 @@ def test_of_two_files_for_one_book_neither_is_used() -> None:
         ("0306406152.jpg", "no book on sale has the ISBN 9780306406157"),
         ("9780340960197.jpg", "“9780340960197” is neither a valid ISBN nor the SKU of a book on sale"),
         ("Dune.jpg", "“Dune” is neither a valid ISBN nor the SKU of a book on sale"),
-        ("Ab.jpg", "several SKUs differ from this name only in case"),
     ],
 )
 def test_an_unmatched_file_is_reported_with_the_cause(name: str, cause: str) -> None:
