@@ -142,7 +142,8 @@ x-order-executor-environment: &order-executor-environment
 x-db-node: &db-node
   <<: *service
   command: python -m db_node
-  mem_limit: 512m
+  # While a node installs a snapshot of 200,000 books, it holds both the old and the new state.
+  mem_limit: 1g
   networks: [core, stock]
   healthcheck:
     <<: *healthcheck
