@@ -351,7 +351,7 @@ services:
     command: python -m orchestrator
     # The orchestrator uses one thread per request.
     pids_limit: 1280
-    mem_limit: 512m
+    mem_limit: 768m
     environment:
       <<: *addresses
       NODE_ID: orchestrator

@@ -27,7 +27,7 @@ IDLE_S: Final = 20.0
 ROUND_S: Final = 4.0
 CLIENTS: Final = 4
 # The storefront asks for this many books at first.
-FIRST_PAGE: Final = "/books?offset=0&limit=48"
+FIRST_PAGE: Final = "/books?offset=0&limit=200"
 # Each round adds another word to the queries, so that no search is served from a cache.
 QUERIES: Final = (
     "a voyage at sea", "war and family", "detective in london", "learning to program", "love story", "leo tolstoi",

@@ -15,8 +15,8 @@ from payment.simulated_gateway import SimulatedGateway
 from tests.formats import samples
 from tests.formats.written import CLUSTER_ID, COMMANDS, GOLDEN, MACHINES, NODE_ID, applied, read, written
 from tests.support.payment import PaymentCore
-from utils.catalogue.details import VERSION, BookDetails, read_details
-from utils.db_client.keys import details_key
+from utils.catalogue.details import VERSION, decode
+from utils.db_client.keys import DETAILS_PREFIX
 from utils.domain.order_record import OrderRecord
 from utils.etcd.layout import CommandBatch, Layout, View
 from utils.formats import FormatTooNewError
@@ -184,14 +184,11 @@ def test_etcd_layouts_of_every_version_are_read(path: Path) -> None:
 
 @pytest.mark.parametrize("path", golden("book_details-*.json"), ids=names(golden("book_details-*.json")))
 def test_details_of_books_of_every_version_are_read(path: Path) -> None:
-    texts = {key: text.decode() for key, text in read(path).items()}
     version = int(path.stem.rpartition("-")[2])
-    expected = {key: replace(samples.BOOK_DETAILS[key], version=version) for key in read_details(texts)}
-    assert read_details(texts) == expected
-    assert len(read_details(texts)) == len(texts)
+    for key, text in read(path).items():
+        expected = samples.BOOK_DETAILS[key.removeprefix(DETAILS_PREFIX)]
+        assert decode(key, text.decode()) == replace(expected, version=version)
 
 
 def test_details_of_a_later_version_are_left_out() -> None:
-    """Only the book with the newer format is skipped. The other books are still read."""
-    texts = {details_key("Solaris"): f'{{"version":{VERSION + 1}}}', details_key("Emma"): "{}"}
-    assert read_details(texts) == {"Emma": BookDetails()}
+    assert decode("Solaris", f'{{"version":{VERSION + 1}}}') is None

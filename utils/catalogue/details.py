@@ -1,21 +1,13 @@
-"""Book details that the shopkeeper enters. They are stored in the replicated database, beside prices and stock.
-
-Readers reload the details only when the version of the key DETAILS_CHANGED has increased. A writer must therefore write
-that key last, so that readers see all of its changes together.
-"""
+"""Book details that the shopkeeper enters. They are stored in the replicated database, beside prices and stock."""
 
 import hashlib
-from collections.abc import Mapping, Sequence
 from typing import Final
 
 import msgspec
 
 from utils.catalogue import CatalogueBook
-from utils.db_client.client import DatabaseClient
-from utils.db_client.keys import DETAILS_CHANGED, DETAILS_PREFIX
 from utils.formats import FormatTooNewError
 from utils.observe.logging import get_logger
-from utils.rpc.errors import ServiceError
 
 log = get_logger()
 
@@ -58,36 +50,6 @@ class BookDetails(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
 _DECODER: Final = msgspec.json.Decoder(BookDetails)
 
 
-class DetailsReader:
-    """Caches the book details, and reloads them when they change. Use it from one event loop."""
-
-    def __init__(self, database: DatabaseClient) -> None:
-        self._database = database
-        # The version that the key DETAILS_CHANGED had just before the last load. None until the first load.
-        self._seen: int | None = None
-        self._details: Mapping[str, BookDetails] = {}
-
-    @property
-    def is_known(self) -> bool:
-        """Whether the details have been loaded from a primary at least once."""
-        return self._seen is not None
-
-    async def read(self, *, timeout_s: float) -> Mapping[str, BookDetails]:
-        """Returns the details by title, from the cache if no primary is available. Raises ServiceError."""
-        changes = await self._database.read_all_stale(DETAILS_CHANGED, timeout_s=timeout_s)
-        changed = max((entry.version for entry in changes.entries), default=0)
-        if self._seen is None or changed > self._seen:
-            try:
-                # Read from the primary: another replica may lag behind the node that reported the change.
-                entries = await self._database.read_all(DETAILS_PREFIX, timeout_s=timeout_s)
-            except ServiceError as error:
-                log.warning("new details of books cannot be read yet", error=error.message)
-                return self._details
-            self._details = read_details({entry.key: str(entry.value) for entry in entries})
-            self._seen = changed
-        return self._details
-
-
 def encode(details: BookDetails) -> str:
     return msgspec.json.encode(msgspec.structs.replace(details, version=VERSION)).decode()
 
@@ -102,24 +64,6 @@ def decode(key: str, text: str) -> BookDetails | None:
         log.warning("the details of a book cannot be read", key=key, error=str(error))
         return None
     return details
-
-
-def read_details(texts: Mapping[str, str]) -> dict[str, BookDetails]:
-    """Decodes JSON values by database key into details by book key. Skips unreadable values."""
-    decoded = ((key.removeprefix(DETAILS_PREFIX), decode(key, text)) for key, text in texts.items())
-    return {key: details for key, details in decoded if details is not None}
-
-
-def catalogue_with(samples: Sequence[CatalogueBook], details: Mapping[str, BookDetails]) -> tuple[CatalogueBook, ...]:
-    """Returns all books for sale: first those that the shopkeeper added, then the samples with any edits applied."""
-    keys = {sample.key for sample in samples}
-    books = [book_of(key, entered) for key, entered in details.items() if key not in keys and not entered.removed]
-    for sample in samples:
-        if (entered := details.get(sample.key)) is None:
-            books.append(sample)
-        elif not entered.removed:
-            books.append(book_of(sample.key, entered, sample))
-    return tuple(books)
 
 
 def details_of(book: CatalogueBook) -> BookDetails:

@@ -70,7 +70,7 @@ spec:
             preStop: {exec: {command: [sleep, "3"]}}
           resources:
             requests: {cpu: 200m, memory: 128Mi}
-            limits: {cpu: "1", memory: 512Mi}
+            limits: {cpu: "1", memory: 768Mi}
           volumeMounts:
             - {name: tls, mountPath: /run/tls, readOnly: true}
             - {name: secrets, mountPath: /run/secrets, readOnly: true}

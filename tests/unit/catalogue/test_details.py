@@ -1,27 +1,18 @@
-"""The catalogue combines the shopkeeper's own books with the samples, which can be edited and removed."""
+"""A book is built from its key, its stored details, and the sample book with that key."""
 
-import msgspec
+from msgspec.structs import replace
 
 from utils.catalogue import load_catalogue
-from utils.catalogue.details import BookDetails, catalogue_with, details_of
-
-FIRST, SECOND, THIRD = SAMPLES = load_catalogue()[:3]
+from utils.catalogue.details import BookDetails, book_of, details_of
 
 
-def test_own_books_come_first() -> None:
-    own, *others = catalogue_with(SAMPLES, {"Solaris": BookDetails("Stanisław Lem", 1961)})
-    assert (own.title, own.author, own.year) == ("Solaris", "Stanisław Lem", 1961)
-    assert others == list(SAMPLES)
-    (again, *_) = catalogue_with((), {"Solaris": BookDetails()})
-    assert again.book_id == own.book_id
+def test_an_own_book_keeps_its_released_id_when_its_title_is_corrected() -> None:
+    before, after = (book_of("Solaris", BookDetails("Stanisław Lem", title=title)) for title in ("", "Solaris (1961)"))
+    assert (before.title, after.title, after.author) == ("Solaris", "Solaris (1961)", "Stanisław Lem")
+    assert before.book_id == after.book_id == "own-98dc766e32c38c402a4f8943"
 
 
-def test_an_edited_sample_stays_the_same_book_and_a_removed_one_is_gone() -> None:
-    edited = msgspec.structs.replace(details_of(FIRST), author="Somebody else")
-    removed = msgspec.structs.replace(details_of(SECOND), removed=True)
-    books = catalogue_with(SAMPLES, {FIRST.title: edited, SECOND.title: removed, "Emma": BookDetails(removed=True)})
-    assert [(book.book_id, book.author) for book in books] == [
-        (FIRST.book_id, "Somebody else"),
-        (THIRD.book_id, THIRD.author),
-    ]
-    assert books[0].also_called == FIRST.also_called
+def test_an_edited_sample_keeps_its_id_and_its_other_fields() -> None:
+    sample = load_catalogue()[0]
+    edited = replace(details_of(sample), title="Book Alpha", year=1999)
+    assert book_of(sample.key, edited, sample) == replace(sample, title="Book Alpha", year=1999)
