@@ -110,6 +110,7 @@ class Comparison:
         return key
 
     def _updated(self, row: BookRow, book: ShopBook) -> ShopBook:
+        row = replace(row, **dict.fromkeys(row.defaulted))
         stays_removed = book.details.removed and not (row.for_sale or self._restore)
         after = _with_cells(self._with_stock(row, book), row, title=corrected_title(row, book), removed=stays_removed)
         if stays_removed:

@@ -56,6 +56,8 @@ class BookRow(msgspec.Struct, frozen=True):
     copies_exported: int | None = None
     # False for a status such as draft, sold or archived.
     for_sale: bool | None = None
+    # Names `price_cents` and `copies` if their values come from a default. Such a value applies only to a new book.
+    defaulted: tuple[str, ...] = ()
 
 
 class BookRows(msgspec.Struct, frozen=True):
@@ -169,7 +171,8 @@ def _with_defaults(book: BookRow, values: Mapping[str, object]) -> BookRow:
     if book.copies is not None or book.copies_added is not None:
         missing.pop("copies", None)
         missing.pop("copies_added", None)
-    return msgspec.structs.replace(book, **missing)
+    defaulted = tuple(name for name in ("price_cents", "copies") if name in missing)
+    return msgspec.structs.replace(book, defaulted=defaulted, **missing)
 
 
 def _is_set(value: object) -> bool:

@@ -185,6 +185,13 @@ def test_the_preview_says_which_column_was_taken_for_each_field(file: Path, caps
     assert "new: “Fiasco” by an unknown author, €12.50, 1 copy" in shown
 
 
+def test_a_default_price_or_stock_applies_only_to_new_books(shop: Shop, file: Path) -> None:
+    import_text(shop, FIASCO)
+    file.write_text("Title,Author\nFiasco,Lem\nEden,Lem\n")
+    run("books", "import", file, "--yes", "--default", "copies=0", "--default", "price=1")
+    assert [(book.price_cents, book.copies) for book in catalogue.list_books(shop)] == [(100, 0), (1_250, 5)]
+
+
 def test_the_preview_shows_withdrawals_and_restorations(shop: Shop, file: Path, capsys: Output) -> None:
     import_text(shop, TWO_BOOKS)
     catalogue.remove_book(shop, "Eden")
