@@ -204,7 +204,8 @@ services:
       context: .
       dockerfile: docker/postgres.Dockerfile
     pids_limit: 256
-    mem_limit: 512m
+    # The limit includes the page cache, which should hold the search indexes of 200,000 books.
+    mem_limit: 1536m
     environment:
       POSTGRES_PASSWORD_FILE: /run/secrets/postgres_password
     volumes: [postgres:/data, postgres_secrets:/run/secrets:ro]

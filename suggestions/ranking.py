@@ -6,13 +6,12 @@ from collections.abc import Container, Iterable
 from typing import Final
 
 from suggestions.listings import Listing
-from utils.domain import spelling
+from utils.domain.works import names_of_work
 
 # Only this many books per author keep their rank. The author's other books move behind those of other authors.
 BOOKS_BY_AUTHOR_MAX: Final = 2
 
 _BETWEEN_AUTHORS: Final = re.compile(r", | and ")
-_WORD: Final = re.compile(r"\w+")
 
 
 def arranged(candidates: Iterable[Listing], owned: Iterable[Listing], sold_out: Container[str]) -> list[Listing]:
@@ -41,11 +40,6 @@ def arranged(candidates: Iterable[Listing], owned: Iterable[Listing], sold_out: 
     return first + last
 
 
-def _names_of_work(book: Listing) -> tuple[str, ...]:
-    """Two books are copies or editions of one work if they share a name: the ISBN, or the title with the author."""
-    # An earlier release told editions apart by appending the ISBN to the title.
-    title = book.title.removesuffix(f" ({book.isbn})")
-    # Sorting makes "Herbert, Frank" equal to "Frank Herbert".
-    author = sorted(_WORD.findall(spelling.without_accents(book.author).casefold()))
-    name = " ".join((spelling.key(title) or title, *author))
-    return (name, f"ISBN {book.isbn}") if book.isbn else (name,)
+def _names_of_work(book: Listing) -> list[str]:
+    """A book with neither an author nor an ISBN is known only by its title."""
+    return names_of_work(book.title, book.author, book.isbn) or [book.title]

@@ -1,6 +1,5 @@
 """A copy of the catalogue in memory. The cost of a lookup or an update does not grow with the number of books."""
 
-import re
 import threading
 from collections.abc import Iterator, Sequence
 from itertools import islice
@@ -15,13 +14,11 @@ from utils.catalogue import CatalogueBook
 from utils.catalogue.details import BookDetails, book_of, decode, own_book_id
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import DETAILS_PREFIX, PRICE_PREFIX, STOCK_PREFIX
-from utils.domain import spelling
+from utils.domain.works import loose_title, names_of_work
 
 EDITIONS_MAX: Final = 20
 # The best editions are chosen among this many books with the same ISBN, and as many with the same title and author.
 _EDITIONS_COMPARED: Final = 100
-_ARTICLE: Final = re.compile(r"\A\s*(the|an?)\s+", re.IGNORECASE)
-_SHARP: Final = re.compile(r"(?<=\w)#")
 _DETAILS: Final = msgspec.json.Decoder(BookDetails)
 
 
@@ -106,7 +103,7 @@ class Catalogue:
 
     def with_spelling(self, name: str, limit: int) -> list[Entry]:
         """Works like `with_title`, but includes other titles of samples, and tolerates differences in spelling."""
-        loose = _loose(name)
+        loose = loose_title(name)
         return self._find(limit, f"spelling {loose}", f"removed spelling {loose}")
 
     def editions(self, entry: Entry) -> list[Entry]:
@@ -180,22 +177,12 @@ def _names(entry: Entry) -> set[str]:
     if not entry.title:
         return set()
     book = entry.book()
-    spellings = filter(None, map(_loose, (book.title, *book.also_called)))
+    spellings = filter(None, map(loose_title, (book.title, *book.also_called)))
     titles = [f"title {book.title}", *(f"spelling {loose}" for loose in spellings)]
     if entry.removed:
         return {f"id {book.book_id}", *(f"removed {title}" for title in titles)}
     return {f"id {book.book_id}", *titles, *_edition_names(book)}
 
 
-def _edition_names(book: CatalogueBook) -> Iterator[str]:
-    if book.isbn:
-        yield f"isbn {book.isbn}"
-    # Sorting the words makes "Herbert, Frank" equal to "Frank Herbert".
-    if author := "".join(sorted(map(spelling.key, book.author.replace(".", " ").split()))):
-        yield f"work {author} {_loose(book.title) or book.title}"
-
-
-def _loose(title: str) -> str:
-    """Drops case, accents, punctuation and a leading article. "C", "C++" and "C#" stay different."""
-    title = _SHARP.sub("sharp", title).replace("++", "plusplus")
-    return spelling.key(_ARTICLE.sub("", title).replace("&", " and "))
+def _edition_names(book: CatalogueBook) -> list[str]:
+    return names_of_work(book.title, book.author, book.isbn)

@@ -71,7 +71,7 @@ class Comparison:
         elif earlier is not None:
             raise MatchError(f"is the same book as row {earlier}: keep one row for it, or give each row its own SKU")
         else:
-            after = self._updated(row, before) if before else self._new(row)
+            after = self._updated(_without_needless_defaults(row, before), before) if before else self._new(row)
         self._rows_by_key[after.key] = row.row
         return Change(before, after)
 
@@ -110,7 +110,6 @@ class Comparison:
         return key
 
     def _updated(self, row: BookRow, book: ShopBook) -> ShopBook:
-        row = replace(row, **dict.fromkeys(row.defaulted))
         stays_removed = book.details.removed and not (row.for_sale or self._restore)
         after = _with_cells(self._with_stock(row, book), row, title=corrected_title(row, book), removed=stays_removed)
         if stays_removed:
@@ -139,6 +138,13 @@ class Comparison:
                     f"{row.copies_exported} to {book.copies} since the export: export again, or confirm with --again"
                 )
         return replace(book.with_details(counted=row.copies), copies=row.copies)
+
+
+def _without_needless_defaults(row: BookRow, book: ShopBook) -> BookRow:
+    """A default never replaces a value that the book already has, such as its stock."""
+    has = {"price_cents", "copies", *(name for name in DETAIL_FIELDS if getattr(book.details, name))}
+    blank = BookRow(row.row)
+    return replace(row, **{name: getattr(blank, name) for name in row.defaulted if name in has})
 
 
 def _with_cells(book: ShopBook, row: BookRow, **details: object) -> ShopBook:

@@ -7,6 +7,7 @@ from typing import Final
 from bookstore.shop.book_lists import names
 from bookstore.shop.book_lists.rows import BookRow
 from bookstore.shop.book_lists.shop_book import ShopBook
+from utils.domain.works import author_key
 
 _CANDIDATES_NAMED: Final = 10
 
@@ -127,7 +128,7 @@ def _fits_title(row: BookRow, book: ShopBook) -> bool:
 
 
 def _fits_author(row: BookRow, book: ShopBook) -> bool:
-    return _agree(names.author_key(row.author), names.author_key(book.details.author))
+    return _agree(author_key(row.author), author_key(book.details.author))
 
 
 def _has_condition(row: BookRow, book: ShopBook) -> bool:

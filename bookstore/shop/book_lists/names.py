@@ -47,12 +47,6 @@ def is_typo(title: str, other: str) -> bool:
 
 
 @functools.lru_cache(maxsize=4_096)
-def author_key(author: str) -> str:
-    """Returns the same key for "Tolkien, J.R.R." and "JRR Tolkien"."""
-    words = re.split(r"[\W_]+", spelling.without_accents(author).casefold())
-    return "".join(sorted(word for word in words if word != "and"))
-
-
 @functools.lru_cache(maxsize=256)
 def condition_key(condition: str) -> str:
     """Returns the same key for "Used - Good" and "Good". A new book, and one without a condition, have the key ""."""

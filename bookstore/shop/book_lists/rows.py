@@ -56,7 +56,7 @@ class BookRow(msgspec.Struct, frozen=True):
     copies_exported: int | None = None
     # False for a status such as draft, sold or archived.
     for_sale: bool | None = None
-    # Names `price_cents` and `copies` if their values come from a default. Such a value applies only to a new book.
+    # The fields whose values come from defaults rather than from the file.
     defaulted: tuple[str, ...] = ()
 
 
@@ -171,8 +171,7 @@ def _with_defaults(book: BookRow, values: Mapping[str, object]) -> BookRow:
     if book.copies is not None or book.copies_added is not None:
         missing.pop("copies", None)
         missing.pop("copies_added", None)
-    defaulted = tuple(name for name in ("price_cents", "copies") if name in missing)
-    return msgspec.structs.replace(book, defaulted=defaulted, **missing)
+    return msgspec.structs.replace(book, **missing, defaulted=tuple(sorted(missing)))
 
 
 def _is_set(value: object) -> bool:

@@ -42,7 +42,7 @@ spec:
             timeoutSeconds: 10
           resources:
             requests: {cpu: 200m, memory: 128Mi}
-            limits: {cpu: "1", memory: 512Mi}
+            limits: {cpu: "1", memory: 1536Mi}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: secrets, mountPath: /run/secrets, readOnly: true}

@@ -239,3 +239,11 @@ def test_importing_an_export_changes_nothing(ending: str, cells: list[tuple[str,
 def test_a_text_that_looks_like_a_formula_stays_text() -> None:
     evil = replace(EMMA, key="=1+1")
     assert "\n'=1+1," in export_books([evil], ".csv").decode("utf-8-sig")
+
+
+def test_a_default_fills_gaps_but_keeps_the_values_of_a_known_book() -> None:
+    defaults = {"copies": "0", "price": "1.00", "year": "2000", "language": "English"}
+    rows = read_rows(read_tables(io.BytesIO(b"Title,Author\nSolaris,\nKelp,Mara Quill")), defaults=defaults).rows
+    known, new = after(Comparison(rows, SHOP))
+    assert known == SOLARIS.with_details(language="English")
+    assert (new.copies, new.price_cents, new.details.year) == (0, 100, 2000)

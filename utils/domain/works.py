@@ -1,0 +1,29 @@
+"""Decides whether two titles, authors or books are the same despite differences in spelling."""
+
+import re
+from typing import Final
+
+from utils.domain import spelling
+
+_ARTICLE: Final = re.compile(r"\A\s*(the|an?)\s+", re.IGNORECASE)
+_SHARP: Final = re.compile(r"(?<=\w)#")
+
+
+def loose_title(title: str) -> str:
+    """Drops case, accents, punctuation and a leading article. "C", "C++" and "C#" stay different."""
+    title = _SHARP.sub("sharp", title).replace("++", "plusplus")
+    return spelling.key(_ARTICLE.sub("", title).replace("&", " and "))
+
+
+def author_key(author: str) -> str:
+    """Returns the same key for "Herbert, Frank" and "Frank Herbert"."""
+    words = re.split(r"[\W_]+", spelling.without_accents(author).casefold())
+    return "".join(sorted(word for word in words if word != "and"))
+
+
+def names_of_work(title: str, author: str, isbn: str) -> list[str]:
+    """Two books are copies or editions of one work if they share a name: the ISBN, or the title with the author."""
+    # An earlier release told editions apart by appending the ISBN to the title.
+    title = title.removesuffix(f" ({isbn})")
+    names = [f"isbn {isbn}"] if isbn else []
+    return [*names, f"work {key} {loose_title(title) or title}"] if (key := author_key(author)) else names
