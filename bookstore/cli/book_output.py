@@ -1,4 +1,4 @@
-"""Prints books, and changes to them."""
+"""Prints books and the changes to books."""
 
 from collections.abc import Callable, Sequence
 from typing import Final, TypeVar

@@ -1,4 +1,4 @@
-"""Shared by the commands that call a cluster: the --nodes option, and the reporting of errors."""
+"""Provides the --nodes option and the error reporting for all commands that call a cluster."""
 
 import argparse
 import sys

@@ -70,7 +70,7 @@ def _with_advice(error: CannotStart, data_directory: Path) -> str:
 
 
 def _stop_signals() -> list[signal.Signals]:
-    """Includes SIGHUP, which a closing terminal sends, unless the process ignores it because of `nohup`."""
+    """Returns the signals that stop the bookstore. A closing terminal's SIGHUP is one, except under `nohup`."""
     ignores_terminal = signal.getsignal(signal.SIGHUP) is signal.SIG_IGN
     return [signal.SIGINT, signal.SIGTERM, *(() if ignores_terminal else (signal.SIGHUP,))]
 

@@ -1,1 +1,1 @@
-"""Shop operations as a library. They block, may be called from any thread, and raise `errors.ShopError`."""
+"""Shop operations as a library. Every operation blocks, is thread-safe, and can raise `errors.ShopError`."""

@@ -31,7 +31,7 @@ __all__ = [
     "list_books", "remove_book", "restore_book", "search", "set_covers", "take_copies",
 ]  # fmt: skip
 
-# Sample books are not counted. Each book uses three of the database's 1,000,000 keys.
+# The limit excludes the sample books. Each book uses three of the database's 1,000,000 keys.
 BOOKS_MAX: Final = 200_000
 _REFERENCE_PREFIX: Final = "stock-change:"
 _OWN_ID: Final = re.compile(r"own-[0-9a-f]{24}")
@@ -40,7 +40,7 @@ _T = TypeVar("_T")
 
 
 class BookFields(TypedDict, total=False):
-    """Values as a person types them, such as price="12,50 €". They are parsed like the cells of an imported file."""
+    """Holds values as a person types them, such as price="12,50 €". The values are parsed like imported cells."""
 
     price: str
     copies: str
@@ -79,7 +79,7 @@ def get_book(shop: Shop, name: str, *, include_removed: bool = False) -> ShopBoo
 def add_book(shop: Shop, title: str, **fields: Unpack[BookFields]) -> ShopBook:
     """Adds a book, which needs `price` and `copies`. Raises RefusedError if the shop already sells it."""
     row = read_fields({"title": title, **fields})
-    # Without a condition, the book is a new copy, and must not be taken for a used one.
+    # If no condition is given, the book is a new copy and must not match a used copy.
     stated = replace(row, condition=row.condition or "New")
 
     def add() -> ShopBook:
@@ -147,7 +147,7 @@ def restore_book(shop: Shop, name: str) -> ShopBook:
 
 
 def set_covers(shop: Shop, covers: Sequence[tuple[ShopBook, str]]) -> None:
-    """Gives each book the cover with that digest, or no cover for "". Pass books from `get_book` or `list_books`."""
+    """Sets each book's cover to the given digest, or clears it for "". Pass books from `get_book` or `list_books`."""
     _set_details(shop, [(book, {"cover": digest}) for book, digest in covers])
 
 
@@ -161,7 +161,7 @@ def change_stock(shop: Shop, name: str, difference: int, *, reference: str = "")
         raise InvalidInputError(f"the stock can change by 1 to {QUANTITY_MAX:,} copies, not by {difference:,}")
     book = _find(shop, name)
     marker = _REFERENCE_PREFIX + hashlib.sha256(msgspec.json.encode([book.key, reference])).hexdigest()[:32]
-    # The marker holds text, because the database stores no negative integers.
+    # The difference is stored as text, because the database cannot store negative integers.
     signed = f"{difference:+}"
     if reference and (applied := storage.read_entry(shop, marker)):
         if applied.value != signed:
@@ -180,16 +180,17 @@ def change_stock(shop: Shop, name: str, difference: int, *, reference: str = "")
         message = f"{error}. The change may have been applied. {advice}"
         raise UnavailableError(message, code=error.code, argument="reference") from error
     copies = book.copies + difference
-    # The change has succeeded, so a failure of this read must not invite a retry.
+    # The stock has already changed. If this read fails, hide the error so that the caller does not retry the change.
     with contextlib.suppress(UnavailableError):
         copies = int(shop.run(shop.database.read, keys.stock_key(book.key), timeout_s=TIMEOUT_S).value)
     return StockChange(replace(book, copies=copies), is_repeat=False)
 
 
 def take_copies(shop: Shop, title: str, copies: int) -> int:
-    """Atomically lowers the stock and returns the rest. Raises RefusedError if too few unreserved copies exist.
+    """Atomically lowers the stock, and returns how many copies remain.
 
-    `title` is the name of a book, or a key with a stock that is not in the catalogue.
+    `title` is a book's name, or a key that has stock but is not in the catalogue. Raises RefusedError if too few
+    unreserved copies exist.
     """
     with contextlib.suppress(NotFoundError):
         title = _find(shop, title).key
@@ -216,7 +217,7 @@ def _on_sale(book: ShopBook) -> ShopBook:
 
 
 def _set_details(shop: Shop, updates: Sequence[tuple[ShopBook, Mapping[str, object]]]) -> None:
-    """Sets fields of BookDetails. A book that has changed since it was read is read again."""
+    """Sets fields of BookDetails. If another writer has changed a book in the meantime, the book is read again."""
     fields = {book.key: values for book, values in updates}
     planned = {book.key: Change(book, book.with_details(**values)) for book, values in updates}
 

@@ -48,11 +48,11 @@ class _MissingClient:
 
 
 class Shop:
-    """The first argument of every operation. Create one per process, after any fork, and share it between threads.
+    """The connection that every operation takes. Create one per process, after any fork. Threads can share it.
 
     Addresses are host:port. Pass only the services that you use: `database_nodes` for books, `queue_nodes` for orders,
-    and `suggestions_node` for the search index and covers. `credentials` default to those of the process. An
-    operation raises NotConfiguredError if it needs a service, or the keys in `customers`, that you did not pass.
+    and `suggestions_node` for the search index and covers. `credentials` default to those of the process. An operation
+    raises NotConfiguredError if it needs a service, or the keys in `customers`, that you did not pass.
     """
 
     def __init__(

@@ -1,4 +1,4 @@
-"""Matches the files in a folder to books by their names, without opening the files."""
+"""Matches the files in a folder to books by file name, without opening the files."""
 
 from collections import defaultdict
 from collections.abc import Sequence
@@ -43,14 +43,14 @@ def list_files(folder: Path) -> list[Path]:
 
 
 def match_files(paths: Sequence[Path], books: Sequence[ShopBook]) -> tuple[list[CoverFile], list[FileProblem]]:
-    """Gives each book at most one file. A file named by the book's SKU wins over a file named by its ISBN."""
+    """Assigns at most one file to each book. A file named after the SKU wins over a file named after the ISBN."""
     with_sku = {book.details.sku.casefold(): book for book in books if book.details.sku}
     with_isbn: defaultdict[str, list[ShopBook]] = defaultdict(list)
     for book in books:
         if book.details.isbn:
             with_isbn[book.details.isbn].append(book)
     problems: list[FileProblem] = []
-    # Files that are named by SKU are grouped by the book's key, and the other files by their ISBN.
+    # Files named after an SKU are grouped by book key. The other files are grouped by ISBN.
     by_key: defaultdict[str, list[CoverFile]] = defaultdict(list)
     by_isbn: defaultdict[str, list[CoverFile]] = defaultdict(list)
     for path in paths:

@@ -22,7 +22,7 @@ _TOO_MANY_PIXELS: Final = f"the image has more than {PIXELS_MAX // 1_000_000} me
 
 
 def encode_cover(file: IO[bytes]) -> bytes:
-    """Returns an upright, opaque sRGB image without metadata that fits SIZE_MAX. Raises InvalidInputError."""
+    """Returns the image upright, opaque, in sRGB, without metadata and within SIZE_MAX. Raises InvalidInputError."""
     data = _read(file)
     try:
         with Image.open(io.BytesIO(data), formats=_FORMATS) as image:
@@ -66,10 +66,10 @@ def _why_unidentified(data: bytes) -> str:
 
 
 def _normalised(image: Image.Image) -> Image.Image:
-    # A JPEG decodes several times faster at a reduced scale. The square leaves enough pixels for either orientation.
+    # A JPEG decodes several times faster at a reduced scale. A square target size works for either orientation.
     image.draft(None, (max(SIZE_MAX), max(SIZE_MAX)))
     image.load()
-    # Phones and editors write all kinds of malformed metadata, which is no reason to refuse an intact image.
+    # Phones and editors often write malformed metadata. Ignore such errors, because the image itself is intact.
     with contextlib.suppress(SyntaxError, TypeError, ValueError, struct.error):
         ImageOps.exif_transpose(image, in_place=True)
     profile = image.info.get("icc_profile")
@@ -77,7 +77,7 @@ def _normalised(image: Image.Image) -> Image.Image:
     image.thumbnail(SIZE_MAX, Image.Resampling.LANCZOS)
     alpha = image.getchannel("A") if image.mode in ("LA", "RGBA") else None
     colours = _in_srgb(image if alpha is None else image.convert(image.mode.removesuffix("A")), profile)
-    # A new image has no metadata, such as the place where a photo was taken.
+    # Copying the pixels to a new image drops all metadata, such as the place where a photo was taken.
     cover = Image.new("RGB", image.size, "white")
     cover.paste(colours, mask=alpha)
     return cover

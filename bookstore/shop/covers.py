@@ -29,7 +29,7 @@ OnProgress = Callable[[int, int], None]
 
 
 class CoverChange(msgspec.Struct, frozen=True):
-    """`book` is the book as it was before it got the image in the file `name`."""
+    """The image in the file `name` becomes the cover of `book`. `book` shows the state before the change."""
 
     name: str
     book: ShopBook
@@ -44,7 +44,7 @@ class FolderReport(msgspec.Struct, frozen=True):
 
 
 def set_cover(shop: Shop, name: str, file: IO[bytes]) -> Change:
-    """Gives the book from `catalogue.get_book` this image. Raises InvalidInputError if the image is unusable."""
+    """Sets the cover of a book from `catalogue.get_book`. Raises InvalidInputError if the image is unusable."""
     image = encode_cover(file)
     book = catalogue.get_book(shop, name)
     _store(shop, image)
@@ -52,7 +52,7 @@ def set_cover(shop: Shop, name: str, file: IO[bytes]) -> Change:
 
 
 def clear_cover(shop: Shop, name: str) -> Change:
-    """Gives the book from `catalogue.get_book` its generated cover again. The image stays stored."""
+    """Restores the generated cover of a book from `catalogue.get_book`. The uploaded image is not deleted."""
     return _change(shop, catalogue.get_book(shop, name), "")
 
 
@@ -62,7 +62,10 @@ def preview_folder(shop: Shop, folder: Path, on_progress: OnProgress = lambda _d
 
 
 def apply_folder(shop: Shop, folder: Path, on_progress: OnProgress = lambda _done, _total: None) -> FolderReport:
-    """Sets covers from images named by SKU or ISBN, and reports (files done, total). Skips files with a problem."""
+    """Sets covers from images named after an SKU or ISBN, and skips files that have a problem.
+
+    Progress is reported as (files done, total).
+    """
     return _process_folder(shop, folder, on_progress, writes=True)
 
 
@@ -80,7 +83,7 @@ def _process_folder(shop: Shop, folder: Path, on_progress: OnProgress, *, writes
                     problems.append(image)
                     continue
                 if writes:
-                    # An unchanged image is stored too, which restores it if PostgreSQL has lost its data.
+                    # Store the image even if it is unchanged, in case PostgreSQL has lost its data.
                     _store(shop, image)
                 digest = digest_of(image)
                 changed = [book for book in file.books if book.details.cover != digest]

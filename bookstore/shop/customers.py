@@ -14,7 +14,7 @@ class CustomerData:
         self._sealer = Sealer([*delivery_key.split(), order_id_key])
 
     def delivery(self, record: OrderRecord) -> Delivery | None:
-        """Returns None if the order has no delivery data, or if that was encrypted with another key."""
+        """Returns None if the order has no delivery data, or if the data was encrypted with another key."""
         try:
             return Delivery.decoded(self._sealer.open(record.delivery, record.order_id))
         except CannotOpenError:

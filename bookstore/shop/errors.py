@@ -2,7 +2,10 @@
 
 
 class ShopError(Exception):
-    """`code` is the gRPC status if a service reported the error. `argument` names an argument that can fix it."""
+    """`code` is the gRPC status if a service reported the error.
+
+    `argument` names an argument that can fix the error.
+    """
 
     def __init__(self, message: str, *, code: str = "", argument: str = "") -> None:
         super().__init__(message)

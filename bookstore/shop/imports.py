@@ -1,7 +1,8 @@
 """Imports a book list in three steps: `read_list`, `preview_import` and `apply_import`.
 
-Each list has a progress key, which is named after a digest of its rows. Every batch advances that key by
-compare-and-set in the same transaction. An interrupted import therefore resumes exactly, and a repeat is recognised.
+Each list has a progress key in the database, named after a digest of the list's rows. The transaction that writes a
+batch also advances the progress key by compare-and-set. An interrupted import can therefore resume where it stopped,
+and a repeated import is recognised.
 """
 
 import datetime as dt
@@ -41,7 +42,7 @@ class _Progress(msgspec.Struct, frozen=True):
 
 
 class _Plan(msgspec.Struct, frozen=True):
-    """What `apply_import` writes, and the versions that it expects."""
+    """Holds the changes that `apply_import` will write, and the database versions that the writes expect."""
 
     writes: Sequence[Change]
     positions: Mapping[str, int]
@@ -61,7 +62,7 @@ class ImportPreview(msgspec.Struct, frozen=True):
     notes: Sequence[str]
     # A few warnings about the list as a whole, such as that it was already imported.
     warnings: Sequence[str]
-    # True if the list was already imported, and a repeat would change the stock or put a book on sale.
+    # True if the list was already imported, and importing it again would change the stock or put a book on sale.
     needs_again: bool
     plan: _Plan
 
@@ -84,8 +85,9 @@ def read_list(
 def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: bool = False) -> ImportPreview:
     """Returns what the import would change, without writing anything.
 
-    `again` confirms the copies of a list that was already imported or looks outdated. `restore` puts the removed books
-    in the list back on sale. Raises RefusedError if the catalogue would grow beyond its limit.
+    With `again`, the list's stock counts are applied even if the list was already imported or looks outdated. With
+    `restore`, removed books in the list go back on sale. Raises RefusedError if the catalogue would grow beyond its
+    limit.
     """
     key, total = _progress_key(rows.rows), len(rows.rows)
     entry = storage.read_entry(shop, key)
@@ -116,7 +118,8 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
         warnings.append(f"Outdated counts that are not applied: {compared.counts_ignored:,}.")
     writes = compared.writes
     if is_repeat:
-        # A repeat stays marked as complete, because a resumed import would be allowed to change the stock.
+        # Keep a repeated import marked as complete. Otherwise it could be resumed like an interrupted import, and would
+        # then change the stock.
         progress = msgspec.structs.replace(stored, rows_done=total)
         writes = [_without_count(change) for change in compared.changes]
     version = entry.version if entry else 0
@@ -128,9 +131,9 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
 def apply_import(
     shop: Shop, preview: ImportPreview, *, skip_problems: bool = False, on_progress: OnProgress = lambda _: None
 ) -> None:
-    """Writes the changes, and reports the number of changed books so far.
+    """Writes the changes, and reports how many books have been changed so far.
 
-    After an error, preview and apply the list once more to resume. The message says whether to omit `again` then.
+    To resume after an error, preview and apply the list once more. The error message says whether to omit `again`.
     """
     check_import(preview, skip_problems=skip_problems)
     plan = preview.plan
@@ -148,7 +151,8 @@ def apply_import(
     advice = "Nothing is lost: repeat the command to resume"
     try:
         if plan.progress.again and plan.progress.rows_done < plan.rows:
-            # Once this is stored, the import can resume without `again`, which would apply a completed list twice.
+            # Store the progress first, so that the import can be resumed without `again`. Resuming with `again` could
+            # apply a completed list twice.
             write([], plan.progress.rows_done)
             advice += ", but without --again"
         *first, last = list(storage.batches(plan.writes)) or [[]]
@@ -194,7 +198,7 @@ def _changes_stock(compared: Comparison, *, restore: bool) -> bool:
 
 
 def _without_count(change: Change) -> Change:
-    """Keeps the count of the most recent import, which a repeated list must not replace with an older one."""
+    """Keeps the book's last imported stock count, so that repeating an older list does not overwrite that count."""
     counted = change.before.details.counted if change.before else None
     return Change(change.before, change.after.with_details(counted=counted))
 

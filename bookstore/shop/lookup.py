@@ -24,8 +24,9 @@ def search(books: Sequence[ShopBook], query: str) -> list[ShopBook]:
 def find_book(books: Sequence[ShopBook], name: str, *, partial: bool = False, prefer_removed: bool = False) -> ShopBook:
     """Returns the book, even a removed one, with this id, SKU, ISBN or title.
 
-    If no book has the name, `partial` accepts a part of one title on sale. If several books have the name, those on
-    sale come first, unless `prefer_removed` is set. Raises NotFoundError, or InvalidInputError if several books remain.
+    With `partial`, a name that matches no book may instead be a part of the title of one book on sale. If several books
+    match, books on sale are preferred, unless `prefer_removed` is set. Raises NotFoundError if no book matches, and
+    InvalidInputError if the name is ambiguous.
     """
     name = spelling.line(name)
     if not name:

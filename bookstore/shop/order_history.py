@@ -1,4 +1,4 @@
-"""An order's event history in sentences that a customer understands."""
+"""Describes an order's event history in sentences that a customer understands."""
 
 from collections.abc import Mapping
 from typing import Any, Final

@@ -1,7 +1,7 @@
 """Marks orders as shipped, and saves their packing slips as an HTML page. File errors are raised as OSError.
 
-Each mark names a packing list, and the first mark of an order wins, so two people who pack concurrently get different
-orders. The page is built from the marks. After a crash, the next call resumes the unfinished packing list.
+Each mark names a packing list, and only an order's first mark counts. Two people who pack concurrently therefore get
+different orders. The page is built from the marks. After a crash, the next call resumes the unfinished packing list.
 """
 
 import contextlib
@@ -24,7 +24,7 @@ from utils.domain.money import SHIPPING_CENTS
 from utils.durable_files import sync_directory, write_durably
 from utils.pb.fulfilment_pb2 import MarkSentRequest, TakeBackSentRequest
 
-# Slips contain names and addresses in clear text, so they are deleted after a day. `reprint` recreates them.
+# Slips contain names and addresses in clear text, so they are deleted after a day. `reprint` recreates a slip.
 _SLIPS_KEPT_S: Final = 86_400.0
 # Threads may reprint and delete the same page concurrently.
 _FILES_LOCK: Final = threading.Lock()

@@ -18,12 +18,13 @@ from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unimplemented
 # A transaction that adds a book or assigns an SKU advances this key by compare-and-set. Two writers therefore cannot
 # both add the same book or assign the same SKU.
 _IDENTITIES_KEY: Final = "books:identities"
-# Released readers reload details only after this operation, so it belongs in the last transaction of a command.
+# Older versions of the services reload book details only after this operation. A command must therefore include the
+# operation in its last transaction.
 PUBLISH: Final = Operation(keys.DETAILS_CHANGED, put=1)
 _READ_ALL_TIMEOUT_S: Final = 120.0
 _WRITE_TIMEOUT_S: Final = 30.0
 _BATCH_BOOKS: Final = 250
-# This size leaves room for one more book below the database's limit of 1 MiB.
+# A batch of this size can take one more book and still stay below the database's limit of 1 MiB.
 _BATCH_BYTES: Final = 750_000
 
 
@@ -32,7 +33,7 @@ class ConflictError(RefusedError):
 
 
 class Inventory(msgspec.Struct, frozen=True):
-    """All books, including removed ones. A new book must avoid their keys, and also `other_keys`."""
+    """All books, including removed ones. A new book's key must differ from their keys and from `other_keys`."""
 
     books: Sequence[ShopBook]
     other_keys: frozenset[str]
@@ -52,7 +53,8 @@ def read_entry(shop: Shop, key: str) -> DatabaseEntry | None:
 
 
 def read_inventory(shop: Shop) -> Inventory:
-    # Each version is read before the data that it guards, so a write during the scan causes a conflict later.
+    # Read each version before the data that it guards. A write during the scan then causes a conflict when the planned
+    # changes are written.
     identities = read_entry(shop, _IDENTITIES_KEY)
     details, prices, stock = (_read_all(shop, p) for p in (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFIX))
     has_samples = samples().keys() <= prices.keys()
@@ -90,7 +92,8 @@ def _operations_of(change: Change) -> list[Operation]:
     operations = []
     if before is None or before.details != after.details:
         operations.append(Operation(keys.details_key(after.key), encode(after.details), None, after.details_version))
-    # Sales change the stock's version, so the price's version keeps two writers from applying the same difference.
+    # The price's version guards stock changes too, so that two writers cannot apply the same difference. The stock's
+    # own version is unsuitable, because every sale changes it.
     if before is None or before.price_cents != after.price_cents or change.copies_added:
         operations.append(Operation(keys.price_key(after.key), after.price_cents, None, after.price_version))
     if before is None:
@@ -115,7 +118,7 @@ def batches(changes: Iterable[Change]) -> Iterator[list[Change]]:
 
 
 class Writer:
-    """Writes changes that were planned from an Inventory with this `identities_version`."""
+    """Writes planned changes. `identities_version` must come from the Inventory on which the plan was based."""
 
     def __init__(self, shop: Shop, identities_version: int = 0) -> None:
         self._shop = shop
@@ -132,7 +135,7 @@ class Writer:
 
 
 def transact(shop: Shop, operations: Sequence[Operation], books: Iterable[ShopBook]) -> None:
-    """Applies the operations atomically. An error about the stock names the book from `books`."""
+    """Applies the operations atomically. `books` supplies the titles for error messages about stock."""
 
     async def send() -> None:
         try:
@@ -166,7 +169,7 @@ def _read_all(shop: Shop, prefix: str) -> dict[str, DatabaseEntry]:
 def _book(
     key: str, stored: DatabaseEntry | None, price: DatabaseEntry, stock: DatabaseEntry, *, has_samples: bool
 ) -> ShopBook:
-    # In a shop without samples, an earlier version may have given a sample's key to one of the shop's own books.
+    # If the shop has no sample books, an earlier version may have given a sample's key to one of the shop's own books.
     sample = samples().get(key) if has_samples or stored is None else None
     details, version = _details(key, stored)
     sample_id = sample.book_id if sample else ""
@@ -178,5 +181,5 @@ def _details(key: str, stored: DatabaseEntry | None) -> tuple[BookDetails, int |
         return details_of(samples()[key]) if key in samples() else BookDetails(), 0
     if (details := decode(key, str(stored.value))) is None:
         return BookDetails(), None
-    # The format version describes the stored JSON only, and must not make equal details differ.
+    # Reset the format version, so that equal details compare equal whichever format they were stored in.
     return msgspec.structs.replace(details, version=1), stored.version

@@ -18,9 +18,10 @@ from bookstore.shop.book_lists.layouts import (
 )
 from bookstore.shop.errors import InvalidInputError
 
-# These fields combine all their columns. Any other field takes the first column that has a value.
+# Each of these fields merges the values of all its columns. Any other field uses its first non-empty column.
 _COMBINED: Final = frozenset({"author", "isbn", "subjects", "status", "currency"})
-# Two equally good columns for one of these roles are a question. For other roles, the better-known name wins.
+# If two columns fit one of these roles equally well, the user must choose. For any other role, the column with the more
+# common heading wins.
 _UNIQUE: Final = frozenset({"title", "price", "copies", "received"})
 _QUANTITIES: Final = frozenset({"copies", "received"})
 
@@ -32,7 +33,7 @@ def assign_columns(
     layout, body = find_layout(headings), table.rows[row:]
     explicit = _chosen_columns(headings, chosen)
     taken = {column for each in explicit.values() for column in each}
-    # A row has either a total or a delivery, so a choice of one settles the other.
+    # A row states either the total stock or a delivery. If the user chose a column for one, do not detect the other.
     settled = {*chosen, *(_QUANTITIES if explicit.keys() & _QUANTITIES else ())}
     known = layout_columns(layout, headings, _place(layout, headings, chosen, explicit))
     columns = {
@@ -62,7 +63,7 @@ def assign_columns(
 def _candidates(
     headings: Sequence[str], body: Sequence[Row], layout: Layout, taken: Collection[Column]
 ) -> dict[str, list[tuple[Meaning, Column]]]:
-    """Returns the remaining columns by the role that each could have."""
+    """Groups the unassigned columns by the role that each column could have."""
     ignored = set(map(name_key, listed(layout.ignored)))
     candidates: dict[str, list[tuple[Meaning, Column]]] = {}
     for index, name in enumerate(headings):
@@ -79,7 +80,8 @@ def _chosen_columns(headings: Sequence[str], chosen: Mapping[str, str]) -> dict[
             column = Column(index, headings[index] or name)
             if headings.count(name) > 1:
                 raise _question(f"several columns are called “{name}”: choose one by position", field, f"#{index + 1}")
-            # The heading still tells whether "yes" means sold or for sale, and whether a code must be an ISBN.
+            # Even in a column that the user chose, the heading tells whether "yes" means sold or for sale. The heading
+            # also tells whether a code must be an ISBN.
             meaning = meaning_of(column.name)
             columns[meaning.role if meaning and field_of(meaning.role) == field else field] = [column]
     return columns
@@ -88,7 +90,7 @@ def _chosen_columns(headings: Sequence[str], chosen: Mapping[str, str]) -> dict[
 def _place(
     layout: Layout, headings: Sequence[str], chosen: Mapping[str, str], explicit: Mapping[str, Sequence[Column]]
 ) -> str:
-    """Returns the stock location whose columns are read, if the layout has columns for each location."""
+    """Returns the stock location to import, if the layout has separate columns for each location."""
     prefix = f"{layout.places} "
     stocks = [name for name in headings if layout.places and name.casefold().startswith(prefix)]
     places = [name[len(prefix) :] for name in stocks]
@@ -105,7 +107,10 @@ def _place(
 def _check_doubts(
     role: str, found: Sequence[tuple[Meaning, Column]], body: Sequence[Row], *, is_optional: bool
 ) -> None:
-    """Refuses a column with an unknown qualifier, and a qualified column that is the field's only column."""
+    """Refuses a column whose heading has an unknown qualifier.
+
+    Also refuses a column with a related value, such as "Net price", if a required field has no better column.
+    """
     clear = [column.name for meaning, column in found if meaning.fit < Fit.UNCLEAR]
     for meaning, column in found:
         is_doubtful = meaning.fit == Fit.UNCLEAR or (meaning.fit == Fit.OTHER and not clear and not is_optional)
@@ -151,7 +156,7 @@ def _check_currency(column: Column) -> None:
 
 
 def _check_text_above(table: FileTable, header: Header, settled: Collection[str]) -> None:
-    """Refuses a table whose sheet name or title says, for example, "Delivery note" or "All prices in USD"."""
+    """Refuses a table if the sheet's name or the text above the header raises a doubt, such as "Prices in USD"."""
     lines = [
         table.name,
         *(" ".join(map(str, row)).strip() for row in table.rows[: header.row - 1] if not is_empty(row)),

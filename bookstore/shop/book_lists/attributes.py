@@ -19,7 +19,7 @@ def author(record: Record) -> str:
 
 
 def identifier(record: Record, role: str) -> str:
-    """Returns the SKU or the book id. A shortened identifier could match the wrong book, so it is never shortened."""
+    """Returns the SKU or the book id. The value is never truncated, because it could then match the wrong book."""
     return _limited(record, role, record.first(role, read_sku), may_shorten=False)
 
 
@@ -39,7 +39,7 @@ def subjects(record: Record) -> tuple[str, ...]:
 
 
 def isbn(record: Record) -> str:
-    """Returns the one ISBN in the record's ISBN and barcode columns, or else another EAN."""
+    """Returns the record's only ISBN from the ISBN and barcode columns. Falls back to an EAN that is not an ISBN."""
     found: dict[str, Entry] = {}
     flaws: list[tuple[Entry, CellError]] = []
     for role in ("isbn", "barcode"):

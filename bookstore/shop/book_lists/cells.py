@@ -1,4 +1,4 @@
-"""The cells and tables that every file format is read into."""
+"""Defines the cells and tables that the readers of all file formats produce."""
 
 import datetime as dt
 from collections.abc import Iterable, Sequence
@@ -9,16 +9,17 @@ import msgspec
 
 from bookstore.shop.errors import InvalidInputError
 
-# The limit on the rows below the header. It leaves room for empty rows, totals and the image rows of shop exports.
+# A table may have this many rows below its header. The limit leaves room for empty rows, totals, and the image rows in
+# a shop system's export.
 ROWS_MAX: Final = 250_000
-# The header and any headings above it do not count as rows of books.
+# The header and any text above the header do not count towards the row limit.
 _HEADING_ROWS: Final = 32
 # This limit bounds the memory of a table that has very many columns.
 CELLS_MAX: Final = 25_000_000
 
 
 class BrokenCell(msgspec.Struct, frozen=True, gc=False):
-    """A cell that has no usable value, such as #REF!. `reason` is written to follow `text` in one sentence."""
+    """A cell without a usable value, such as #REF!. An error message consists of `text` followed by `reason`."""
 
     text: str
     reason: str
@@ -40,13 +41,13 @@ class FileTable(msgspec.Struct, frozen=True):
 
 
 class FileTables(msgspec.Struct, frozen=True):
-    """One table per sheet or per candidate separator. `warning` is set if the encoding was guessed."""
+    """Holds one table for each sheet or possible separator. `warning` is set if the encoding was guessed."""
 
     tables: Sequence[FileTable]
     warning: str = ""
-    # The name of the format, if the format determines the columns, such as "ONIX".
+    # The name of a file format that has fixed columns, such as "ONIX". It is empty for other formats.
     layout: str = ""
-    # Remarks about the file, which the preview shows.
+    # The import preview shows these remarks about the file.
     notes: Sequence[str] = ()
 
 
@@ -55,7 +56,7 @@ def is_empty(row: Iterable[Cell]) -> bool:
 
 
 def check_size(rows: int, cells: int) -> None:
-    """Raises InvalidInputError if a table exceeds the limits. Readers call it as they go, so that they stop early."""
+    """Raises InvalidInputError if a table exceeds the limits. Call it while reading, to reject a large file early."""
     if rows > ROWS_MAX + _HEADING_ROWS:
         raise InvalidInputError(f"the file has more than {ROWS_MAX:,} rows: import it in parts")
     if cells > CELLS_MAX:

@@ -14,11 +14,11 @@ from utils.domain.order import QUANTITY_MAX
 
 
 class Comparison:
-    """The changes that the rows would make to a catalogue. Nothing is written.
+    """Computes the changes that the rows would make to a catalogue, without writing anything.
 
-    New books avoid `other_keys`. `again` applies a count even if it looks outdated. `restore` puts the removed books
-    among the rows back on sale. `rows_done` skips the rows that an interrupted import has already written. `layout`
-    names the kind of file in messages.
+    A new book never gets a key from `other_keys`. With `again`, a stock count is applied even if it looks outdated.
+    With `restore`, a removed book that matches a row goes back on sale. `rows_done` is the number of rows that an
+    interrupted import has already written. `layout` names the kind of file in messages.
     """
 
     def __init__(
@@ -37,16 +37,17 @@ class Comparison:
         self._rows_by_key: dict[str, int] = {}
         self._left_out = 0
         self.changes: list[Change] = []
-        # `writes` also has the changes that only record a count. `positions` tells, for each book key in `writes`, how
-        # many rows are done once that book is written.
+        # Unlike `changes`, `writes` includes the changes that only record an imported stock count. `positions` maps
+        # each book key in `writes` to the number of rows that are done once that book is written.
         self.writes: list[Change] = []
         self.positions: dict[str, int] = {}
         self.problems: list[RowProblem] = []
         self.notes: list[str] = []
         self.unchanged = 0
-        # The number of rows whose count was not applied because it looks outdated.
+        # Counts the rows whose stock count was ignored because it looks outdated.
         self.counts_ignored = 0
-        # Rows that are not for sale come last, so that a sold copy does not withdraw a similar copy that is on sale.
+        # Rows that are not for sale are processed last. Otherwise the row of a sold copy could withdraw a similar copy
+        # that is still on sale.
         for position, row in enumerate(sorted(rows, key=lambda row: row.for_sale is False), 1):
             try:
                 if position > rows_done:
@@ -103,7 +104,8 @@ class Comparison:
         return _with_cells(book, row, title=row.title)
 
     def _free_key(self, row: BookRow) -> str:
-        # In another shop's export, a later row may have the id that the plain title would give to this row's book.
+        # A book's id is derived from its key. In another shop's export, the id derived from this row's plain title may
+        # belong to a later row.
         key = row.title if row.book_id in ("", own_book_id(row.title)) else suffixed_key(row.title)
         while key in self._index.by_key or key in self._other_keys:
             key = suffixed_key(row.title)
@@ -148,7 +150,7 @@ def _without_needless_defaults(row: BookRow, book: ShopBook) -> BookRow:
 
 
 def _with_cells(book: ShopBook, row: BookRow, **details: object) -> ShopBook:
-    """Returns the book updated from the row. Empty cells keep the book's current values."""
+    """Returns the book with the row's values. An empty cell leaves the book's current value unchanged."""
     details |= {name: value for name in DETAIL_FIELDS if (value := getattr(row, name))}
     return replace(book.with_details(**details), price_cents=row.price_cents or book.price_cents)
 

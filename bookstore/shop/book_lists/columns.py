@@ -1,4 +1,4 @@
-"""The columns of a table, and what their headings and cells say about them."""
+"""Describes a table's columns, and infers each column's meaning from its heading and cells."""
 
 import re
 from collections.abc import Collection, Mapping, Sequence
@@ -37,7 +37,7 @@ class Header(msgspec.Struct, frozen=True):
 
 
 def find_heading(headings: Sequence[str], name: str) -> int | None:
-    """Returns the index of the heading that the user means by a name, or by a position such as "#3"."""
+    """Returns the index of the heading that the user gave by name, or by a position such as "#3"."""
     if position := _POSITION.fullmatch(name):
         return int(position[1]) - 1 if 1 <= int(position[1]) <= len(headings) else None
     for key in (str.strip, str.casefold, name_key):
@@ -47,7 +47,7 @@ def find_heading(headings: Sequence[str], name: str) -> int | None:
 
 
 def layout_columns(layout: Layout, headings: Sequence[str], place: str = "") -> dict[str, list[Column]]:
-    """Returns the columns that the layout names, by role."""
+    """Maps each role to the columns that the layout assigns to that role."""
     columns: dict[str, list[Column]] = {}
     for role, names in layout.columns.items():
         for name in listed(names):
@@ -65,7 +65,7 @@ def values_of(column: Column, body: Sequence[Row]) -> set[str]:
 
 
 def meaning_of_column(column: Column, body: Sequence[Row]) -> Meaning | None:
-    """Returns the heading's meaning. The cells decide if the heading has several common meanings."""
+    """Returns the meaning of the column's heading. If the heading is ambiguous, the column's values decide."""
     meaning = meaning_of(column.name)
     if meaning is None or meaning.role not in ("year", "copies", "received", "withdrawn", "in_stock", "id"):
         return meaning

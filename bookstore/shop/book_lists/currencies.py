@@ -1,4 +1,4 @@
-"""Tells the shop's currency from other currencies in headers and cells."""
+"""Distinguishes the shop's currency from other currencies in headers and cells."""
 
 import re
 from typing import Final
@@ -9,7 +9,7 @@ from utils.domain.money import CURRENCY_CODE
 
 
 class Currency(msgspec.Struct, frozen=True):
-    """`name` is the plural that messages use. `pattern` matches the currency's symbol, code and names."""
+    """`name` is the currency's plural name for messages. `pattern` matches the currency's symbol, code and names."""
 
     name: str
     pattern: re.Pattern[str]
@@ -20,7 +20,8 @@ _CURRENCIES: Final = {
 }
 SHOP_CURRENCY: Final = _CURRENCIES[CURRENCY_CODE]
 
-# ISO 4217 codes and everyday names. Codes that are also common words, such as ALL and TOP, are left out.
+# Lists the ISO 4217 codes and everyday names of currencies. Codes that are also common words, such as ALL and TOP, are
+# left out.
 _FOREIGN_NAMES: Final = (
     "aed|amd|ars|aud|azn|bam|bdt|bgn|bhd|brl|byn|cad|chf|clp|cny|cop|crc|czk|dkk|dop|dzd|eek|egp|gbp|gbx|gel|ghs|hkd|hrk|"
     "huf|idr|ils|inr|iqd|irr|isk|jmd|jod|jpy|kes|krw|kwd|kzt|lbp|lkr|ltl|lvl|mad|mdl|mkd|mxn|myr|ngn|nok|npr|nzd|omr|pen|"

@@ -19,9 +19,9 @@ _QUOTED: Final = re.compile(r'"((?:[^"]|"")*)"')
 
 
 class DelimitedRows(Sequence[Row]):
-    """Rows of delimited text, parsed lazily because only one of the candidate separators is right.
+    """The rows of delimited text. Parsing is lazy, because only one of the possible separators is right.
 
-    Each row has exactly the cells of its record. Reading a row can raise InvalidInputError.
+    Rows are neither padded nor truncated. Reading a row can raise InvalidInputError.
     """
 
     def __init__(self, data: bytes, encoding: str, separator: str) -> None:
@@ -48,7 +48,8 @@ class DelimitedRows(Sequence[Row]):
             # Equal cells, such as prices and publishers, share one string.
             shared = functools.lru_cache(_SHARED_CELLS)(str)
             for number, row in enumerate(self._records(), 1):
-                # Empty rows are stored only once a later row has content. Spreadsheets can save a million at the end.
+                # Empty rows are stored only when a non-empty row follows, because a spreadsheet can save a million
+                # trailing empty rows.
                 if any(row):
                     cells += len(row)
                     check_size(number, cells)
@@ -83,7 +84,7 @@ class DelimitedRows(Sequence[Row]):
 
 
 class _Lines(Iterator[str]):
-    """Decodes one line at a time. `record` collects the lines of the current record, so that they can be read again."""
+    """Decodes one line at a time. `record` keeps the current record's lines, so that the lines can be parsed again."""
 
     def __init__(self, data: bytes, encoding: str) -> None:
         self._text = io.TextIOWrapper(io.BytesIO(data), encoding)
@@ -107,7 +108,7 @@ class _Lines(Iterator[str]):
 
 
 def _has_swallowed_rows(row: Sequence[str], lines: Sequence[str], width: int) -> bool:
-    """Whether a quotation mark in one row was paired with one in a later row, such as the inch sign in 12"."""
+    """Returns whether a stray quotation mark, such as the inch sign in 12", has merged several rows into one."""
     return (
         len(lines) > 1
         and any("\n" in cell and "\t" in cell for cell in row)
@@ -122,5 +123,5 @@ def _literal_cells(line: str) -> list[str]:
 
 
 def _unwrapped(cell: str) -> str:
-    """Unwraps ="0141439793", which programs write so that a spreadsheet keeps all digits."""
+    """Removes the wrapper from a cell such as ="0141439793". The wrapper makes a spreadsheet keep all digits."""
     return cell[2:-1] if cell.startswith('="') and cell.endswith('"') and len(cell) > 2 else cell

@@ -47,7 +47,8 @@ def unicode_encoding(head: bytes) -> str | None:
 def decoded_chunks(chunks: Iterable[bytes], encoding: str) -> Iterator[str]:
     """Decodes a file in pieces. Raises InvalidInputError."""
     try:
-        # Unlike the lookup of a decoder, this call rejects codecs that do not produce text, such as zip.
+        # Encoding an empty string rejects codecs that do not produce text, such as zip. Looking up a decoder would
+        # accept those codecs.
         "".encode(encoding)
     except (LookupError, ValueError):
         raise InvalidInputError(f"unknown encoding {encoding!r}: try utf-8 or cp1252") from None
@@ -69,7 +70,7 @@ def _validate(data: bytes, encoding: str) -> None:
 
 
 def _sample(data: bytes) -> bytes:
-    """Returns the first non-ASCII lines of a large file, because guessing decodes its input many times."""
+    """Returns the first non-ASCII lines of a large file, because guessing the encoding decodes the input many times."""
     if len(data) <= _SAMPLE_BYTES:
         return data
     sample, file = bytearray(), io.BytesIO(data)

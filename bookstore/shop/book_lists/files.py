@@ -28,7 +28,7 @@ _LOOKS_NUMERIC: Final = re.compile(
 )
 # No Unicode encoding can store half of a surrogate pair.
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
-# Matches the characters that XML forbids, and an underscore that a reader would take for the start of an escape.
+# Matches the characters that XML forbids. Also matches an underscore that looks like the start of an _xHHHH_ escape.
 _NEEDS_ESCAPE: Final = re.compile("[\x00-\x08\x0b-\x1f\ufffe\uffff]|_(?=x[0-9A-Fa-f]{4}_)")
 
 Value = str | int | Decimal
@@ -75,7 +75,7 @@ def _row(book: ShopBook) -> tuple[Value, ...]:
         details.publisher,
         details.language,
         _Code(details.location),
-        # An import compares this column with Copies to tell an edited count from one that sales have made outdated.
+        # If this column differs from the Copies column, a later import knows that the user edited the count.
         book.copies,
     )
 

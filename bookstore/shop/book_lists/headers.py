@@ -37,7 +37,7 @@ def find_table(
             continue
         seen += rows
         counts = [len(fields) if (fields := _fields(row, chosen)) & _IDENTIFIERS else 0 for row in rows]
-        # A single column is enough if a default says what to do with the books.
+        # One recognised column is enough if defaults supply other fields, as for a list of scanned ISBNs.
         if (count := max(counts, default=0)) >= (1 if defaults else 2):
             found.append((count, counts.index(count), table))
     if not found:
@@ -54,7 +54,7 @@ def _headings(row: Row) -> list[str]:
 
 
 def _fields(headings: Sequence[str], chosen: Mapping[str, str]) -> set[str]:
-    """Returns the fields that the row would provide as a header, or none if the row lacks a chosen heading."""
+    """Treats the row as a header, and returns its fields. Returns none if a heading that the user chose is missing."""
     if any(name and find_heading(headings, name) is None for name in chosen.values()):
         return set()
     roles = {meaning.role for heading in headings if (meaning := meaning_of(heading))}

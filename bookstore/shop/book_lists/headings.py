@@ -22,7 +22,7 @@ _CENTS: Final = "cents, cent, centimes, senti, sentides"
 
 
 class Fit(enum.IntEnum):
-    """How well a heading fits its role. A field is read from the columns that fit best."""
+    """Describes how well a heading fits its role. Each field is read from the columns with the best fit."""
 
     EXACT = enum.auto()
     FALLBACK = enum.auto()
@@ -33,7 +33,7 @@ class Fit(enum.IntEnum):
 
 
 class Meaning(msgspec.Struct, frozen=True):
-    """`rank` orders the names of one role."""
+    """The meaning of a heading. If several headings have the same role, `rank` gives their order of preference."""
 
     role: str
     fit: Fit = Fit.EXACT
@@ -79,7 +79,7 @@ def words_of(text: str) -> str:
 
 
 def has_phrase(words: str, phrases: str) -> bool:
-    """Returns whether the result of `words_of` contains one of the comma-separated phrases."""
+    """Returns whether the words contain one of the comma-separated phrases. The words must come from `words_of`."""
     return _pattern(phrases).search(f"{words} | {_COMPOUND.sub(' ', words)}") is not None
 
 

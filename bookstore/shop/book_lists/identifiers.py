@@ -1,4 +1,4 @@
-"""Parses ISBNs, barcodes and SKUs, and detects those that a spreadsheet has damaged. The parsers raise CellError."""
+"""Parses ISBNs, barcodes and SKUs, and detects damage by spreadsheets. The parsers raise CellError."""
 
 import re
 from decimal import Decimal
@@ -14,16 +14,17 @@ from utils.domain import spelling
 ISBN_PREFIXES: Final = ("978", "979")
 
 _EXPONENT: Final = re.compile(r"(\d)(?:[.,](\d+))?e\+?(\d{1,2})", re.IGNORECASE)
-# A spreadsheet shows 9.78161E+12, and saves that value as 9781610000000 if the column is then formatted as a number.
+# A spreadsheet displays an ISBN as 9.78161E+12. If the column is then formatted as a number, the spreadsheet saves the
+# rounded value 9781610000000.
 _ROUNDED: Final = re.compile(r"97[89]\d{4}0{6}(?:[.,]0+)?")
 _ROUNDED_SKU: Final = re.compile(r"\d[.,]\d+E\+\d\d")
-# Matches an "ISBN" label, brackets and apostrophes around the number, and the ".0" and commas that spreadsheets add.
+# Matches the extra characters in an ISBN cell: an "ISBN" label, brackets, apostrophes, commas and a final ".0".
 _DECORATION: Final = re.compile(r"isbn(-?1[03](?!\d))?:?|\.0+$|[,'\[\]]", re.IGNORECASE)
 _LOST_DIGITS: Final = "has lost its last digits in a spreadsheet: format the column as text, and enter the number again"
 
 
 class NoIsbnError(CellError):
-    """A barcode is of another kind than an ISBN, such as a UPC or an ASIN."""
+    """The barcode is not an ISBN. For example, it may be a UPC or an ASIN."""
 
 
 def read_isbn(cell: Cell) -> str:
@@ -34,7 +35,10 @@ def read_isbn(cell: Cell) -> str:
 
 
 def read_barcode(cell: Cell) -> str:
-    """Returns an ISBN or another EAN as 13 digits. Raises NoIsbnError unless the cell is a damaged ISBN."""
+    """Returns an ISBN or another EAN as 13 digits.
+
+    Raises CellError for a damaged ISBN, and NoIsbnError for any other invalid barcode.
+    """
     digits = _digits(cell)
     try:
         return _validated(digits.zfill(10) if len(digits) == 9 else digits)
@@ -55,7 +59,8 @@ def read_sku(cell: Cell) -> str:
 def _digits(cell: Cell) -> str:
     text = spelling.code(texts.line(cell))
     if found := _EXPONENT.fullmatch(text):
-        # The check digit is not proof, because one rounded number in ten passes it. Only a final 0 may be missing.
+        # Count the digits, because one rounded number in ten has a valid check digit by chance. Scientific notation may
+        # omit only a final 0.
         if len(found[2] or "") < min(int(found[3]), 11):
             raise CellError(_LOST_DIGITS)
         text = texts.plain(Decimal(text.replace(",", ".")))

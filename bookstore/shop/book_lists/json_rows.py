@@ -21,7 +21,7 @@ def json_rows(text: str) -> list[Row]:
         books = _books(list(_values(text)))
         names = list(dict.fromkeys(name for book in books for name in book))
         check_size(len(books), len(books) * len(names))
-        # Each row replaces its object immediately, so that a large file is not held in memory twice.
+        # Replace each JSON object with its row in place, so that a large file is not held in memory twice.
         for index, book in enumerate(books):
             books[index] = [_cell(book.get(name)) for name in names]
     except (ValueError, ArithmeticError, RecursionError) as error:
@@ -39,7 +39,7 @@ def _values(text: str) -> Iterator[Any]:
 
 
 def _books(values: list[Any]) -> list[Any]:
-    """Accepts a list of books, an object that holds one such list, and a sequence of books."""
+    """Accepts a JSON array of books, an object that contains one such array, or one book after another."""
     found: list[Any] | dict[str, Any] = values[0] if len(values) == 1 else values
     if isinstance(found, dict):
         lists = [value for value in found.values() if isinstance(value, list) and _are_objects(value) and value]

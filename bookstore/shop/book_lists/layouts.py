@@ -1,7 +1,7 @@
-"""Loads layouts.toml, which describes the headers and values of book lists, and of other shop systems' exports.
+"""Loads layouts.toml, which describes the headers and values in book lists and in other shop systems' exports.
 
-A column has a role. Most roles are the fields in FIELDS. The other roles, such as `currency` or `sale_price`, qualify a
-field or connect a variant to its product.
+A column's role says what the column holds. Most roles are the fields in FIELDS. The other roles, such as `currency` or
+`sale_price`, qualify a field or connect a variant to its product.
 """
 
 import functools
@@ -14,7 +14,7 @@ import msgspec
 
 from utils.domain import spelling
 
-# The fields for which a user can choose a column or give a default.
+# A user can choose a column or give a default for these fields.
 FIELDS: Final = (
     "title", "author", "isbn", "price", "copies", "received", "year", "subjects", "description", "sku", "format",
     "condition", "publisher", "language", "location", "status", "id",
@@ -26,18 +26,20 @@ _FIELD_OF_ROLE: Final = {
 
 
 class Layout(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The export of one system. Headers that the layout does not mention keep their usual roles."""
+    """The export format of one shop system. A header that the layout does not mention keeps its usual role."""
 
     name: str = ""
     signatures: tuple[str, ...] = ()
     is_own: bool = False
-    # The headers of each role, best first. `*` is any text, and `{place}` is the name of the chosen stock location.
+    # Maps each role to its headers, best first. `*` matches any text, and `{place}` stands for the chosen stock
+    # location.
     columns: Mapping[str, str] = {}
-    # Headers that have a different meaning in this layout than in other files.
+    # These headers are ignored, because they mean something else in this layout than in other files.
     ignored: str = ""
     # The text that precedes the name of each stock location in a header.
     places: str = ""
-    # By role: the meaning of coded values, the meaning of an empty cell, and a pattern whose group is the value.
+    # These three mappings are keyed by role. `values` translates coded values, and `blanks` gives the meaning of an
+    # empty cell. `patterns` holds a regular expression whose group captures the value.
     values: Mapping[str, Mapping[str, str]] = {}
     blanks: Mapping[str, str] = {}
     patterns: Mapping[str, str] = {}
@@ -83,12 +85,12 @@ def listed(names: str) -> list[str]:
 
 @functools.lru_cache(maxsize=4096)
 def name_key(name: str) -> str:
-    """Returns the form in which names are compared. "Stock #", "Stock?" and "Stock" are three different names."""
+    """Normalizes a name for comparison. "Stock #", "Stock?" and "Stock" remain three different names."""
     return spelling.key(name.replace("#", "number")) + "?" * name.endswith("?")
 
 
 def find_layout(headings: Collection[str]) -> Layout:
-    """Returns the layout that has these headings, or a layout without a name."""
+    """Returns the layout that matches these headings, or an unnamed layout if none matches."""
     keys = set(map(name_key, headings))
     for layout in DATA.layouts:
         if any(keys.issuperset(map(name_key, listed(signature))) for signature in layout.signatures):
@@ -110,5 +112,5 @@ _STATUSES: Final = {_status_key(name): status for status, names in DATA.statuses
 
 
 def status_of(text: str) -> str | None:
-    """Returns the meaning of a status value, which is a key of the table `statuses`, or None if it is unknown."""
+    """Translates a status value to a key of the table `statuses`. Returns None for an unknown value."""
     return _STATUSES.get(_status_key(text))

@@ -13,21 +13,23 @@ _CANDIDATES_NAMED: Final = 10
 
 
 class MatchError(Exception):
-    """A row is ambiguous or contradicts the catalogue. The message is written to follow the row's number."""
+    """A row is ambiguous or contradicts the catalogue. The message is shown after the row's number."""
 
 
 class BookIndex:
-    """Indexes the books for the given rows. The work for a row does not grow with the catalogue."""
+    """An index for matching the given rows to books. The cost of matching a row does not grow with the catalogue."""
 
     def __init__(self, books: Sequence[ShopBook], rows: Sequence[BookRow]) -> None:
         ids = {row.book_id for row in rows if row.book_id}
         self._keys_by_id = {book.book_id: book.key for book in books if ids and book.book_id in ids}
-        # In a list that states conditions, a row without a condition is a new copy. Otherwise it may be any copy.
+        # If any row states a condition, a row without a condition describes a new copy. If no row states a condition, a
+        # row can match any copy.
         self._states_conditions = any(row.condition for row in rows)
         self.by_key: dict[str, ShopBook] = {}
         self._by_sku: dict[str, ShopBook] = {}
-        # A bucket's name tells whether its books have an SKU and an ISBN. A row with an unknown SKU or ISBN then skips
-        # all books that have a different one, however many copies and editions share a title.
+        # Books are put into separate buckets depending on whether they have an SKU and an ISBN. A row with an unknown
+        # SKU can then skip all books that have an SKU, and likewise for ISBNs. Matching thus stays fast even if many
+        # copies share a title.
         self._buckets: dict[str, list[ShopBook]] = {}
         for book in books:
             self.put(book)
@@ -84,22 +86,26 @@ class BookIndex:
 
 
 def corrected_title(row: BookRow, book: ShopBook) -> str:
-    """Returns the title that the matched book gets from the row."""
+    """Returns the title that the matched book should have after the row is imported."""
     if row.title and row.book_id == book.book_id:
         return row.title
-    # A row with the book's original title comes from a list that is older than the correction.
+    # If the row has the book's original title, the list predates a title correction and must not undo it.
     is_known = not row.title or names.title_key(row.title) in _past_and_present_titles(book)
     return row.title if not is_known and names.is_typo(row.title, book.title) else book.title
 
 
 def candidates(books: Sequence[ShopBook], separator: str) -> str:
-    """Describes the first books, and says how many more there are."""
+    """Describes the first few books, and says how many more there are."""
     more = [f"{len(books) - _CANDIDATES_NAMED:,} more"] if len(books) > _CANDIDATES_NAMED else []
     return separator.join([*(book.describe() for book in books[:_CANDIDATES_NAMED]), *more])
 
 
 def _closest(row: BookRow, books: Iterable[ShopBook]) -> ShopBook | None:
-    """Prefers the row's condition, then a book that has the row's values over one that lacks them, then one on sale."""
+    """Returns the book that best matches the row.
+
+    A matching condition counts most, followed by a matching format and a matching author. Among equal matches, a book
+    on sale wins.
+    """
 
     def rank(book: ShopBook) -> tuple[bool, ...]:
         details = book.details
@@ -140,7 +146,10 @@ def _agree(value: str, other: str) -> bool:
 
 
 def _title_keys(row: BookRow) -> list[str]:
-    """Earlier versions stored a book as "Title (Author)" or "Title (ISBN)" if another book had the plain title."""
+    """Returns the title keys to look up for the row.
+
+    Earlier versions of the shop stored a book as "Title (Author)" or "Title (ISBN)" if its plain title was taken.
+    """
     titles = (row.title, *(f"{row.title} ({more})" for more in (row.author, row.isbn) if more))
     return [names.title_key(title) for title in titles]
 
@@ -150,7 +159,7 @@ def _past_and_present_titles(book: ShopBook) -> set[str]:
 
 
 def _indexed_titles(book: ShopBook) -> set[str]:
-    """Includes the title from before a small correction, so that an older list does not add the book a second time."""
+    """Includes the book's title from before a typo was corrected, so that an older list does not duplicate the book."""
     title, original = book.title, book.original_title
     is_corrected = title != original and (names.is_same_work(title, original) or names.is_typo(title, original))
     return _past_and_present_titles(book) if is_corrected else {names.title_key(title)}

@@ -11,7 +11,7 @@ from utils.domain import spelling
 _PUNCTUATION: Final = re.compile(r"[^\w+#]+")
 _SUBTITLE: Final = re.compile(r"\s*[:;(\[]|\s[-–—/]\s|[.,]\s")
 _ARTICLE: Final = re.compile(r"^(the|an?)\s|,\s*(the|an?)$", re.IGNORECASE)
-# These parts of a title tell the volumes of a series apart, so a difference in them is never a typo.
+# These parts of a title distinguish the volumes of a series. A difference in these parts is never a typo.
 _NUMBERING: Final = re.compile(
     r"\d+|[+#]|(?<![\w'’])(?:[ivxl]+|\w|one|two|three|four|five|six|seven|eight|nine|ten|first|second|third|fourth)\b"
 )
@@ -49,7 +49,7 @@ def is_typo(title: str, other: str) -> bool:
 @functools.lru_cache(maxsize=4_096)
 @functools.lru_cache(maxsize=256)
 def condition_key(condition: str) -> str:
-    """Returns the same key for "Used - Good" and "Good". A new book, and one without a condition, have the key ""."""
+    """Returns the same key for "Used - Good" and "Good". The key is "" if the condition is new or missing."""
     key = title_key(condition)
     return "" if key in ("new", "brandnew") else key.removeprefix("used") or key
 

@@ -1,4 +1,4 @@
-"""Reads what a record says about a sale: the price, the copies, and whether the book is for sale at all."""
+"""Reads a record's price and number of copies, and whether the book is for sale."""
 
 import contextlib
 import datetime as dt
@@ -23,7 +23,7 @@ from utils.domain.order import QUANTITY_MAX
 
 PRICE_CENTS_MAX: Final = 1_000_000
 
-# The meaning of "yes" and "no" in each role.
+# For each role, this table gives the meanings of "yes" and "no".
 _FLAGS: Final = {
     "status": {"yes": "for sale", "no": "not for sale"},
     "withdrawn": {"yes": "not for sale"},
@@ -62,7 +62,8 @@ class OfferReader:
             reason = "is a delivery, but the row also has a total: choose the column of either copies or received"
             record.reject(record.cells["received"][0], reason)
         if withdrawn := statuses.get("not for sale"):
-            # Drafts and sold books often have no valid price or stock, and they need neither.
+            # Drafts and sold books often lack a valid price or stock. Such books are not for sale, so they need
+            # neither.
             if not record.is_strict:
                 del record.problems[problems:]
                 record.remark(withdrawn, "means that the book is not for sale", "The shop will not offer the book")
@@ -128,7 +129,7 @@ class OfferReader:
 
 
 def _statuses(record: Record) -> dict[str, Entry]:
-    """Returns each status that the record states, with the first cell that states it."""
+    """Returns each status in the record, paired with the first cell that has that status."""
     statuses: dict[str, Entry] = {}
     for role, flags in _FLAGS.items():
         for entry in record.cells.get(role, ()):

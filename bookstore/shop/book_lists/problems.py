@@ -6,14 +6,14 @@ import msgspec
 
 from bookstore.shop.errors import InvalidInputError
 
-# The released name of the error that rejects a whole file.
+# ListError is an alias for backward compatibility. The error rejects a whole file.
 ListError = InvalidInputError
 
 _ROWS_NAMED: Final = 5
 
 
 class CellError(Exception):
-    """A cell is invalid. The message is written to follow the cell's text, so that the two form one sentence."""
+    """A cell is invalid. The cell's text followed by this error's message forms one sentence."""
 
 
 class TooLongError(CellError):
@@ -25,7 +25,7 @@ class TooLongError(CellError):
 
 
 class RowProblem(msgspec.Struct, frozen=True):
-    """Why a row was rejected. `column` is the heading in the file, or empty if the whole row is at fault."""
+    """Explains why a row was rejected. `column` is the heading in the file, or empty if the whole row is at fault."""
 
     row: int
     column: str
@@ -36,13 +36,13 @@ class RowProblem(msgspec.Struct, frozen=True):
 
 
 class Notes:
-    """Collects remarks about rows. Remarks of one kind become one note, with the first remark and the count."""
+    """Collects remarks about rows. Similar remarks are merged into one note that shows the first remark and a count."""
 
     def __init__(self) -> None:
         self._kinds: dict[str, tuple[str, list[int]]] = {}
 
     def add(self, row: int, text: str, *, column: str = "", kind: str = "") -> None:
-        """Remarks are of one kind if they have the same column, and the same `kind` or else the same text."""
+        """Remarks are merged if they have the same column and `kind`. `kind` defaults to the remark's text."""
         first = f"Row {row}{', ' if column else ''}{column}: {text}."
         rows = self._kinds.setdefault(f"{column}: {kind or text}", (first, []))[1]
         if row not in rows[-1:]:

@@ -11,7 +11,7 @@ from bookstore.shop.book_lists.problems import CellError, Notes, RowProblem
 
 _T = TypeVar("_T")
 
-# These texts mean "no value", but only in some roles. Elsewhere "?" can be a title, and "-" can mean 0 copies.
+# In some roles, these texts mean "no value". In other roles, "?" can be a title, and "-" can mean 0 copies.
 _PLACEHOLDERS: Final = frozenset({"-", "--", "–", "—", "?", "n/a", "#n/a", "nan", "null", "[]"})
 _WITH_PLACEHOLDERS: Final = frozenset({
     "author", "isbn", "barcode", "year", "subjects", "description", "sku", "format", "condition", "publisher",
@@ -23,9 +23,9 @@ Entry = tuple[Column, Cell]
 
 
 class Record:
-    """The cells of one row, and the problems that were found in them.
+    """Holds one row's cells and their problems.
 
-    A strict record is text that a person has just typed, so every flaw is a problem and none is merely a note.
+    A strict record holds text that a person has just typed. In a strict record, even a minor flaw is an error.
     """
 
     def __init__(self, number: int, cells: dict[str, list[Entry]], notes: Notes, *, is_strict: bool) -> None:
@@ -72,14 +72,14 @@ class Record:
 
 
 class RecordMaker:
-    """Applies a header and its layout to rows."""
+    """Converts rows to records, using a header and its layout."""
 
     def __init__(self, header: Header, notes: Notes, *, is_strict: bool = False) -> None:
         self._columns = [(role, column) for role, columns in header.columns.items() for column in columns]
         self._layout = layout = header.layout
         self._notes = notes
         self._is_strict = is_strict
-        # Typed text and the shop's own export contain no HTML, so "&amp;" in them is meant literally.
+        # Typed text and the shop's own export contain no HTML, so a sequence such as "&amp;" is literal text.
         self._has_html = not (is_strict or layout.is_own or "id" in header.columns)
 
     def make(self, number: int, row: Row) -> Record:
@@ -106,7 +106,7 @@ class RecordMaker:
         return cell
 
     def _cleaned(self, number: int, role: str, text: str) -> str:
-        """Returns the text without markup and encoding damage, or "" if the text means that there is no value."""
+        """Strips markup and repairs encoding damage. Returns "" for a placeholder that means "no value"."""
         if not text.isascii() and (repaired := texts.repair_mojibake(text)) != text:
             remark = f"accents were damaged when the file was saved, and are repaired, as in {_quoted(repaired)}"
             self._notes.add(number, remark, kind="mojibake")

@@ -26,7 +26,7 @@ __all__ = ["BookRow", "BookRows", "read_fields", "read_isbn", "read_rows"]
 
 _IDENTIFIERS: Final = ("title", "isbn", "sku", "id")
 _TOTALS: Final = frozenset({"total", "totals", "subtotal", "grandtotal", "sum", "summe", "gesamt", "kokku"})
-# Matches a price and the next cell, if the two may be the halves of an unquoted "12,50".
+# Matches two adjacent cells that may be the halves of a price such as 12,50 that was written without quotes.
 _SPLIT_PRICE: Final = re.compile(r"\D{0,4}\d+(\.\d{3})*,\d\d\D{0,4}")
 
 
@@ -42,7 +42,7 @@ class BookRow(msgspec.Struct, frozen=True):
     year: int | None = None
     subjects: tuple[str, ...] = ()
     description: str = ""
-    # The id from this shop's own export.
+    # The book's id, if the file is this shop's own export.
     book_id: str = ""
     sku: str = ""
     format: str = ""
@@ -52,7 +52,7 @@ class BookRow(msgspec.Struct, frozen=True):
     location: str = ""
     # A change of stock, such as a delivery. A row has either this field or `copies`.
     copies_added: int | None = None
-    # The stock at the time of this shop's own export.
+    # The book's stock when this shop exported the file.
     copies_exported: int | None = None
     # False for a status such as draft, sold or archived.
     for_sale: bool | None = None
@@ -67,7 +67,7 @@ class BookRows(msgspec.Struct, frozen=True):
     problems: Sequence[RowProblem]
     notes: Sequence[str]
     is_encoding_guessed: bool = False
-    # For each field, the column or default value that it was read from, as the preview shows it.
+    # Maps each field to the column or default that supplied it. The preview shows these texts.
     sources: Mapping[str, str] = {}
     # The name of the recognised layout, such as "Shopify".
     layout: str = ""
@@ -79,7 +79,7 @@ def read_rows(
     """Parses the books in a file. Raises InvalidInputError if the file as a whole is unusable or unclear.
 
     `columns` maps a field to the header of its column, or to "" to ignore the field. `defaults` maps a field to the
-    text that stands in for a missing column or an empty cell. The keys of both are in `layouts.FIELDS`.
+    text to use for a missing column or an empty cell. The keys of both mappings are in `layouts.FIELDS`.
     """
     _check_fields(columns, FIELDS, "column")
     default_values = _default_values(defaults)
@@ -112,7 +112,7 @@ def read_rows(
 
 
 def read_fields(fields: Mapping[str, object]) -> BookRow:
-    """Parses one book from text by field name, as entered in a form. Raises InvalidInputError for any flaw."""
+    """Parses one book from a form, given as text for each field name. Raises InvalidInputError for any flaw."""
     _check_fields(fields, FIELDS, "")
     header = Header(0, list(fields), {name: [Column(index, name)] for index, name in enumerate(fields)})
     record = RecordMaker(header, Notes(), is_strict=True).make(1, [str(text) for text in fields.values()])
@@ -124,7 +124,7 @@ def read_fields(fields: Mapping[str, object]) -> BookRow:
 
 
 def _book(record: Record, header: Header, offers: OfferReader) -> BookRow:
-    # Marketplaces allow longer titles than the shop does, and their exports should import without edits.
+    # Marketplaces allow longer titles than this shop. Shortening a title lets their exports be imported unedited.
     title = attributes.title(record, may_shorten=header.layout.is_foreign)
     offer = offers.read(record)
     return BookRow(
@@ -157,7 +157,7 @@ def _check_fields(names: Iterable[str], valid: Sequence[str], argument: str) -> 
 
 
 def _default_values(defaults: Mapping[str, str]) -> dict[str, object]:
-    """Returns the parsed defaults by the names of BookRow's attributes."""
+    """Returns the parsed default values, keyed by the attribute names of BookRow."""
     _check_fields(defaults, [field for field in FIELDS if field not in _IDENTIFIERS], "default")
     try:
         book = read_fields(defaults)
@@ -179,7 +179,7 @@ def _is_set(value: object) -> bool:
 
 
 def _body(table: FileTable, header: Header, notes: Notes) -> tuple[list[tuple[int, Row]], list[RowProblem]]:
-    """Returns the numbered rows that may hold books, and the problems of rows that do not fit the header."""
+    """Returns the rows that may hold books, with their row numbers, and a problem for each misaligned row."""
     body, problems = [], []
     header_cells = table.rows[header.row - 1]
     used = {column.index for columns in header.columns.values() for column in columns}
@@ -205,7 +205,7 @@ def _is_shifted(row: Row, header: Header, named: int) -> bool:
         return True
     if len(row) <= len(header.headings) and is_empty(row[named:]):
         return False
-    # An empty extra cell, or a cell under an empty heading, is harmless unless the price looks split.
+    # An extra cell is harmless if it is empty or has an empty heading, unless the price seems to be split in two.
     prices = (row[column.index : column.index + 2] for column in header.columns.get("price", ()))
     return any(_SPLIT_PRICE.fullmatch(",".join(map(str, two))) for two in prices)
 

@@ -1,4 +1,4 @@
-"""A book as the bookseller sees it, and a change to it."""
+"""Defines a book as the bookseller sees it, and a planned change to a book."""
 
 import re
 import secrets
@@ -28,7 +28,7 @@ class ShopBook(msgspec.Struct, frozen=True, gc=False):
     copies: int
     # Empty unless the book is a sample book.
     sample_id: str = ""
-    # The versions of the database entries when they were read. `details_version` is None if the details are unreadable.
+    # These are the database versions at the time of the read. `details_version` is None if the details are unreadable.
     details_version: int | None = 0
     price_version: int = 0
 
@@ -52,7 +52,7 @@ class ShopBook(msgspec.Struct, frozen=True, gc=False):
         return replace(self, details=replace(self.details, **fields))
 
     def describe(self) -> str:
-        """Returns the title with everything that tells the book from its other editions and copies."""
+        """Returns the title and the attributes that distinguish the book from its other editions and copies."""
         details = self.details
         isbn, sku = details.isbn and f"ISBN {details.isbn}", details.sku and f"SKU {details.sku}"
         marks = (details.format, details.condition, isbn, sku, "removed" if details.removed else "")
@@ -68,7 +68,7 @@ class Change(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def is_visible(self) -> bool:
-        """False if the change at most records the count that an import stated."""
+        """False if the change does nothing, or only records an imported stock count."""
         return self.before is None or self.before.with_details(counted=self.after.details.counted) != self.after
 
     @property

@@ -15,9 +15,9 @@ from bookstore.shop.errors import InvalidInputError
 
 __all__ = ["BYTES_MAX", "ROWS_MAX", "BrokenCell", "Cell", "FileTable", "FileTables", "Row", "is_empty", "read_tables"]
 
-# This limit admits an export of 200,000 books that take 5 KB each, which is eight times a typical book.
+# This limit allows an export of 200,000 books at 5 KB each. A typical book takes an eighth of that size.
 BYTES_MAX: Final = 1024 * 1024 * 1024
-# ONIX takes several kilobytes for each book, but it is never held in memory as a whole.
+# ONIX files may be larger, because they take several kilobytes per book and are streamed rather than loaded.
 ONIX_BYTES_MAX: Final = 4 * BYTES_MAX
 _CHUNK_BYTES: Final = 64 * 1024
 

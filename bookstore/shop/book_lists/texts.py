@@ -29,7 +29,7 @@ _LOST_LETTER: Final = re.compile(r"(.?)\?([^\W\d_])")
 _LOST_WORDS: Final = re.compile(r"\?[? ]*\?")
 # Wrongly decoded text is repaired only if the result is Western text. This keeps a correct "CAFÉ’S" unchanged.
 _WESTERN_TEXT: Final = re.compile(r"[\x00-\x7f\xa0-\xff\u2010-\u20ac]*")
-# These letters are the first bytes of Western characters in UTF-8, decoded as cp1252 or cp1257.
+# These letters appear when the lead byte of a Western UTF-8 character is decoded as cp1252 or cp1257.
 _LEAD_BYTE: Final = re.compile("[ÂÃâĀĆā]")
 _YEAR: Final = re.compile(r"(?<!\d)(1\d{3}|20\d\d)(?!\d)")
 _COMPACT_DATE: Final = re.compile(r"(1\d{3}|20\d\d)[01]\d(?:[0-3]\d)?")
@@ -66,11 +66,11 @@ def _character(entity: re.Match[str]) -> str:
 
 
 def without_html(text: str) -> str:
-    """Returns the text that a browser would show for HTML, and any other text without its character references."""
+    """Converts HTML to the text that a browser would show. In plain text, only character references are replaced."""
     if "<" not in text and "&" not in text:
         return text
     if not _TAG.search(text):
-        # Some systems escape the HTML once more.
+        # Some systems escape their HTML twice.
         text = without_entities(text)
         if not _TAG.search(text):
             return text
@@ -78,7 +78,7 @@ def without_html(text: str) -> str:
 
 
 def repair_mojibake(text: str) -> str:
-    """Repairs mojibake such as "BrontÃ«", which Excel saves after opening UTF-8 in another encoding."""
+    """Repairs mojibake such as "BrontÃ«". Excel produces mojibake when it opens a UTF-8 file in another encoding."""
     for encoding in ("cp1252", "cp1257") if _LEAD_BYTE.search(text) else ():
         with contextlib.suppress(UnicodeError):
             repaired = text.encode(encoding).decode()
@@ -121,7 +121,7 @@ def name(cell: Cell) -> str:
 
 
 def authors(cell: Cell) -> str:
-    """Joins authors with commas. "Last, First" is reordered only in a list of several such names."""
+    """Joins the authors with commas. Reorders "Last, First" only if there are several authors, all in that form."""
     names = [text for part in _BETWEEN_AUTHORS.split(plain(cell)) if (text := name(part))]
     if len(names) > 1 and all(each.count(",") == 1 for each in names):
         names = [" ".join(reversed(each.split(", "))) for each in names]

@@ -1,4 +1,4 @@
-"""Resolves the products and variants of a shop system's export into one record for each item on sale."""
+"""Converts the products and variants in a shop system's export to one record for each item on sale."""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -10,21 +10,21 @@ from bookstore.shop.book_lists.columns import Column, Header
 from bookstore.shop.book_lists.headings import meaning_of
 from bookstore.shop.book_lists.records import Entry, Record, RecordMaker
 
-# A variant takes these roles from its product if it has no value of its own.
+# A variant inherits its product's value for each of these roles, unless the variant has its own value.
 _INHERITED: Final = (
     "author", "year", "subjects", "description", "format", "condition", "publisher", "language", "location",
 )  # fmt: skip
-# An option or attribute provides one of these roles if it has the role's name, such as "Author".
+# A product option or attribute supplies one of these roles if it is named after the role, such as "Author".
 _FROM_OPTIONS: Final = (
     "author", "isbn", "barcode", "year", "subjects", "format", "condition", "publisher", "language", "location",
 )  # fmt: skip
-# A row of a product without any of these roles only adds an image.
+# If a product's row has none of these roles, the row only adds an image.
 _OF_AN_ITEM: Final = frozenset({"title", "price", "copies", "sku", "barcode", "option_value"})
 _NUMBER: Final = re.compile(r"\d+")
 
 
 class Variants:
-    """`sources` collects the columns of options that provided a role. Options never provide a `settled` role."""
+    """`sources` records which option columns supplied each role. Options never supply a role that is in `settled`."""
 
     def __init__(self, header: Header, maker: RecordMaker, settled: Iterable[str]) -> None:
         self._keys = header.columns.get("key", ())
@@ -73,7 +73,10 @@ class Variants:
             variant.cells["copies"] = [(variant.cells["copies"][0][0], BrokenCell("parent", reason))]
 
     def _apply_options(self, record: Record, product: Record | None) -> None:
-        """Moves each option to the role that its name stands for. A variant's other options are its format."""
+        """Assigns each option, such as "Author", to the role of that name.
+
+        A variant's other options become its format.
+        """
         if "option_value" not in record.cells:
             return
         entries = [*(product.cells.get("option_name", ()) if product else ()), *record.cells.get("option_name", ())]

@@ -31,14 +31,14 @@ def is_xml(start: str) -> bool:
 
 
 def declared_encoding(start: str) -> str:
-    """Returns the encoding of an XML file that has no byte order mark and starts with single-byte characters."""
+    """Returns the encoding that an XML file declares. The file must start with single-byte characters and no BOM."""
     declared = _DECLARED_ENCODING.match(start)
     # Some programs declare UTF-16 and then write UTF-8. A file that really is in UTF-16 never reaches this function.
     return declared[1] if declared and declared[1].lower() != "utf-16" else "utf-8"
 
 
 def read_onix(chunks: Iterable[bytes], encoding: str) -> FileTables:
-    """Product N is in row N + 1, below the header row. Raises InvalidInputError."""
+    """Returns a table with a header row, so product N is in row N + 1. Raises InvalidInputError."""
     table = _Table()
     try:
         for record in _records(decoded_chunks(chunks, encoding)):
@@ -63,7 +63,8 @@ def _records(chunks: Iterable[str]) -> Iterator[Element]:
         try:
             parser.feed(chunk if len(document) else chunk.lstrip())
         finally:
-            # The wrong kind of file is a more useful message than a syntax error, such as an entity of ONIX 2.1.
+            # Check the ONIX release even after a syntax error. An ONIX 2.1 file can fail to parse because of its
+            # entities, and "wrong release" is then the more useful message.
             for root in document:
                 _check_release(root)
         length += len(chunk)
@@ -83,7 +84,7 @@ def _check_release(root: Element) -> None:
             f"the file is XML with the root element <{name[:60]}>, not an ONIX 3 message: "
             "export the books as CSV, Excel (.xlsx) or ONIX 3"
         )
-    # The attribute is mandatory since release 3.0.
+    # The `release` attribute has been mandatory since ONIX 3.0.
     release = root.get("release", "3" if "/onix/3." in root.tag else "2.1 or older")
     if not release.startswith("3"):
         raise InvalidInputError(f"the file is ONIX {release[:20]}: ask its sender for ONIX 3")
@@ -111,7 +112,7 @@ class _Table:
         status, copies = supply.status(record, self._today), supply.copies(record)
         price = supply.price(record, self._header, self._today)
         if status == supply.NOT_FOR_SALE:
-            # An unusable price or count must not keep a withdrawn book on sale.
+            # Ignore an unusable price or count. Otherwise the row would be rejected, and the book would stay on sale.
             price = price if price.is_usable else supply.Price()
             copies = "" if isinstance(copies, BrokenCell) else copies
         else:

@@ -11,20 +11,22 @@ import pycountry
 from bookstore.shop.book_lists.onix.tags import text, texts, with_code
 from utils.domain.order import TITLE_LENGTH_MAX
 
-# List 5: ISBN-13, GTIN-13 and ISBN-10.
+# ONIX code list 5 uses these codes for ISBN-13, GTIN-13 and ISBN-10.
 _ISBN_TYPES: Final = ("15", "03", "02")
 _PROPRIETARY: Final = "01"
-# List 17: author. A book without an author is credited to its editor, compiler, photographer, illustrator or artist.
+# These contributor roles are from ONIX code list 17. A book without an author is credited to its editor, compiler,
+# photographer, illustrator or artist.
 _ROLES: Final = ("A01", "B01", "C01", "A08", "A12", "A07")
 _NAME_PARTS: Final = ("NamesBeforeKey", "PrefixToKey", "KeyNames", "NamesAfterKey", "SuffixToKey")
-# List 153: description, short description and cover copy.
+# ONIX code list 153 uses these codes for the description, the short description and the cover copy.
 _DESCRIPTIONS: Final = ("03", "02", "05")
-# List 154: unrestricted, and end customers.
+# ONIX code list 154 uses these codes for an unrestricted audience and for end customers.
 _PUBLIC: Final = frozenset({"00", "03"})
 _KEYWORDS: Final = "20"
-# List 163: publication, first publication, and publication of the printed counterpart.
+# ONIX code list 163 uses these codes for the dates of publication, first publication and print publication.
 _PUBLICATION_DATES: Final = ("01", "11", "19")
-# List 150. A single letter stands for all other codes that start with that letter.
+# These product forms are from ONIX code list 150. A single letter matches any unlisted code that starts with that
+# letter.
 _FORMATS: Final = {
     "BB": "Hardback", "BC": "Paperback", "BD": "Loose-leaf", "BE": "Spiral bound", "BF": "Pamphlet",
     "BG": "Fine binding", "BH": "Board book", "AC": "Audio CD", "AJ": "Audio download", "AN": "Audio download",
@@ -65,14 +67,14 @@ def _identifiers(record: Element) -> tuple[str, str]:
     identifiers = record.findall("ProductIdentifier")
     isbn = _first(with_code(identifiers, "ProductIDType", *_ISBN_TYPES), "IDValue")
     proprietary = with_code(identifiers, "ProductIDType", _PROPRIETARY)
-    # A sender's own number may identify a work or a contract, and must not replace the shop's SKU.
+    # A sender's proprietary identifier may refer to a work or a contract, so it must not replace the shop's SKU.
     named = [each for each in proprietary if "sku" in text(each, "IDTypeName").casefold()]
     return isbn, _first(named if isbn else named or proprietary, "IDValue")
 
 
 def _title(detail: Element) -> str:
     titles = detail.findall("TitleDetail")
-    # List 15 has 01 for the distinctive title, and list 149 has 01 for the level of the product.
+    # Code 01 means "distinctive title" in ONIX code list 15, and "product level" in code list 149.
     distinctive = with_code(titles, "TitleType", "01") or titles
     elements = distinctive[0].findall("TitleElement") if distinctive else []
     if not elements:
@@ -125,7 +127,7 @@ def _year(publishing: Element) -> str:
 
 
 def _subjects(detail: Element) -> str:
-    """Returns the subject headings, with main subjects first and keywords last. Bare codes are left out."""
+    """Returns the subject headings, with main subjects first and keywords last. Codes without text are left out."""
     subjects = sorted(
         detail.findall("Subject"),
         key=lambda each: (text(each, "SubjectSchemeIdentifier") == _KEYWORDS, each.find("MainSubject") is None),
@@ -157,7 +159,7 @@ def _publisher(publishing: Element) -> str:
 
 
 def _language(detail: Element, header: Element) -> str:
-    # List 22 has 01 for the language of the text, as opposed to the language of the original.
+    # In ONIX code list 22, code 01 means the language of the text rather than the language of the original.
     languages = with_code(detail.findall("Language"), "LanguageRole", "01")
     codes = [text(each, "LanguageCode") for each in languages] or texts(header, "DefaultLanguageOfText")
     return ", ".join(dict.fromkeys(map(_language_name, filter(None, codes))))

@@ -19,24 +19,28 @@ FOR_SALE: Final = "for sale"
 NOT_FOR_SALE: Final = "not for sale"
 
 _SUPPLY: Final = "ProductSupply/SupplyDetail"
-# List 58, in order of preference: the fixed, importer's fixed, agency and recommended retail prices including tax.
+# ONIX code list 58 has these retail prices including tax. In order of preference, they are the fixed price, the
+# importer's fixed price, the agency price and the recommended price.
 _RETAIL_WITH_TAX: Final = ("04", "34", "42", "02")
 _RETAIL_WITHOUT_TAX: Final = ("03", "33", "41", "01")
-# List 59: unqualified, and consumer price.
+# ONIX code list 59 uses these codes for an unqualified price and a consumer price.
 _FOR_CONSUMERS: Final = ("", "00", "05")
 _AMOUNT: Final = re.compile(r"[0-9]{1,12}(\.[0-9]{1,12})?")
 _COUNT: Final = re.compile(r"-?[0-9]{1,12}")
-# List 215: less than, not more than, approximately, and about. The supplier may have fewer copies than it states.
+# In ONIX code list 215, these codes mean "less than", "not more than", "approximately" and "about". With such a code,
+# the supplier may have fewer copies than it states.
 _UNCERTAIN: Final = ("01", "02", "04", "05")
 
 _DELETE: Final = "05"
 _SALES_EMBARGO: Final = "02"
-# List 64: cancelled, forthcoming, postponed, withdrawn, recalled, or not sold in this form.
+# In ONIX code list 64, these codes mean cancelled, forthcoming, postponed, withdrawn, recalled, or not sold in this
+# form.
 _STATUS_BARRED: Final = frozenset({"01", "02", "03", "11", "12", "13", "15", "16", "17", "18"})
-# The publisher no longer supplies these books, for example because they are out of print, but a supplier still may.
+# These codes mean that the publisher no longer supplies the book, for example because it is out of print. Another
+# supplier may still have copies.
 _STATUS_ENDED: Final = frozenset({"05", "06", "07", "08"})
 _STATUS_ACTIVE: Final = "04"
-# List 65: available, or temporarily out of stock.
+# In ONIX code list 65, these codes mean available or temporarily out of stock.
 _AVAILABLE: Final = frozenset({"20", "21", "22", "23", "30", "31", "32", "33"})
 _AVAILABILITY_UNKNOWN: Final = frozenset({"", "97", "98", "99"})
 
@@ -54,7 +58,7 @@ class Price(msgspec.Struct, frozen=True):
 
 
 class _Offer(msgspec.Struct, frozen=True):
-    """`objection` says why the shop cannot charge this price, whatever its currency."""
+    """`objection` says why the shop cannot charge this price, for any reason other than the currency."""
 
     amount: str
     currency: str
@@ -103,7 +107,10 @@ def _has_conditions(element: Element) -> bool:
 
 
 def _validity(element: Element) -> tuple[str, str]:
-    """Returns the first and the last day of a price. List 173 has 14 for from, 15 for until and 24 for a period."""
+    """Returns the first and the last day on which a price applies.
+
+    In ONIX code list 173, 14 marks a start date, 15 an end date and 24 a period.
+    """
     first = last = ""
     for each in element.findall("PriceDate"):
         role, date = text(each, "PriceDateRole"), _date(each)
@@ -122,7 +129,10 @@ def _date(element: Element) -> str:
 
 
 def copies(record: Element) -> Cell:
-    """Returns the stock at all locations of the first supplier that states any. Markets often repeat one supplier."""
+    """Returns the total stock of the first supplier that states a stock.
+
+    Suppliers are not added up, because a record often repeats the same supplier for several markets.
+    """
     for supply in record.findall(_SUPPLY):
         if counts := [count for count in texts(supply, "Stock/OnHand") if count]:
             if invalid := [count for count in counts if not _COUNT.fullmatch(count)]:

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from typing import Final
 from xml.etree.ElementTree import Element
 
-# The short tag of a composite is its reference name in lower case.
+# The short tag of an ONIX composite element is its reference name in lower case.
 _COMPOSITES: Final = """
     ONIXMessage Header Product ProductIdentifier DescriptiveDetail TitleDetail TitleElement Contributor Language Subject
     CollateralDetail TextContent PublishingDetail Imprint Publisher PublishingDate ProductSupply SupplyDetail SupplyDate
@@ -34,7 +34,7 @@ _NAMES: Final = _SHORT_TAGS | {name.lower(): name for name in _COMPOSITES.split(
 
 @functools.lru_cache(maxsize=2_048)
 def reference_name(tag: str) -> str:
-    """Drops the tag's namespace, and translates the tag if it is a short tag that the import reads."""
+    """Drops the tag's namespace, and translates a known short tag into its reference name."""
     name = tag.rpartition("}")[2]
     return _NAMES.get(name.lower(), name)
 
@@ -49,7 +49,7 @@ def texts(element: Element, path: str) -> list[str]:
 
 
 def with_code(elements: Iterable[Element], tag: str, *codes: str) -> list[Element]:
-    """Returns the elements whose child `tag` has the first of the codes that any of the elements has."""
+    """Tries the codes in order, and returns the elements whose child `tag` has the first code that matches."""
     coded = [(element, texts(element, tag)) for element in elements]
     for code in codes:
         if found := [element for element, own in coded if code in own]:

@@ -1,1 +1,1 @@
-"""Reads workbooks. Calamine supplies the values, and a scanner for each file format supplies what calamine omits."""
+"""Reads workbooks. The calamine library reads the values, and a scanner for each file format reads the rest."""

@@ -1,4 +1,7 @@
-"""Records what calamine omits from a sheet: errors, formulas without a value, and the units of number formats."""
+"""Defines marks, which hold the information about a cell that the calamine library omits.
+
+A mark describes an error, a formula without a value, or the unit of a number format.
+"""
 
 import re
 from array import array
@@ -14,11 +17,11 @@ from bookstore.shop.book_lists.currencies import SHOP_CURRENCY, foreign_currency
 
 NO_VALUE: Final = BrokenCell("=…", "is a formula without a value: recalculate the workbook and save it again")
 
-# The parts of a number format that show text are a currency tag such as [$£-809], a quotation and an escaped character.
-# Other brackets hold colours and conditions, and the character after "_" or "*" only pads the cell.
+# A number format can display text through a currency tag such as [$£-809], a quoted string or an escaped character.
+# Other brackets hold colours and conditions. The character after "_" or "*" only pads the cell.
 _FORMAT_PART: Final = re.compile(r'\[\$([^\]-]*)[^\]]*\]|"([^"]*)"|\\(.)|\[[^\]]*\]|[_*].|General|(.)', re.DOTALL)
 _WORD: Final = re.compile(r"[^\s\d#?.,()+\-]+")
-# These abbreviations name a currency next to a number, but are too ambiguous to be looked for in a header.
+# Next to a number, these abbreviations name a currency. They are too ambiguous to recognise in a header.
 _ABBREVIATIONS: Final = frozenset({"r", "rm", "rp", "kn", "km", "din", "tl", "лв", "р", "руб", "грн"})
 _BUILT_IN_PERCENT: Final = (9, 10)
 _BUILT_IN_CURRENCY: Final = (5, 6, 7, 8, 42, 44)
@@ -37,14 +40,15 @@ class Unit(msgspec.Struct, frozen=True):
     def shown(self, number: Decimal) -> str:
         if self.symbol == "%":
             return f"{(number * self.factor).normalize():f}%"
-        # Two decimals cannot be mistaken for a group of thousands.
+        # Show two decimals, which cannot be mistaken for the three digits after a thousands separator.
         return f"{self.symbol}{' ' if self.symbol[-1].isalpha() else ''}{number:.2f}"
 
 
-# The file does not name this currency. A spreadsheet shows the currency of the computer that opens the file.
+# This unit stands for an unnamed currency. A spreadsheet displays the local currency of the computer that opens the
+# file.
 LOCAL_CURRENCY: Final = Unit("¤")
 
-# A unit qualifies the cell's number. Any other mark replaces the cell.
+# A Unit adds a currency or percent sign to the cell's number. Any other mark replaces the cell's value.
 Mark = Unit | BrokenCell | str
 
 
@@ -55,7 +59,7 @@ class SheetMarks:
         self.height = 0
         self.width = 0
         self.has_local_currency = False
-        # Every cell may have a mark, and parallel arrays take a fraction of the memory of a dictionary.
+        # Every cell may have a mark, so use parallel arrays, which take much less memory than a dictionary.
         self._rows = array("I")
         self._columns = array("I")
         self._marks: list[Mark] = []
@@ -91,7 +95,7 @@ def error_cell(text: str) -> BrokenCell:
 
 
 def unit_of_format(format_id: int, codes: Mapping[int, str]) -> Unit | None:
-    """Returns the unit of an Excel number format, unless it is the euro. `codes` holds the file's own formats."""
+    """Returns the unit of an Excel number format, or None for euros. `codes` holds the workbook's custom formats."""
     if format_id not in codes:
         if format_id in _BUILT_IN_PERCENT:
             return Unit("%", 100)
@@ -111,7 +115,7 @@ def unit_of_currency(currency: str) -> Unit | None:
 
 
 def unit_in_text(shown: str) -> Unit | None:
-    """Returns the unit in the text that a numeric cell shows. Other words, such as "pcs", are not units."""
+    """Returns the unit in a numeric cell's displayed text. A word such as "pcs" does not count as a unit."""
     for word in _WORD.findall(shown):
         if word == "%":
             return Unit("%")
@@ -121,7 +125,7 @@ def unit_in_text(shown: str) -> Unit | None:
 
 
 def parse_xml(file: IO[bytes], parser: expat.XMLParserType, start: Callable[[str, dict[str, str]], None]) -> None:
-    """Streams a part of a workbook through the parser. Raises ExpatError, also for a part that declares entities."""
+    """Streams one XML part of a workbook through the parser. Raises ExpatError for invalid XML or declared entities."""
 
     def refuse_entity(*_: object) -> None:
         raise expat.ExpatError("it declares XML entities")

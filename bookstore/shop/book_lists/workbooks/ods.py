@@ -1,4 +1,4 @@
-"""Finds the marks of an OpenDocument spreadsheet."""
+"""Finds the errors, uncalculated formulas and units (see marks.py) in an OpenDocument spreadsheet."""
 
 import itertools
 import zipfile
@@ -72,7 +72,8 @@ class _Scanner:
             return error_cell(shown)
         match self._cell.get("office:value-type"):
             case None:
-                # LibreOffice writes a formula whose result is an empty text with an empty paragraph and no type.
+                # If a formula's result is an empty string, LibreOffice writes a cell with an empty paragraph and no
+                # type.
                 return None if self._has_paragraph else NO_VALUE
             case "percentage":
                 return Unit("%", 100)

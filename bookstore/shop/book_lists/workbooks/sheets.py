@@ -38,7 +38,7 @@ _LOCAL_CURRENCY: Final = (
 def read_workbook(data: bytes) -> FileTables:
     """Raises InvalidInputError."""
     try:
-        # The scan comes first and enforces the limits, because calamine allocates a sheet's whole rectangle of cells.
+        # Scan first to enforce the size limits, because calamine allocates memory for a sheet's whole cell range.
         marks = _scan(data)
         check_size(0, sum(sheet.height * sheet.width for sheet in marks.values()))
         with python_calamine.load_workbook(io.BytesIO(data)) as workbook:
@@ -50,7 +50,7 @@ def read_workbook(data: bytes) -> FileTables:
     except PasswordError:
         raise InvalidInputError("the workbook has a password: save it without one") from None
     except BaseException as error:
-        # Some damaged files make calamine panic. The class of that exception cannot be imported.
+        # Some damaged files make calamine panic. The panic's exception class cannot be imported, so compare its name.
         if not isinstance(error, _DAMAGE) and type(error).__name__ != "PanicException":
             raise
         raise InvalidInputError(f"the workbook cannot be read ({error}): save it again as .xlsx or .csv") from error

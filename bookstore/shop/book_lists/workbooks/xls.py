@@ -1,4 +1,7 @@
-"""Finds the marks of an Excel 97-2003 workbook, which holds records ([MS-XLS]) in a compound file ([MS-CFB])."""
+"""Finds the errors and units (see marks.py) in an Excel 97-2003 workbook.
+
+Such a workbook holds records ([MS-XLS]) in a compound file ([MS-CFB]).
+"""
 
 import struct
 from collections.abc import Iterator, Sequence
@@ -10,7 +13,7 @@ _EOF, _FILE_PASS, _BOUND_SHEET, _FORMAT, _XF = 0x000A, 0x002F, 0x0085, 0x041E, 0
 _NUMBER, _RK, _MUL_RK, _FORMULA, _BOOL_ERR = 0x0203, 0x027E, 0x00BD, 0x0006, 0x0205
 _STRING_TOKEN: Final = b"\x17"
 _ERRORS: Final = {0: "#NULL!", 7: "#DIV/0!", 15: "#VALUE!", 23: "#REF!", 29: "#NAME?", 36: "#NUM!", 42: "#N/A"}
-# A compound file keeps streams below this size in small sectors, inside the stream of its root entry.
+# A compound file stores any stream below this size in mini sectors, which are inside the root entry's stream.
 _MINI_STREAM_BYTES, _MINI_SECTOR_BYTES = 4096, 64
 _ENTRY_BYTES: Final = 128
 
@@ -50,11 +53,11 @@ def _sheet(records: Iterator[tuple[int, bytes]], units: Sequence[Unit | None]) -
                 marks.add(row, column + index, units[style])
         elif kind == _BOOL_ERR and body[7]:
             marks.add(row, column, error_cell(_ERRORS.get(body[6], "")))
-        # A formula's result is not a number if it ends in two bytes 0xFF. Its first byte is then 2 for an error.
+        # A formula result that ends in two 0xFF bytes is not a number. If its first byte is 2, the result is an error.
         elif kind == _FORMULA and body[12:14] == b"\xff\xff" and body[6] == 2:
             marks.add(row, column, error_cell(_ERRORS.get(body[8], "")))
         elif kind == _FORMULA and (text := _constant_text(body[22:])):
-            # LibreOffice stores 0 as the result of a formula such as ="00123" that it has read from a CSV file.
+            # When LibreOffice reads a formula such as ="00123" from a CSV file, it stores 0 as the formula's result.
             marks.add(row, column, text)
         else:
             marks.add(row, column, units[style])
@@ -84,7 +87,7 @@ def _text(flagged: bytes, length: int) -> str:
 def _workbook_stream(data: bytes) -> bytes | None:
     size = 4096 if _short(data, 30) == 12 else 512
     sectors = _split(data, size)[1:]
-    # The header lists the first sectors of the allocation table. A linked list of sectors lists the remaining ones.
+    # The header lists the first sectors of the allocation table. The other sector numbers are in a linked list.
     listed, following = list(_longs(data[76:512])), _long(data, 68)
     while following < len(sectors) and len(listed) < len(sectors):
         *more, following = _longs(sectors[following])

@@ -1,4 +1,4 @@
-"""Finds the marks of an Office Open XML workbook (ECMA-376)."""
+"""Finds the errors, uncalculated formulas and units (see marks.py) in an Office Open XML workbook (ECMA-376)."""
 
 import posixpath
 import zipfile
@@ -42,7 +42,7 @@ class _Package:
         return self._archive.open(self._names[path.lower()])
 
     def elements(self, path: str) -> _Elements:
-        """Returns the part's elements in document order, without namespace prefixes. A missing part has none."""
+        """Returns the part's elements in document order, without namespace prefixes. A missing part has no elements."""
         found: _Elements = []
 
         def start(name: str, attributes: dict[str, str]) -> None:
@@ -54,7 +54,7 @@ class _Package:
         return found
 
     def related(self, path: str) -> dict[str, tuple[str, str]]:
-        """Returns the kind and the path of each part that this part refers to, by relationship id."""
+        """Maps each of this part's relationship ids to the kind and the path of the target part."""
         folder, file = posixpath.split(path)
         return {
             each["Id"]: (
@@ -71,7 +71,7 @@ def _local(name: str) -> str:
 
 
 def _units(styles: _Elements) -> dict[str, Unit | None]:
-    """Returns the units by style index, which is the attribute `s` of a cell."""
+    """Returns the unit of each style, by style index. A cell gives its style index in the attribute `s`."""
     codes: dict[int, str] = {}
     format_ids = []
     section = ""
@@ -86,7 +86,7 @@ def _units(styles: _Elements) -> dict[str, Unit | None]:
 
 
 class _SheetScanner:
-    """Handles text and end tags only inside formulas and errors, because a sheet can have millions of cells."""
+    """Scans a sheet's XML. For speed, text and end tags are handled only inside formula cells and error cells."""
 
     def __init__(self, units: Mapping[str, Unit | None], is_uncalculated: bool) -> None:
         self._units = units
@@ -130,7 +130,8 @@ class _SheetScanner:
         self._parser.EndElementHandler = self._parser.CharacterDataHandler = None
         kind, value = self._cell.get("t"), "".join(self._value or ()).strip()
         is_empty_text = kind in ("str", "inlineStr") and self._value is not None
-        # Libraries that cannot calculate store 0 as the result, and ask the spreadsheet to calculate on opening.
+        # A library that cannot evaluate formulas stores 0 as the result, and asks the spreadsheet to recalculate when
+        # the file is opened.
         is_placeholder = self._is_uncalculated and value == "0"
         if kind == "e":
             self._marks.add(self._row, self._column, error_cell(value))
