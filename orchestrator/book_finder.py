@@ -1,4 +1,4 @@
-"""Finds the book that a request means by an id or a name. docs/catalogue_api.md states the rules."""
+"""Resolves the id or name in a request to a book. docs/catalogue_api.md states the rules."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -22,14 +22,14 @@ WAIT_S: Final = 3.0
 
 
 class BookFinder:
-    """Thread-safe. A match by id or title comes from the cache. Other results are checked against the primary."""
+    """Thread-safe. An exact id or title is resolved from the cache. Any other name is checked with the primary."""
 
     def __init__(self, database: BlockingDatabase, follower: CatalogueFollower) -> None:
         self._database = database
         self._follower = follower
 
     def find(self, items: Sequence[RequestedItem]) -> list[Entry | None]:
-        """Returns each item's book, which is either removed or priced, or None if there is no such book.
+        """Returns the book for each item, or None for an unknown book. Each book has a price unless it was removed.
 
         Raises BookAmbiguous, ComponentUnavailable.
         """
@@ -46,13 +46,16 @@ class BookFinder:
             ) from error
 
     def has_namesake(self, entry: Entry) -> bool:
-        """Whether another book that is still sold has the same title."""
+        """Returns whether another book on sale has the same title."""
         loaded = self._follower.loaded
         others = loaded.catalogue.with_title(entry.title, 2) if loaded else []
         return any(other.key != entry.key and not other.removed for other in others)
 
     def stock(self, name: str) -> Stock:
-        """Reads linearizably by id, title or key. Raises BookNotFound, BookAmbiguous, ComponentUnavailable."""
+        """Reads a book's stock linearizably, by id, title or key.
+
+        Raises BookNotFound, BookAmbiguous, ComponentUnavailable.
+        """
         if not name.isprintable() or not 0 < len(name) <= TITLE_LENGTH_MAX:
             raise BookNotFound("This is not a valid title.")
         loaded = self._follower.loaded
@@ -88,7 +91,7 @@ class BookFinder:
         return catalogue
 
     def _match_on_primary(self, catalogue: Catalogue, items: Sequence[RequestedItem]) -> list[list[Entry]]:
-        """Includes the books that were added a moment ago. Raises ServiceError, ComponentUnavailable."""
+        """Finds matches even among books that were added a moment ago. Raises ServiceError, ComponentUnavailable."""
         try:
             catalogue = self._catalogue(self._database.details_version())
             return [_exact(catalogue, item) or self._uncached_key(item) or _loose(catalogue, item) for item in items]
@@ -100,7 +103,7 @@ class BookFinder:
             raise
 
     def _uncached_key(self, item: RequestedItem) -> list[Entry]:
-        """A key without details does not change DETAILS_CHANGED, so only its price shows that it exists."""
+        """Reads the key's price from the primary, because a key without details does not update DETAILS_CHANGED."""
         price_cents = None if item.book_id else self._database.price_cents(item.name)
         return [] if price_cents is None else [Entry(item.name, price_cents=price_cents)]
 
@@ -122,7 +125,7 @@ def _exact(catalogue: Catalogue, item: RequestedItem) -> list[Entry]:
 
 
 def _is_certain(item: RequestedItem, matches: Sequence[Entry]) -> bool:
-    """A former title is not certain, because a book that was added a moment ago may have that title."""
+    """A match on a former title is uncertain, because a newly added book may now have that title."""
     return bool(matches) and (bool(item.book_id) or matches[0].title in {item.name, ""})
 
 

@@ -1,6 +1,6 @@
-"""Describes a book for its page: as schema.org data, and as the texts that frontend/page/js/text.js also writes.
+"""Describes a book for its page, as schema.org data and as display texts.
 
-A book is an entry of GET /books.
+The texts match those of frontend/page/js/text.js. Each `book` argument is an entry of GET /books.
 """
 
 import re
@@ -79,7 +79,7 @@ def _edition(book: Entry) -> str:
 
 
 def _summary(book: Entry) -> str:
-    """Returns the text of a link preview. It starts with the price, because few previews show the price tags."""
+    """Returns the text of a link preview. The text starts with the price, because few previews read price metadata."""
     parts = (_money(book["priceCents"]), book["author"], _edition(book), book["description"])
     text = " ".join(" · ".join(filter(None, parts)).split())
     return text if len(text) <= SUMMARY_LENGTH_MAX else text[: SUMMARY_LENGTH_MAX - 1].rstrip() + "…"

@@ -22,7 +22,7 @@ class CatalogueCache:
         self._follower = follower
 
     def component(self) -> Component:
-        """The cache is ready once orders can use it, and every sample book that is for sale has a price and stock."""
+        """The cache is ready once it can serve orders and every sample book on sale has a price and stock."""
         loaded = self._follower.loaded
         if loaded is None or loaded.fresh_at is None:
             return Component(ready=False, detail=_LOADING)
@@ -59,7 +59,7 @@ class CatalogueCache:
         raise BookNotFound("We do not sell a book with this id.")
 
     def book_ids(self, offset: int, limit: int) -> tuple[list[str], int]:
-        """Returns the ids of a range of the listing, and the number of listed books."""
+        """Returns the book ids in a range of the listing, and the total number of listed books."""
         catalogue = self._loaded().catalogue
         return [entry.book_id for entry in catalogue.page(offset, limit)], catalogue.count()
 

@@ -19,17 +19,18 @@ log = get_logger()
 REFRESH_INTERVAL_S: Final = 1.0
 # The minimum pause between refreshes while requests wait for one.
 _URGENT_INTERVAL_S: Final = 0.02
-# A thread that computes without a pause delays each wake-up of another thread by 5 ms, and an order has dozens of
-# wake-ups. The follower therefore releases the GIL after this many changes, which take about a millisecond.
+# The follower releases the GIL after this many changes, which take about a millisecond. Otherwise each wake-up of a
+# request thread would be delayed by 5 ms, and an order needs dozens of wake-ups.
 _BATCH: Final = 32
 _BATCH_PAUSE_S: Final = 0.0002
 
 
 class Loaded(msgspec.Struct, frozen=True):
-    """The catalogue, and how current it was after the last refresh."""
+    """Holds the catalogue and its freshness as of the last refresh."""
 
     catalogue: Catalogue
-    # The catalogue has all changes before this `time.monotonic()`. None if the nodes could not confirm their data.
+    # The catalogue includes every change made before this `time.monotonic()` value. The value is None if the database
+    # nodes could not confirm that their data is current.
     fresh_at: float | None
     # The version of the database key DETAILS_CHANGED.
     details_version: int
@@ -70,7 +71,7 @@ class CatalogueFollower:
                 self._refreshed.notify_all()
 
     def wait_for(self, details_version: int, *, timeout_s: float) -> Catalogue | None:
-        """Waits for a confirmed catalogue with at least this version of DETAILS_CHANGED. Returns None on timeout.
+        """Waits until the catalogue is known to include this version of DETAILS_CHANGED. Returns None on timeout.
 
         All waiting threads share the same refreshes.
         """

@@ -44,7 +44,7 @@ _RETRY_DELAY_S: Final = 0.5
 # The timeout for recording the rejection of a request without an idempotency key. Such a request cannot be retried, so
 # the client gets the rejection even if recording it fails.
 _BEST_EFFORT_TIMEOUT_S: Final = 1.0
-# How long Enqueue waits for the order to complete. Nearly all orders do so in this time, which saves a second call.
+# How long Enqueue waits for the order to complete. Nearly all orders complete in this time and need no second call.
 _ENQUEUE_WAIT_S: Final = 1.0
 # The timeout of one long poll. It is shorter than the total wait, because the queue's leader may crash meanwhile.
 _POLL_S: Final = 5.0
@@ -123,10 +123,10 @@ class Checkout:
         )
 
     def accept(self, ticket: Ticket, body: Mapping[str, Any]) -> OrderRecord:
-        """Returns the queue's record of the order, which was accepted or rejected by this request or an earlier one.
+        """Returns the queue's record of the accepted or rejected order. An earlier request may have created the record.
 
-        Raises RequestInvalid, KeyReused, BookAmbiguous, TotalRaised or QueueFull if nothing was ordered,
-        ComponentUnavailable if this request ordered nothing, and OrderUnconfirmed if the outcome is unknown.
+        Raises RequestInvalid, KeyReused, BookAmbiguous, TotalRaised or QueueFull if nothing was ordered. Raises
+        ComponentUnavailable if this request ordered nothing. Raises OrderUnconfirmed if the outcome is unknown.
         """
         request = parse_checkout(body)
         fingerprint = self._identities.fingerprint(body)
@@ -140,7 +140,8 @@ class Checkout:
                 try:
                     return self._run(ticket, request, fingerprint)
                 except (RequestInvalid, BookAmbiguous, TotalRaised, ComponentUnavailable, QueueFull):
-                    # These errors tell the client that nothing was ordered, so look for an earlier order with this key.
+                    # These errors tell the client that nothing was ordered. Before raising one, check that no earlier
+                    # request with this idempotency key placed an order.
                     earlier = self._earlier(ticket, may_be_stale=False)
                     if earlier is None:
                         raise
@@ -150,10 +151,10 @@ class Checkout:
         return self._flights.run(ticket.order_id, fingerprint, accept_once, timeout_s=ticket.accept_by.remaining_s())
 
     def outcome(self, idempotency_key: str) -> OrderRecord:
-        """Returns the outcome of the checkout with this key, and withdraws it if it has not been accepted yet.
+        """Returns the outcome of the checkout with this key. A checkout that has not been accepted yet is withdrawn.
 
-        A withdrawal is a rejection in the queue, which takes precedence over a request that arrives later. Raises
-        KeyInvalid, ComponentUnavailable.
+        A withdrawal is recorded in the queue as a rejection, so a request that arrives later cannot place the order.
+        Raises KeyInvalid, ComponentUnavailable.
         """
         order_id = self._identities.order_id(idempotency_key)
         # Let a checkout that is still in flight in this process finish: the customer wants the order, not a withdrawal.
@@ -168,7 +169,7 @@ class Checkout:
         return record
 
     def wait_for_completion(self, record: OrderRecord, deadline: Deadline) -> OrderRecord:
-        """Waits for the order to complete. Returns it still pending if the deadline passes or no slot is free."""
+        """Waits for the order to complete. Returns the pending order if the deadline passes or no slot is free."""
         if record.state is not OrderState.PENDING:
             return record
         with self._long_poll_slot() as may_wait:
@@ -205,8 +206,8 @@ class Checkout:
     def _earlier(self, ticket: Ticket, *, may_be_stale: bool) -> OrderRecord | None:
         """Returns the order of an earlier request with the same key, so that a retry can skip verification.
 
-        A stale read is cheaper, but can miss an order that was just accepted. That is safe: the order is verified
-        again, and Enqueue returns the earlier record. Raises ComponentUnavailable.
+        A stale read is cheaper, but can miss an order that was just accepted. A miss is safe, because the order is
+        verified again, and Enqueue returns the earlier record. Raises ComponentUnavailable.
         """
         while True:
             timeout_s = ticket.accept_by.remaining_s(_CALL_TIMEOUT_S)

@@ -19,7 +19,7 @@ class OrchestratorConfig:
     fraud_detection: str = variable("FRAUD_DETECTION")
     suggestions: str = variable("SUGGESTIONS")
     payment_service: str = variable("PAYMENT_SERVICE")
-    # Participants of two-phase commit besides the database and payment.
+    # The participants in two-phase commit, other than the database and the payment service.
     participants: dict[str, str] | None = variable("PARTICIPANTS", default=None)
     order_queue: tuple[str, ...] = variable("ORDER_QUEUE")
     order_executor: tuple[str, ...] = variable("ORDER_EXECUTOR")

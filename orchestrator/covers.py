@@ -19,10 +19,10 @@ _FOR_AN_HOUR: Final = "public, max-age=3600"
 
 
 class Covers:
-    """The Flask views, which are thread-safe.
+    """Thread-safe Flask views for cover images.
 
-    `image` returns the image with a digest, or raises ServiceError. `book` returns the REST entry of the book with an
-    id, or raises a Problem.
+    `image` looks up an image by digest, and can raise ServiceError. `book` looks up a book's REST entry by id, and can
+    raise a Problem.
     """
 
     def __init__(self, image: Callable[[str], bytes], book: Callable[[str], Mapping[str, Any]]) -> None:
@@ -50,7 +50,7 @@ class Covers:
 
     def get_generated_cover(self, book_id: str) -> Response:
         book = self._book(book_id)
-        # Importing Pillow costs 4 MB, and a shop needs Pillow only after somebody has shared a link.
+        # Import Pillow lazily. It takes 4 MB, and is needed only when a link preview requests a generated cover.
         from orchestrator.generated_cover import draw_cover  # noqa: PLC0415
 
         with self._drawing:

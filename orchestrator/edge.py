@@ -1,9 +1,9 @@
 """An ASGI application that protects the WSGI application from slow clients and floods.
 
 The event loop first reads the whole request, within time and size limits, so a slow client holds a connection but no
-thread. The application then runs in a bounded thread pool, of which each client address may use only a share. If no
-thread is free, the request is refused after a short delay, which slows a flood down. Book pages and
-covers have separate threads (lanes.py).
+thread. The application then runs in a bounded thread pool. Each client address may use only a share of that pool. If no
+thread is free, the request is refused after a short delay, which slows a flood down. Book pages and covers have
+separate threads (lanes.py).
 """
 
 import asyncio
@@ -31,7 +31,7 @@ DISCARDED_BYTES_MAX: Final = 16 * 1024 * 1024
 # Few orders exceed 16 KB. At most 64 larger bodies are read concurrently, which bounds memory use in a flood.
 _LARGE_BODY_BYTES: Final = 16 * 1024
 _LARGE_BODIES_MAX: Final = 64
-# A streamed response holds about a megabyte of buffers until its client has read it.
+# Concurrent streams are limited, because each stream buffers about a megabyte until its client has read the data.
 STREAMS_MAX: Final = 32
 _REFUSAL_PAUSE_S: Final = 0.2
 _LOG_INTERVAL_S: Final = 1.0
@@ -119,7 +119,7 @@ class Edge:
     ) -> None:
         """Computes each piece only after the server has taken the previous one, so a slow client uses little memory."""
         self._streams += 1
-        # The server discards what is sent after a disconnect, without an error.
+        # Watch for a disconnect, because the server silently discards data that is sent after one.
         disconnected = asyncio.create_task(_disconnect(receive))
         try:
             await _send_beginning(response, send)
@@ -163,13 +163,13 @@ class Edge:
             return await self._refusal(scope, problem)
 
     async def _refusal(self, scope: dict[str, Any], problem: Problem) -> WsgiResponse:
-        """Has the application format the refusal like any other error. Doing so does not block the event loop."""
+        """Lets the application format the refusal like any other error. This call does not block the event loop."""
         if not self._refused:
             asyncio.get_running_loop().call_later(_LOG_INTERVAL_S, self._log_refused)
         self._refused[problem.code] += 1
-        # Granian closes a connection with an unread body only once nothing references the request. Flask keeps
-        # exceptions in reference cycles, and an exception references its stack frames. So drop the traceback, and run
-        # the application in a separate task.
+        # Granian closes a connection with an unread body only when nothing references the request. Flask keeps
+        # exceptions in reference cycles, and an exception references its stack frames. To release the request, drop the
+        # traceback and run the application in a separate task.
         problem.__traceback__ = problem.__context__ = None
         return await asyncio.create_task(_run_app(self._app, environ(scope, b"") | {PROBLEM: problem}))
 

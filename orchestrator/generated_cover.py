@@ -29,7 +29,7 @@ _PALETTES: Final = (
     ("#24324a", "#f0e6d0", "#9fc2c0", "#e08e45"),
     ("#e8d3c5", "#7a2e3a", "#3f6c6a", "#e3a04f"),
 )
-# Pillow's bundled font has printable ASCII, these characters, and no other letters.
+# Besides printable ASCII, Pillow's bundled font has these characters. The font has no other letters.
 _OTHER_GLYPHS: Final = "©«°±·»‘’“”‹›"
 
 
@@ -39,7 +39,7 @@ def draw_cover(title: str, author: str) -> bytes:
     palette = dice.choice(_PALETTES)
     background, title_colour, author_colour, _ = palette
     cover = Image.new("RGB", (WIDTH, HEIGHT), background)
-    # A name is still recognised without its accents, but a word in a title can change its meaning.
+    # Strip accents only from the author's name. Without its accents, a word in a title could mean something else.
     title, author = drawable(title), drawable(without_accents(author))
     pattern = _pattern(dice, palette, rows=_TILE_ROWS if title or author else HEIGHT // _TILE)
     cover.paste(pattern, (0, HEIGHT - pattern.height))
@@ -52,7 +52,7 @@ def draw_cover(title: str, author: str) -> bytes:
 
 
 def drawable(text: str) -> str:
-    """Returns the text in the characters of the font, or "" if one of its letters or digits cannot be drawn."""
+    """Converts the text to characters that the font has. Returns "" if a letter or digit cannot be drawn."""
     characters = []
     for character in unicodedata.normalize("NFKC", text):
         category = unicodedata.category(character)
@@ -79,7 +79,7 @@ def _pattern(dice: random.Random, palette: Sequence[str], *, rows: int) -> Image
 
 
 def _write(draw: ImageDraw.ImageDraw, text: str, colour: str, *, top: int, height: int, sizes: Sequence[int]) -> int:
-    """Draws the text in the largest size that fits, and shortens the text if none fits. Returns its bottom edge."""
+    """Draws the text in the largest font size that fits, truncating it if necessary. Returns the text's bottom edge."""
     for size in sizes:
         font, line_height = _font(size), round(size * _LINE_SPACING)
         lines, lines_max = _wrapped(text, font), height // line_height

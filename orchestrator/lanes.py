@@ -1,8 +1,8 @@
-"""Separate threads for the requests that the storefront's web server forwards.
+"""Provides separate thread pools (lanes) for the requests that the storefront's web server forwards.
 
-All of those requests come from one address, so the limit per address would treat every visitor as the same client.
-They wait in line for a few threads of their own instead, and never use a thread that an order needs. The web server
-limits each visitor.
+All forwarded requests come from one address, so the per-address limit would treat all visitors as one client. Forwarded
+requests instead queue for a few dedicated threads, and never use a thread that an order needs. The web server enforces
+the per-visitor limit.
 """
 
 import asyncio
@@ -15,7 +15,7 @@ from orchestrator.model.problems import Overloaded
 _T = TypeVar("_T")
 
 WAITING_MAX: Final = 512
-# The wait and the request that follows must both end within the drain timeout at shutdown.
+# The wait for a thread plus the time to handle the request must fit within the drain timeout at shutdown.
 WAIT_S: Final = 2.0
 _BUSY: Final = "The shop is too busy to process this request. Please try again."
 
@@ -51,5 +51,5 @@ class Lane:
 
 
 def storefront_lanes() -> tuple[Lane, ...]:
-    """Pages need only the CPU. Covers have their own lane, because they may wait for the suggestions service."""
+    """Creates separate lanes for pages and covers, because a cover request may wait for the suggestions service."""
     return Lane("page", ("/book/", "/sitemap", "/robots.txt"), threads=2), Lane("cover", ("/covers/",), threads=8)

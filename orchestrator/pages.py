@@ -13,7 +13,7 @@ from orchestrator.catalogue_cache import CatalogueCache
 from orchestrator.model.problems import BookNotFound, Problem, RequestInvalid
 from utils.web_page import HOST, security_headers
 
-# The protocol allows 50,000 addresses. Smaller parts keep each request short.
+# The sitemap protocol allows 50,000 URLs per file. Smaller files keep each request short.
 SITEMAP_PART: Final = 5_000
 _TEMPLATES: Final = Path(__file__).with_name("templates")
 _STOREFRONT: Final = Path(__file__).parents[1] / "frontend/page/index.html"
@@ -21,7 +21,7 @@ _FOR_AN_HOUR: Final = "public, max-age=3600"
 
 
 class Pages:
-    """The Flask views. If `shop_url` is empty, absolute addresses start with the host that the request names."""
+    """The Flask views. If `shop_url` is empty, absolute URLs use the host from the request."""
 
     def __init__(self, catalogue: CatalogueCache, shop_url: str) -> None:
         self._catalogue = catalogue
@@ -64,8 +64,8 @@ class Pages:
         return response
 
     def _page(self, template: str, values: Mapping[str, Any], status: int = 200) -> Response:
-        # The web server replaces the security headers, because only it knows the REST API's public port. "no-store"
-        # would keep the page out of the browser's back-forward cache.
+        # The web server replaces these security headers, because only the web server knows the REST API's public port.
+        # Avoid "no-store", which would keep the page out of the browser's back-forward cache.
         headers = {**security_headers("'self'"), "Cache-Control": "no-cache"}
         return Response(self._templates.get_template(template).render(values), status, headers, mimetype="text/html")
 
@@ -85,7 +85,8 @@ class Pages:
 
 
 def _templates() -> Environment:
-    # The storefront's index.html is the layout. It is also served as a static file, so its blocks are HTML comments.
+    # The storefront's index.html is the layout template. The same file is served statically, so its Jinja blocks are
+    # written as HTML comments.
     layout = re.sub(r"<!-- (block \w+|endblock) -->", r"{% \1 %}", _STOREFRONT.read_text(encoding="utf-8"))
     templates = Environment(
         loader=ChoiceLoader([DictLoader({"layout.html": layout}), FileSystemLoader(_TEMPLATES)]),

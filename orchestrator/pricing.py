@@ -18,7 +18,7 @@ from utils.domain.order import (
 
 
 class Books(Protocol):
-    """BookFinder describes the methods."""
+    """See BookFinder for the documentation of these methods."""
 
     def find(self, items: Sequence[RequestedItem]) -> Sequence[Entry | None]: ...
 
@@ -26,7 +26,7 @@ class Books(Protocol):
 
 
 class PricedItems(msgspec.Struct, frozen=True):
-    """PricedCheckout describes the fields."""
+    """See PricedCheckout for the documentation of these fields."""
 
     requested: tuple[OrderItem, ...]
     items: tuple[PricedItem, ...]
@@ -34,7 +34,10 @@ class PricedItems(msgspec.Struct, frozen=True):
 
 
 def price_items(items: Sequence[RequestedItem], books: Books) -> PricedItems:
-    """Merges the items that mean the same book. Raises RequestInvalid, BookAmbiguous, ComponentUnavailable."""
+    """Prices the items, and merges items that refer to the same book.
+
+    Raises RequestInvalid, BookAmbiguous, ComponentUnavailable.
+    """
     entries = books.find(items)
     sold = {entry.key: entry for entry in entries if entry and not entry.removed}
     quantities: dict[str, int] = {}
@@ -43,7 +46,8 @@ def price_items(items: Sequence[RequestedItem], books: Books) -> PricedItems:
         if entry and entry.key in sold:
             name = entry.key
         else:
-            # The rejection quotes this name. Verification would also blame a book whose key equals the name.
+            # The rejection message quotes this name. If the name equals the key of a book on sale, verification would
+            # wrongly report that book as unknown too.
             name = item.name or (entry.title[:TITLE_LENGTH_MAX] if entry else item.book_id)
             if entry and name in sold:
                 name = entry.book_id
@@ -64,7 +68,7 @@ def _priced(entry: Entry, quantity: int, books: Books) -> PricedItem:
     book = entry.book()
     attributes = [book.format, book.condition]
     if not book.sku and books.has_namesake(entry):
-        # The person who packs the order has nothing else to tell the two books apart.
+        # Without the author and ISBN, the packer could not distinguish two books that have the same title.
         attributes += [book.author, book.isbn]
     label = f"{book.title} ({', '.join(filter(None, attributes))})" if any(attributes) else book.title
     return PricedItem(
@@ -78,5 +82,5 @@ def _priced(entry: Entry, quantity: int, books: Books) -> PricedItem:
 
 
 def _storable(text: str, length_max: int) -> str:
-    """The queue refuses an order with a longer text or with NUL."""
+    """Removes NUL characters and truncates the text, because the queue would otherwise refuse the order."""
     return text.replace("\0", "")[:length_max]

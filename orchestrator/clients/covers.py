@@ -10,7 +10,7 @@ TIMEOUT_S: Final = 2.0
 
 
 class CoverClient:
-    """Has its own connection, so that the calls of an order never queue behind an image."""
+    """Uses its own gRPC connection, so that an order's calls never wait behind an image download."""
 
     def __init__(self, runtime: BlockingRuntime, address: str) -> None:
         self._runtime = runtime

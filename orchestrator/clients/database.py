@@ -37,7 +37,10 @@ class BlockingDatabase:
         return self._watcher.fresh_at
 
     def changes(self) -> Iterator[Changes]:
-        """Yields the changes of the catalogue since the last call, from any replica. Use it from one thread."""
+        """Yields the catalogue's changes since the last call, from any replica.
+
+        Call this method from one thread only.
+        """
         pages = self._watcher.changes()
 
         async def next_page() -> Changes | None:
@@ -47,7 +50,7 @@ class BlockingDatabase:
             yield page
 
     def details_version(self) -> int:
-        """Returns the current version (linearizable) of the key that is written whenever details change."""
+        """Reads the version of DETAILS_CHANGED linearizably. That key is written whenever book details change."""
         entry = self._read(DETAILS_CHANGED)
         return 0 if entry is None else entry.version
 

@@ -44,7 +44,7 @@ class HistoryClient:
             self._runtime.run(channel.close())
 
     async def _history(self, order_id: str) -> OrderHistory:
-        # Query the queue first. The other services then already have every event that led to the queue's events.
+        # Query the queue first. The other services are then sure to have every event that precedes the queue's events.
         response = await self._query(self._queue, order_id)
         if isinstance(response, NotFound):
             raise OrderNotFound("There is no order with this id.")

@@ -53,7 +53,7 @@ class VerificationRun(msgspec.Struct, frozen=True):
     """One attempt to verify an order."""
 
     order_id: str
-    # 16 random hex digits. They distinguish this verification from a retry through another orchestrator.
+    # This id has 16 random hex digits. It distinguishes this verification from a retry through another orchestrator.
     run: str
     clock: VectorClock
     timeout_s: float
@@ -128,11 +128,13 @@ class VerificationClient:
     def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[Service]) -> None:
         """Tells all three services to evict the run's state. Returns immediately and never raises.
 
-        `services` are those whose results are merged into the final clock. They check their own clocks against it.
+        `services` lists the services whose results were merged into the final clock. Each listed service checks its own
+        clock against the final clock.
         """
         clock = convert.clock_to_proto(final_clock.entries)
         for service, unsent in self._unsent.items():
-            # Send the final clock only to services whose results were merged. It may lack other services' events.
+            # Send the final clock only to services whose results were merged. The clock may lack the other services'
+            # events.
             unsent.append(
                 verification_pb2.ForgetRequest(run_id=_run_id(run), final_clock=clock if service in services else None)
             )

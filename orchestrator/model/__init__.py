@@ -1,1 +1,1 @@
-"""Types and errors shared by the routes, the checkout and the gRPC clients. This package imports none of them."""
+"""Types and errors shared by the routes, the checkout and the gRPC clients. This package imports none of its users."""

@@ -17,7 +17,8 @@ from utils.db_client.keys import DETAILS_PREFIX, PRICE_PREFIX, STOCK_PREFIX
 from utils.domain.works import loose_title, names_of_work
 
 EDITIONS_MAX: Final = 20
-# The best editions are chosen among this many books with the same ISBN, and as many with the same title and author.
+# The search for other editions compares at most this many books with the same ISBN. The same limit applies to books
+# with the same title and author.
 _EDITIONS_COMPARED: Final = 100
 _DETAILS: Final = msgspec.json.Decoder(BookDetails)
 
@@ -27,9 +28,10 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
 
     key: str
     sample: CatalogueBook | None = None
-    # Valid BookDetails as JSON, which takes half the memory of the decoded form. Empty if the key has no details.
+    # Holds valid BookDetails as JSON, which takes half as much memory as the decoded object. The value is empty if the
+    # key has no details.
     details: bytes = b""
-    # Empty if the key has only a price or stock, as the lab's keys do.
+    # The title is empty if the key has only a price or stock, like the keys that the lab creates.
     title: str = ""
     removed: bool = False
     price_cents: int | None = None
@@ -46,7 +48,7 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
         return bool(self.title) and not self.removed and self.price_cents is not None and self.stock_version > 0
 
     def book(self) -> CatalogueBook:
-        """Decodes the book's attributes. The price and stock of the result are not the current ones."""
+        """Decodes the book's attributes. The returned price and stock are not current."""
         if self.details:
             return book_of(self.key, _DETAILS.decode(self.details), self.sample)
         return self.sample or book_of(self.key, BookDetails())
@@ -62,7 +64,7 @@ class Catalogue:
         self._rows: dict[str, int] = {}
         self._sample_count = len(samples)
         self._names = NameIndex()
-        # The title and key of each listed book that is not a sample.
+        # Holds a (title, key) pair for each listed book, except for the sample books.
         self._own = SortedList()
         self._listed_samples = SortedList()
         for sample in samples:
@@ -88,7 +90,10 @@ class Catalogue:
             return self._entries[: self._sample_count]
 
     def with_key(self, key: str) -> list[Entry]:
-        """Returns the book or the priced key with this key, if there is one."""
+        """Returns the entry with this key, if there is one.
+
+        The entry may be a book, or only a price without details.
+        """
         with self._lock:
             entries = [self._entries[self._rows[key]]] if key in self._rows else []
         return [entry for entry in entries if entry.title or entry.price_cents is not None]
@@ -98,16 +103,19 @@ class Catalogue:
         return self._find(1, f"id {book_id}")
 
     def with_title(self, title: str, limit: int) -> list[Entry]:
-        """Returns up to `limit` books with exactly this title, followed by up to `limit` removed ones."""
+        """Returns up to `limit` books with exactly this title, followed by up to `limit` removed books with it."""
         return self._find(limit, f"title {title}", f"removed title {title}")
 
     def with_spelling(self, name: str, limit: int) -> list[Entry]:
-        """Works like `with_title`, but includes other titles of samples, and tolerates differences in spelling."""
+        """Works like `with_title`, but ignores spelling differences and matches the samples' alternative titles."""
         loose = loose_title(name)
         return self._find(limit, f"spelling {loose}", f"removed spelling {loose}")
 
     def editions(self, entry: Entry) -> list[Entry]:
-        """Returns other listed books with the same ISBN, or the same title and author. The cheapest in stock lead."""
+        """Returns other listed books with the same ISBN, or with the same title and author.
+
+        Books in stock come first, and are sorted by price.
+        """
         found = self._find(_EDITIONS_COMPARED, *_edition_names(entry.book()))
         others = {other.key: other for other in found if other.is_listed and other.key != entry.key}
         return sorted(others.values(), key=lambda other: (not other.stock, other.price_cents, other.key))[:EDITIONS_MAX]
@@ -125,7 +133,10 @@ class Catalogue:
             return [self._entries[row] for row in rows]
 
     def pages(self, limit: int) -> Iterator[list[Entry]]:
-        """Yields the whole listing. A concurrent change to one book never skips or repeats another book."""
+        """Yields the whole listing.
+
+        Changing one book during the iteration never makes another book go missing or repeat.
+        """
         last = None
         while True:
             with self._lock:
@@ -165,7 +176,7 @@ class Catalogue:
 
 
 def _with_details(entry: Entry, text: str) -> Entry:
-    """Unreadable details count as absent."""
+    """Details that cannot be decoded are treated as missing."""
     details = decode(entry.key, text)
     if details is None:
         return replace(entry, details=b"", title=entry.sample.title if entry.sample else "", removed=False)
@@ -173,7 +184,7 @@ def _with_details(entry: Entry, text: str) -> Entry:
 
 
 def _names(entry: Entry) -> set[str]:
-    """Returns the names under which the index has this entry. Each name begins with its kind."""
+    """Returns the entry's names in the index. Each name has a prefix for its kind, such as "title"."""
     if not entry.title:
         return set()
     book = entry.book()

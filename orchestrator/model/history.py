@@ -10,7 +10,7 @@ from utils.domain.order_record import OrderRecord
 
 # Maps a participant's event to its vote.
 VOTES: Final = {"prepared": "commit", "declined": "abort", "busy": "busy"}
-# For each decision event of the coordinator, the event that a participant records on applying that decision.
+# Maps each of the coordinator's decision events to the event that a participant records when it applies the decision.
 DECISIONS: Final = {"commit decided": "committed", "reject decided": "aborted"}
 
 # Identifies a two-phase commit attempt by its epoch and its number.

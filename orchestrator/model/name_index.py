@@ -1,4 +1,4 @@
-"""A multimap from names to row numbers that takes 12 bytes for each pair."""
+"""A compact multimap from names to row numbers. Each pair takes 12 bytes."""
 
 import hashlib
 from array import array
@@ -6,15 +6,16 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from typing import Final
 
-# Each shard is a sorted array. With this many shards, an insertion among a million pairs moves a few kilobytes.
+# Each shard is a sorted array. With this many shards, an insertion into an index of a million pairs moves only a few
+# kilobytes.
 _SHARDS: Final = 1_024
 
 
 class NameIndex:
     """Stores a 64-bit hash instead of each name. Not thread-safe.
 
-    A dict would take ten times the memory, and would hold the GIL whenever it grows. Among a million names, a lookup
-    meets a hash collision with a probability below 1e-13.
+    A dict would take ten times the memory, and would hold the GIL whenever it grows. With a million names, the
+    probability of a hash collision in a lookup is below 1e-13.
     """
 
     def __init__(self) -> None:

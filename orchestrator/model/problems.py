@@ -59,7 +59,7 @@ class BookNotFound(Problem, status=404, code="book_not_found"):
 
 
 class BookAmbiguous(Problem, status=409, code="book_ambiguous"):
-    """Nothing was ordered, because a name matches several books. `candidates` are the ones that are still sold."""
+    """Nothing was ordered, because a name matches several books. `candidates` lists the matches that are on sale."""
 
     def __init__(self, candidates: Sequence[CatalogueBook], *, has_more: bool, field: str) -> None:
         described = [

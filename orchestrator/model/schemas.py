@@ -84,7 +84,7 @@ class PricedCheckout(msgspec.Struct, frozen=True):
 
     order_id: str
     request: CheckoutRequest
-    # Each requested book once. The title is the book's key, or one of `unknown_titles`.
+    # Lists each requested book once. An item's `title` is the book's key, or one of `unknown_titles`.
     requested: tuple[OrderItem, ...]
     items: tuple[PricedItem, ...]
     # The requested titles that are not for sale. If there are any, the item check (event A) rejects the order.
