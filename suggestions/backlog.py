@@ -8,18 +8,18 @@ from utils.observe.counters import BOOKS_WITHOUT_VECTOR, count
 
 
 class Backlog:
-    """Holds book keys. Books in stock come first, and among them the latest. Use it from a single event loop."""
+    """Holds book keys. Books in stock come first, newest first. Use the backlog from a single event loop."""
 
     def __init__(self) -> None:
         self._waiting: dict[str, None] = {}
-        # A waiting book moves here if it is sold out when its turn comes.
+        # A queued book is postponed if it is sold out when it reaches the front of the queue.
         self._postponed: dict[str, None] = {}
         self._taken = 0
         self._reported = 0
         self._has_books = asyncio.Event()
 
     def __len__(self) -> int:
-        """Includes the batch that is in progress."""
+        """The length includes the books in the batch that is being processed."""
         return len(self._waiting) + len(self._postponed) + self._taken
 
     async def wait_for_books(self) -> None:
@@ -38,7 +38,7 @@ class Backlog:
 
     @contextmanager
     def batch(self, size: int, sold_out: Container[str]) -> Iterator[list[str]]:
-        """Yields up to `size` keys, and puts them back if the block raises. Take only one batch at a time."""
+        """Yields up to `size` keys, and requeues them if the `with` block raises. Take only one batch at a time."""
         keys: list[str] = []
         while self._waiting and len(keys) < size:
             key, _ = self._waiting.popitem()

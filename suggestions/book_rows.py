@@ -1,4 +1,4 @@
-"""The form in which PostgreSQL stores a book, and the text from which the book's vector is computed."""
+"""Converts a book to its PostgreSQL row, and to the text from which the book's vector is computed."""
 
 import hashlib
 from typing import Final
@@ -29,7 +29,7 @@ class BookRow(msgspec.Struct, frozen=True):
 
 
 def row_of(book: CatalogueBook) -> BookRow:
-    """Drops what PostgreSQL would reject, because one such book would prevent all others from being written."""
+    """Drops any data that PostgreSQL would reject, because one invalid book would make the whole batch fail."""
     return BookRow(
         book.book_id,
         _storable(book.key),
@@ -59,7 +59,7 @@ def text_of(book: CatalogueBook | BookRow) -> str:
 
 
 def digest_of(text: str) -> bytes:
-    """Returns the hash that is stored with a vector to detect changes to its text."""
+    """Returns a hash of the text. The hash is stored with the text's vector to detect later changes to the text."""
     return hashlib.sha256(text.encode()).digest()
 
 

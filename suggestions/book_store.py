@@ -35,9 +35,9 @@ class BookStore:
     async def nearest_to_taste(
         self, basket: Collection[str], bought: Collection[str], limit: int, *, timeout_s: float
     ) -> tuple[Listing, ...]:
-        """Returns the books nearest to the mean vector of the keys in `basket` and `bought`, excluding those books.
+        """Returns the books nearest to the mean vector of the books in `basket` and `bought`.
 
-        The result is empty if none of those books has a vector.
+        The books in `basket` and `bought` are excluded. The result is empty if none of them has a vector.
         """
         parameters = {"model": MODEL, "basket": list(basket), "bought": list(bought), "limit": limit}
         return await self._listings(queries.NEAREST_TO_TASTE, parameters, timeout_s)
@@ -50,7 +50,7 @@ class BookStore:
         return await self._books(queries.NEAREST_TO_VECTOR, parameters, timeout_s)
 
     async def exactly(self, text: str, isbn: str = "", *, timeout_s: float) -> tuple[Listing, ...]:
-        """Returns the books whose SKU is `text`, then those with this ISBN, then those whose title is `text`."""
+        """Returns exact matches: first by SKU, then by ISBN, then by title."""
         parameters = {"sku": plain_sku(text), "isbn": isbn, "title": plain_title(text)}
         return await self._listings(queries.EXACTLY, parameters, timeout_s)
 
@@ -67,9 +67,9 @@ class BookStore:
         return await self._books(queries.BY_WORDS, parameters, timeout_s)
 
     async def names_near(self, word: str, *, timeout_s: float) -> tuple[str, ...]:
-        """Returns titles and authors that may hold the correct spelling of `word`, or none if a book contains `word`.
+        """Returns titles and authors that may contain the correct spelling of `word`.
 
-        `word` must consist of at least three letters.
+        The result is empty if any book contains `word` itself. `word` must consist of at least three letters.
         """
         lengths = range(min(len(word), _PREFIX_LENGTH_MAX), _PREFIX_LENGTH_MIN - 1, -1)
         parameters = {"beginnings": [word[:length] for length in lengths], "word": word}
@@ -77,7 +77,7 @@ class BookStore:
         return tuple(name for row in rows for name in row)
 
     async def bought(self, customer_hash: str, *, timeout_s: float) -> frozenset[str]:
-        """Returns the keys in a customer's latest approved orders. Orders not yet in PostgreSQL are left out."""
+        """Returns the book keys in a customer's latest approved orders. Orders not yet in PostgreSQL are left out."""
         parameters = {"customer_hash": customer_hash, "orders": _ORDERS_MAX}
         try:
             return frozenset(key for (key,) in await self._postgres.fetch(queries.BOUGHT, parameters, timeout_s))

@@ -21,15 +21,16 @@ CHECK_TIMEOUT_S: Final = 2.0
 WRITE_TIMEOUT_S: Final = 60.0
 IDS_PER_PAGE: Final = 2_000
 
-# The trigger in schema_2.sql reads `bookstore.writer`. A cached plan is unsuitable, because an import makes the tables
-# a thousand times larger within a minute.
+# The trigger in schema_2.sql reads the setting `bookstore.writer`. Query plans are not cached, because an import can
+# make the tables a thousand times larger within a minute.
 _SESSION: Final = (
     f"-c bookstore.writer=indexer -c statement_timeout={WRITE_TIMEOUT_S:.0f}s -c plan_cache_mode=force_custom_plan"
     " -c enable_seqscan=off -c jit=off"
 )
-# A restored backup may hold fewer books under the same epoch, but it has another start time or another table.
+# A restored backup may have the same epoch but fewer books. The server's start time or the table's OID reveals such a
+# restore.
 _EPOCH: Final = "SELECT concat_ws(' ', epoch, pg_postmaster_start_time(), 'books'::regclass::oid) FROM books_epoch"
-# The columns are those of BookRow, followed by the digest of the vector's text.
+# Selects the columns of BookRow, followed by the digest of the text from which the vector was computed.
 _STORED: Final = """
     SELECT book_id, key, title, author, year, subjects, description, also_called, isbn, plain_sku, plain_title, (
         SELECT text_sha256 FROM book_embeddings WHERE book_id = books.book_id AND model = %(model)s
@@ -75,7 +76,7 @@ _MERGE_PENDING: Final = "SELECT gin_clean_pending_list('books_by_words'), gin_cl
 
 
 class Written(NamedTuple):
-    """`rows` is the number of books that differed. `without_vector` has the keys of those that need a vector."""
+    """`rows` is the number of rows that changed. `without_vector` has the keys of the books that need a vector."""
 
     rows: int
     without_vector: list[str]
@@ -105,11 +106,11 @@ class BookWriter:
             if isinstance(error.__cause__, psycopg.errors.UndefinedTable):
                 return None
             raise
-        # An emptied table of epochs is an epoch of its own.
+        # If the table books_epoch is empty, the empty string serves as the epoch.
         return str(rows[0][0]) if rows else ""
 
     async def write_books(self, books: Sequence[CatalogueBook]) -> Written:
-        """Upserts the books that differ from their rows, in one statement. Stored vectors are preserved."""
+        """Upserts the books that differ from their stored rows, in one statement. Stored vectors are preserved."""
         rows = [row_of(book) for book in books]
         stored = await self._stored([row.book_id for row in rows])
         changed: list[dict[str, Any]] = []
@@ -129,7 +130,7 @@ class BookWriter:
         return await self._execute("DELETE FROM books WHERE book_id = ANY(%(book_ids)s)", {"book_ids": list(book_ids)})
 
     async def keys_after(self, book_id: str) -> dict[str, str]:
-        """Returns the keys of the next IDS_PER_PAGE books by their ids, in the order of the ids."""
+        """Returns up to IDS_PER_PAGE books whose ids follow `book_id`, as a mapping from id to key, sorted by id."""
         return dict(await self._postgres.fetch(_IDS, {"after": book_id, "limit": IDS_PER_PAGE}, WRITE_TIMEOUT_S))
 
     async def merge_pending_words(self) -> None:
@@ -137,13 +138,13 @@ class BookWriter:
         await self._execute(_MERGE_PENDING, {})
 
     async def texts_without_vector(self, book_ids: Iterable[str]) -> dict[str, str]:
-        """Returns, by id, the texts of those of the books that are stored without a current vector."""
+        """Finds which of these books are stored without a current vector, and returns their texts by book id."""
         stored = await self._stored(list(book_ids))
         texts = ((book_id, text_of(row), digest) for book_id, (row, digest) in stored.items())
         return {book_id: text for book_id, text, digest in texts if digest != digest_of(text)}
 
     async def save_vectors(self, texts: Mapping[str, str], vectors: Sequence[Sequence[float]]) -> None:
-        """`texts` has the encoded texts by book id, in the order of `vectors`."""
+        """`texts` maps each book id to the text that was encoded. `vectors` must be in the same order."""
         parameters = {
             "model": MODEL,
             "book_ids": list(texts),

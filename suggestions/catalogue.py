@@ -13,17 +13,17 @@ from utils.db_client.watch import Watcher
 
 @dataclass
 class Update:
-    """Books that may have changed, and the keys of books that are no longer sold."""
+    """Holds the books that may have changed, and the keys of the books that are no longer sold."""
 
     books: list[CatalogueBook] = field(default_factory=list)
     removed: list[str] = field(default_factory=list)
-    # True if the whole catalogue is being read again. Books that no later update names are no longer sold.
+    # True if the whole catalogue is being read again. A book that is missing from all later updates is no longer sold.
     starts_over: bool = False
     changes_listings: bool = False
 
 
 class LiveCatalogue:
-    """Keeps `listings` current, and passes descriptions on without holding them. Use it from one task."""
+    """Keeps `listings` current. Descriptions are passed to the caller but not kept. Use this object from one task."""
 
     def __init__(self, samples: Sequence[CatalogueBook], database: DatabaseClient) -> None:
         self.listings = Listings(samples)
@@ -35,12 +35,15 @@ class LiveCatalogue:
 
     @property
     def is_known(self) -> bool:
-        """Whether `listings` is the complete catalogue. Until the first database read, it holds only the samples."""
+        """Whether `listings` is the complete catalogue.
+
+        Before the first database read, `listings` has only the samples.
+        """
         return self._watcher.fresh_at is not None
 
     @property
     def unedited_samples(self) -> list[CatalogueBook]:
-        """The sample books that have no details in the database, and that are therefore in no update."""
+        """Returns the sample books that have no details in the database. Updates never include these books."""
         return [sample for key, sample in self._samples.items() if key not in self._edited_samples]
 
     def id_of(self, key: str) -> str:
@@ -49,7 +52,7 @@ class LiveCatalogue:
         return own_book_id(key) if sample is None else sample.book_id
 
     def read_again(self) -> None:
-        """Makes `updates` yield the whole catalogue again. The listings remain until the database responds."""
+        """Makes `updates` yield the whole catalogue again. The old listings are kept until the database responds."""
         self._watcher = Watcher(self._database, (DETAILS_PREFIX,))
         self._starts_over = True
 
@@ -75,7 +78,7 @@ class LiveCatalogue:
             details, sample = decode(key, str(entry.value)), self._samples.get(key)
             if sample is not None:
                 self._edited_samples.add(key)
-            # A sample book with unreadable details is sold as the data file describes it.
+            # If a sample book's stored details are unreadable, use its details from the data file.
             book = sample if details is None else None if details.removed else book_of(key, details, sample)
             if book is None:
                 update.removed.append(key)

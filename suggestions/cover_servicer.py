@@ -11,7 +11,7 @@ from utils.rpc.errors import InvalidArgument, NotFound, Unavailable
 
 log = get_logger()
 
-# Both timeouts are shorter than those of the callers, so that a caller learns the cause of a failure.
+# Both timeouts are shorter than the callers' timeouts, so that a caller receives the cause of a failure.
 _PUT_TIMEOUT_S: Final = 5.0
 _GET_TIMEOUT_S: Final = 1.5
 

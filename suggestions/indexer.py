@@ -31,7 +31,7 @@ BOOKS_PER_BATCH: Final = 200
 
 
 class Indexer:
-    """While nothing changes, it reads one row and one empty page of changes per interval."""
+    """While nothing changes, each interval costs only one PostgreSQL row and one empty page of database changes."""
 
     def __init__(
         self,
@@ -43,10 +43,10 @@ class Indexer:
         on_vectors: Callable[[bool], Awaitable[None]],
         on_changes: Callable[[], None],
     ) -> None:
-        """`on_books` receives whether PostgreSQL can serve queries, even if an import is still being written.
+        """`on_books` is told whether PostgreSQL can serve queries, which it can even during an import.
 
-        After each check of PostgreSQL, `on_vectors` receives whether it is available and every book has a vector.
-        `on_changes` is called when books change, so that caches can be invalidated.
+        After each check of PostgreSQL, `on_vectors` is told whether PostgreSQL is available and has every book's
+        vector. `on_changes` is called when books change, so that caches can be invalidated.
         """
         self._writer = writer
         self._catalogue = catalogue
@@ -55,11 +55,11 @@ class Indexer:
         self._on_vectors = on_vectors
         self._on_changes = on_changes
         self._has_books: bool | None = None
-        # None until the tables are prepared, and again after a failed write.
+        # The epoch is None until the tables are prepared, and is reset to None after a failed write.
         self._epoch: str | None = None
         # True if PostgreSQL may lack an update that the catalogue has already yielded.
         self._missed_updates = False
-        # True if PostgreSQL has no book beyond the catalogue, and has the sample books.
+        # True once PostgreSQL has the sample books and no longer has any book that is missing from the catalogue.
         self._reconciled = False
         self._has_pending_words = False
 
@@ -95,7 +95,8 @@ class Indexer:
         await self._writer.create_tables()
         epoch = await self._writer.epoch()
         samples = self._catalogue.unedited_samples
-        # Samples must not overwrite existing rows yet, because the rows may hold edits that have not been read.
+        # Do not overwrite existing rows with sample books yet. The rows may hold edits that this process has not yet
+        # read from the database cluster.
         if await self._writer.keys_after(""):
             lacking = await self._writer.texts_without_vector(sample.book_id for sample in samples)
             self._backlog.add(sample.key for sample in samples if sample.book_id in lacking)

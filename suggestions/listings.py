@@ -1,4 +1,4 @@
-"""The books for sale without their descriptions, indexed by subject. Suggestions use them without PostgreSQL."""
+"""An in-memory list of the books on sale, indexed by subject. It provides suggestions without PostgreSQL."""
 
 from collections import Counter
 from collections.abc import Collection, Container, Iterable
@@ -64,7 +64,7 @@ class Listings:
         if listing == self.get(book.key):
             return False
         self.remove(book.key)
-        # The copy drops the spare capacity that the encoder leaves behind.
+        # Copy the bytes to free the spare capacity in the encoder's buffer.
         self._encoded[book.key] = bytes(memoryview(msgspec.msgpack.encode(listing)))
         for subject in listing.subjects:
             keys = self._by_subject.setdefault(subject, [])
@@ -87,7 +87,7 @@ class Listings:
         return True
 
     def of(self, keys: Iterable[str]) -> list[Listing]:
-        """Returns the listings of those keys that are listed."""
+        """Returns the listings for these keys, and skips any key that is not listed."""
         return [listing for listing in map(self.get, keys) if listing is not None]
 
     def on_same_subjects(self, books: Collection[Listing], sold_out: Container[str], limit: int) -> list[Listing]:

@@ -1,7 +1,8 @@
-"""The SQL of book_store.py. `<=>` is pgvector's cosine distance.
+"""Contains the SQL queries of book_store.py. `<=>` is pgvector's cosine distance.
 
-No query reads more than a fixed number of books. A tsquery is passed through a subquery to hide it from the planner,
-which would otherwise bet on a sequential scan for common words, and read every book if they never occur together.
+No query reads more than a fixed number of books. Each tsquery is wrapped in a subquery to hide it from the planner. The
+planner would otherwise choose a sequential scan for common words. That scan reads every book if the words never occur
+together.
 """
 
 # ruff: noqa: S608 (only constants are interpolated)
@@ -12,7 +13,7 @@ from typing import Final
 # parallel workers or compiling a query would take longer than any of these queries.
 SESSION: Final = (
     "-c hnsw.iterative_scan=strict_order -c statement_timeout=5s -c max_parallel_workers_per_gather=0 -c jit=off"
-    # Otherwise, the first few books would depend on where another scan has stopped.
+    # With synchronized scans, a scan would start wherever another scan stopped, so its first rows would vary.
     " -c synchronize_seqscans=off"
 )
 # Only this many matches are ranked, because a common word can match most of the catalogue.
@@ -93,9 +94,10 @@ BY_NAME: Final = f"""
 
 
 def _anywhere(query: str, condition: str) -> str:
-    """Selects the books that match `query` and `condition`, from only the first few books if those have enough.
+    """Selects the books that match `query` and `condition`.
 
-    A GIN scan collects all its matches before it returns one, so it is slow for a word that is in many books.
+    If the first FEW_BOOKS books contain enough matches, only those books are searched. A GIN scan would be slow for
+    such a common word, because it collects all matches before it returns any.
     """
     is_common = f"(SELECT count(*) >= greatest(%(limit)s, {FEW_BOOKS // 20}) FROM few WHERE words @@ {query})"
     return f"""
@@ -106,7 +108,7 @@ def _anywhere(query: str, condition: str) -> str:
 
 
 # The four groups of matches are disjoint, and the most promising one comes first. A group is read only if the earlier
-# groups are too small. If `lacked_model` is set, matches that have a vector of that model are skipped.
+# groups are too small. If `lacked_model` is set, books that already have a vector from that model are skipped.
 BY_WORDS: Final = f"""
     WITH {_QUERY}, few AS MATERIALIZED (
         SELECT book_id, title, author, words FROM books LIMIT {FEW_BOOKS}
@@ -128,8 +130,8 @@ BY_WORDS: Final = f"""
     LIMIT %(limit)s
 """
 
-# Finds books whose title or author has a word with one of the `beginnings`, which are ordered from longest to
-# shortest. Finds none if any book contains `word`. A common word is found sooner in a few books than in the index.
+# Finds books whose title or author has a word that starts with one of the `beginnings`, longest prefix first. The
+# result is empty if any book contains `word`. For a common word, scanning a few books is faster than using the index.
 NAMES_NEAR: Final = f"""
     WITH query AS MATERIALIZED (SELECT plainto_tsquery('english', %(word)s) AS every)
     SELECT title, author

@@ -15,9 +15,9 @@ _BETWEEN_AUTHORS: Final = re.compile(r", | and ")
 
 
 def arranged(candidates: Iterable[Listing], owned: Iterable[Listing], sold_out: Container[str]) -> list[Listing]:
-    """Keeps the first candidate in stock of each work, except for the works in `owned`.
+    """Keeps one candidate for each work: the first one in stock. Skips the works in `owned`.
 
-    Each author's books beyond BOOKS_BY_AUTHOR_MAX move to the end.
+    If an author has more than BOOKS_BY_AUTHOR_MAX books, the extra books move to the end.
     """
     works = {name for book in owned for name in _names_of_work(book)}
     seen: Counter[str] = Counter()

@@ -23,10 +23,11 @@ from utils.observe.logging import get_logger
 
 log = get_logger()
 
-# Spare candidates replace sold-out books and further copies of a work. A larger number is tried only if too few remain.
+# Extra candidates are fetched to replace sold-out books and duplicate copies of a work. The next larger count is tried
+# only if too few candidates remain.
 NEAR_COUNTS: Final = (40, 160, 640)
 ENTRIES_CACHED_MAX: Final = 4_096
-# The cache for each of NEAR_COUNTS holds at most this many books, which take about 10 MB.
+# Each count in NEAR_COUNTS has its own cache. A cache holds at most this many books, which take about 10 MB.
 NEAR_CACHED_MAX: Final = 25_600
 # Cached nearest books expire, because another replica may have stored new vectors.
 NEAR_AGE_S_MAX: Final = 60.0
@@ -60,7 +61,7 @@ class Suggestions:
 
 @dataclass(frozen=True)
 class Taste:
-    """The keys of the books in a basket and of past purchases. Suggestions are based on them and exclude them."""
+    """Holds the keys of the basket's books and of past purchases. Suggestions resemble these books but exclude them."""
 
     basket: frozenset[str]
     bought: frozenset[str] = frozenset()
@@ -71,7 +72,7 @@ class Taste:
 
 
 class Recommender:
-    """Caches query results. While PostgreSQL is unavailable, it serves them even after they have expired."""
+    """Caches query results. While PostgreSQL is unavailable, expired results are served too."""
 
     def __init__(
         self,
@@ -106,7 +107,8 @@ class Recommender:
     ) -> Suggestions:
         """Returns at most `limit` books for an order before `deadline`, in event loop time. Never fails.
 
-        The result excludes sold-out books, and all editions of the basket and of the customer's known past purchases.
+        The result excludes sold-out books. It also excludes all editions of the books that the customer has in the
+        basket or is known to have bought.
         """
         if limit == 0:
             return Suggestions((), "static")
@@ -130,7 +132,8 @@ class Recommender:
             except GenerativeAiError:
                 return Suggestions.of(near[:limit], source)
             chosen = [by_book[book] for book in books]
-            # Cache a choice among fallback candidates only briefly, so that it is replaced once PostgreSQL recovers.
+            # If the model chose among fallback candidates, cache its choice only briefly. The choice is then replaced
+            # soon after PostgreSQL recovers.
             age_s_max = CHOICE_AGE_S_MAX if source == "vectors" else NEAR_AGE_S_MAX
             choices.put((taste, limit), chosen, loop.time() + age_s_max)
         return Suggestions.of(chosen, "ai")

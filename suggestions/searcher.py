@@ -52,7 +52,10 @@ class Searcher:
         self._complete: bool | None = None
 
     async def set_vectors(self, complete: bool) -> None:
-        """Records whether every book has a vector. Call it periodically, because the encoder loads on its own."""
+        """Records whether every book has a vector.
+
+        Call this periodically, because the encoder loads in the background.
+        """
         complete = complete and self._encoder.is_loaded
         if complete != self._complete:
             self._complete = complete
@@ -76,7 +79,7 @@ class Searcher:
         return Found(tuple(dict.fromkeys((*exact, *found.books)))[:limit], found.ranking)
 
     async def _exactly(self, text: str, isbn_digits: str) -> list[Book]:
-        """Copies in stock come first, because a shop of used books may list many that it has sold."""
+        """Copies in stock come first, because a second-hand shop may still list many sold copies."""
         copies = await self._store.exactly(text, isbn_digits, timeout_s=QUERY_TIMEOUT_S)
         sold_out = self._sold_out()
         return [copy.book for copy in sorted(copies, key=lambda copy: copy.key in sold_out)]

@@ -30,7 +30,10 @@ class StockWatcher:
         self._failing = False
 
     def sold_out(self) -> Container[str]:
-        """Returns the keys of the books whose copies are all sold or reserved, or none if the data is too old."""
+        """Returns the keys of the books whose copies are all sold or reserved.
+
+        The result is empty if the data is stale.
+        """
         fresh_at = self._watcher.fresh_at
         return self._sold_out if fresh_at is not None and time.monotonic() < fresh_at + AGE_S_MAX else ()
 

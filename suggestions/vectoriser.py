@@ -16,7 +16,7 @@ log = get_logger()
 
 # A batch takes about 2 s of CPU time, which is the most that a restart can lose.
 VECTORS_PER_BATCH: Final = 64
-# The worker outlives an empty backlog by this long, because the next books of an import may be on their way.
+# The worker keeps running for this long after the backlog empties, because an import may soon add more books.
 WORKER_IDLE_S_MAX: Final = 10.0
 STORE_RETRY_S: Final = 1.0
 ENCODER_RETRY_S: Final = 60.0
@@ -79,7 +79,7 @@ class Vectoriser:
 
     async def _compute(self, keys: Sequence[str]) -> int:
         """Returns the number of stored vectors. Raises StoreUnavailableError, EncoderError."""
-        # Since the books were queued, they may have been removed, or another replica may have stored their vectors.
+        # Check the queued books again. Some may have been removed, or another replica may have stored their vectors.
         texts = await self._writer.texts_without_vector(map(self._id_of, keys))
         if texts:
             # Copies of one book often have the same text.

@@ -29,7 +29,7 @@ _LINE_BYTES_MAX: Final = 2**24
 
 
 class VectorWorker:
-    """Starts the process on demand, and keeps it with its loaded model until `close`. Use it from one task."""
+    """Starts the worker process on demand, and keeps the model loaded until `close`. Use this object from one task."""
 
     def __init__(self, find_model: Callable[[], Awaitable[Path]]) -> None:
         self._find_model = find_model
