@@ -20,7 +20,7 @@ class Proxy:
     def __init__(self, host: str, port: int, unavailable: Path) -> None:
         self._url = httpx.URL(scheme="http", host=host, port=port)
         self._unavailable = unavailable.read_bytes()
-        # The server limits the connections, so the client does not have to.
+        # The server already limits the number of connections, so this HTTP client needs no limit.
         self._http = httpx.AsyncClient(timeout=_TIMEOUT, limits=httpx.Limits(max_connections=None), trust_env=False)
 
     def routes(self) -> list[Route]:
@@ -32,7 +32,8 @@ class Proxy:
     async def _forward(self, request: Request) -> Response:
         headers = [(name, value) for name, value in request.headers.raw if name in _REQUEST_HEADERS]
         try:
-            # Send the path as it arrived. httpx would resolve "..", which could lead to any route of the orchestrator.
+            # Forward the raw path. httpx would otherwise resolve "..", which would expose every route of the
+            # orchestrator.
             response = await self._http.get(
                 self._url, headers=headers, extensions={"target": request.scope["raw_path"]}
             )

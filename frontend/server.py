@@ -22,7 +22,7 @@ PAGE: Final = Path(__file__).with_name("page")
 # Connections beyond this limit wait for a free slot.
 CONNECTIONS_MAX: Final = 128
 HEADER_TIMEOUT_MS: Final = 15_000
-# The address at which a server is reached on its own machine, if it listens on every address.
+# Maps each wildcard listen address to the loopback address that reaches the server from the same machine.
 _LOOPBACK: Final = {"0.0.0.0": "127.0.0.1", "::": "localhost"}
 
 

@@ -6,7 +6,7 @@
 import { read, write } from "./storage.js";
 
 const STORAGE_KEY = "bookstore.basket";
-// The basket keeps this many approved order ids, so that a second tab does not remove an order's books again.
+// The basket remembers this many approved order ids, so that two tabs do not both remove the same order's books.
 const BOUGHT_MAX = 100;
 export const QUANTITY_MAX = 10_000;
 const FIRST_VISIT = [
@@ -44,14 +44,14 @@ export class Basket extends EventTarget {
     return this.lines.reduce((sum, line) => sum + line.quantity, 0);
   }
 
-  // A first visit starts with a sample basket. This removes the sample books that the shop does not sell.
+  // A first visit starts with a sample basket. This method removes the sample books that the shop does not sell.
   removeUnsold(isSold) {
     if (read(STORAGE_KEY) === null && !FIRST_VISIT.every(isSold)) {
       this.#change((basket) => (basket.lines = basket.lines.filter(isSold)));
     }
   }
 
-  // `book` is a book or a line, here and in `set` and `add`.
+  // In this method, `set` and `add`, the argument `book` may be a book or a basket line.
   quantityOf(book) {
     return lineOf(stored(), book)?.quantity ?? 0;
   }
@@ -70,7 +70,7 @@ export class Basket extends EventTarget {
     this.set(book, this.quantityOf(book) + 1);
   }
 
-  // Gives an id to the line that has only this title. A line that already has the id is merged into it.
+  // Sets the id of the line that has this title and no id. If another line already has the id, the two are merged.
   identify(title, bookId) {
     this.#change((basket) => {
       const [line, twin] = [lineOf(basket, { title }), lineOf(basket, { bookId })];
@@ -82,7 +82,8 @@ export class Basket extends EventTarget {
     });
   }
 
-  // Removes an approved order's books and keeps those added since. It is idempotent, so every tab may call it.
+  // Removes an approved order's books, and keeps any books added later. The method is idempotent, so every tab may call
+  // it.
   takeOut(orderId, items) {
     this.#change((basket) => {
       if (!basket.bought.includes(orderId)) {
@@ -106,7 +107,7 @@ export class Basket extends EventTarget {
   }
 }
 
-// Returns a text that identifies a line. No id contains a colon.
+// Returns a string that identifies a basket line. A book id never contains a colon.
 export function keyOf({ bookId, title }) {
   return bookId ?? `title:${title}`;
 }
@@ -115,7 +116,7 @@ function lineOf(basket, book) {
   return basket.lines.find((line) => keyOf(line) === keyOf(book));
 }
 
-// An item that was ordered by name matches its line even if the line has been given an id since then.
+// An item that was ordered by title still matches its basket line after the line has been given an id.
 function lineOfItem(basket, { bookId, name }) {
   return basket.lines.find((line) => (bookId ? line.bookId === bookId : line.title === name));
 }

@@ -1,5 +1,5 @@
-// The books that the page shows, by id, with current prices and stock. Only the first parts of the catalogue are
-// loaded, plus the books that a component needs, such as those in the basket or in the search results.
+// Holds the books that the page shows, by id, with current prices and stock. Only the first parts of the catalogue are
+// loaded. Other books are loaded when a component needs them, for example for the basket or the search results.
 
 import { bookByOriginalTitle, booksById, listBooks } from "./shop.js";
 
@@ -15,7 +15,7 @@ export class Books extends EventTarget {
   #basket;
   // How many parts of the catalogue to load.
   parts = 0;
-  // The books in those parts, in catalogue order.
+  // The books in the loaded parts of the catalogue, in catalogue order.
   listed = [];
   // The number of books for sale. It is undefined until a part has been loaded.
   total;
@@ -32,17 +32,17 @@ export class Books extends EventTarget {
     return this.parts * PART < this.total;
   }
 
-  // Returns the book, or null if it is not for sale, or undefined if the shop has not answered yet.
+  // Returns the book. The result is null if the book is not for sale, and undefined until the shop has responded.
   get(bookId) {
     return this.#books.get(bookId);
   }
 
-  // Like `get`, for a line of the basket.
+  // Works like `get`, but takes a basket line.
   ofLine({ bookId, title }) {
     return bookId ? this.get(bookId) : this.#unknownTitles.has(title) ? null : undefined;
   }
 
-  // Every refresh will include the books whose ids `need()` returns.
+  // Registers `need`, a function that returns book ids. Every refresh also loads those books.
   keepFresh(need) {
     this.#needs.push(need);
   }
@@ -81,7 +81,7 @@ export class Books extends EventTarget {
     this.dispatchEvent(new Event("change"));
   }
 
-  // Fetches those of the books that are not loaded yet. If the request fails, the next refresh retries it.
+  // Fetches any of these books that are not loaded yet. If the request fails, the next refresh retries it.
   async load(bookIds) {
     const books = new Map();
     await fetchInto(books, bookIds.filter((bookId) => !this.#books.has(bookId))).catch(() => {});
@@ -95,8 +95,8 @@ export class Books extends EventTarget {
     return [...new Set(this.#needs.flatMap((need) => need()))];
   }
 
-  // Finds the ids of basket lines that have only a title. Each title has its own request, because the response for a
-  // book whose title was corrected does not contain the old title.
+  // Finds the ids of basket lines that have only a title. Each title needs its own request, because a response does not
+  // contain a book's old title and could not be matched to a line otherwise.
   async #identifyLines() {
     const lines = this.#basket.lines.filter(({ bookId, title }) => !bookId && !this.#unknownTitles.has(title));
     const found = await Promise.all(lines.map(({ title }) => bookByOriginalTitle(title)));

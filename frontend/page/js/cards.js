@@ -1,4 +1,4 @@
-// A book's card, and the parts of it that a book's own page shares.
+// Renders a book's card. The book's own page reuses some parts of the card.
 
 import { showCover } from "./covers.js";
 import { bookPath, edition, money, nameOf, year } from "./text.js";
@@ -33,7 +33,7 @@ export class Card {
   }
 }
 
-// Shows the price and the stock inside `element`. `book` is null if it is no longer for sale.
+// Shows the price and the stock inside `element`. `book` is null if the book is no longer for sale.
 export function showOffer(element, book) {
   const stock = element.querySelector(".stock");
   const copies = book?.stock ?? 0;

@@ -1,4 +1,4 @@
-// The book list. During a search it shows the matches, best first. A large catalogue is shown one part at a time.
+// Shows the book list, or the best matches during a search. A large catalogue is shown one part at a time.
 
 import { Card, write } from "./cards.js";
 import { searchable } from "./search.js";
@@ -161,7 +161,8 @@ function titlesText(count) {
   return count === 0 ? "There are no books at the moment." : `${count.toLocaleString("en")} titles`;
 }
 
-// Semantic search returns the nearest books even if they are barely related, so the text says which matches are exact.
+// Semantic search returns the nearest books even if they are barely related. The status text therefore says which
+// matches are exact.
 function foundText({ text, state }, isSearching, named, about) {
   if (isSearching && !named) {
     return "Searching…";

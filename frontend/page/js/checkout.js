@@ -56,8 +56,8 @@ export class Checkout {
     }
   }
 
-  // `again` is true if the customer confirmed a second order of books that a pending order contains. `agreedCents` is a
-  // new total that the customer confirmed, which may differ from the displayed one.
+  // `again` is true if the customer confirmed ordering books that are already in a pending order. `agreedCents` is a
+  // new total that the customer confirmed, and may differ from the displayed total.
   async #press({ again = false, agreedCents = null } = {}) {
     clearErrors();
     if (this.#inFlight) {
@@ -75,7 +75,7 @@ export class Checkout {
 
   async #order(shownTotalCents, again) {
     await this.#whileBusy(async () => {
-      // Read the form before any await, because the customer agreed to what it showed at the click.
+      // Read the form before any await, because the customer agreed to the values that were shown at the click.
       const body = this.#body(shownTotalCents);
       const pending = await this.#settleEarlier();
       if (pending === "bought") {
@@ -106,8 +106,8 @@ export class Checkout {
     });
   }
 
-  // Checks the outcome of every earlier order before a new one is sent. Resolves with "bought" if one was approved,
-  // with a pending order that contains a book from the basket, or with undefined.
+  // Checks the outcome of every earlier order before a new order is sent. Resolves with "bought" if an earlier order
+  // was approved. Otherwise resolves with a pending order that contains a book from the basket, or with undefined.
   async #settleEarlier() {
     let pending;
     for (const order of keptOrders().filter(({ ended }) => !ended)) {
@@ -143,8 +143,8 @@ export class Checkout {
     }
   }
 
-  // Resolves when the order completes, or when it is so slow that the form should be usable again. `isPressed` is true
-  // if the customer has just clicked the button, and `isShown` if this tab has shown the order before.
+  // Resolves when the order completes, or has taken so long that the form should be enabled again. `isPressed` is true
+  // if the customer has just clicked the button. `isShown` is true if this tab has shown the order before.
   async #follow(order, { isPressed = true, isShown = true } = {}) {
     const box = element("div", "alert success");
     box.dataset.cy = "alert-success";
@@ -192,7 +192,8 @@ export class Checkout {
     if (!state) {
       throw new ShopError("withdrawn", "The order did not arrive.");
     }
-    // Delete the stored order only after removing its books from the basket. Otherwise another tab could reorder them.
+    // Remove the order's books from the basket before deleting the stored order. Otherwise another tab could order the
+    // same books again.
     if (state.status === "Order Approved") {
       box.replaceChildren(...approvedParts(state));
       this.#onComplete(order, state);

@@ -43,7 +43,7 @@ export function showCover(frame, book) {
     draw();
     return;
   }
-  // A book's own page arrives with the image, which may have failed to load before this script ran.
+  // A book's own page already contains the image element. The image may have failed to load before this script ran.
   let image = frame.querySelector("img");
   if (image?.getAttribute("src") !== book.cover) {
     image = Object.assign(new Image(), { alt: "", loading: "lazy", decoding: "async", src: book.cover });

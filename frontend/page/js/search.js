@@ -7,9 +7,10 @@ import { read, write } from "./storage.js";
 
 const PAUSE_MS = 200;
 const FOUND_MAX = 20;
-// The limit if only part of the catalogue is loaded. It is higher because the local filter misses the other books.
+// This result limit applies if only part of the catalogue is loaded. The limit is higher because the local filter
+// cannot find books that are not loaded.
 const FOUND_MAX_OF_PART = 50;
-// This key is in sessionStorage. It lets a book's page link back to the search of its own tab.
+// This sessionStorage key holds the tab's last search, so that a book's page can link back to that search.
 const LAST_SEARCH_KEY = "bookstore.search";
 
 // Unicode normalization does not decompose these letters into a base letter and a diacritic.
@@ -23,7 +24,8 @@ export class Search extends EventTarget {
   #found = [];
   #state = "idle";
   #request = null;
-  // While the customer keeps typing, the search replaces its history entry instead of adding one for each letter.
+  // While the customer keeps typing, the search updates one browser history entry instead of adding an entry per
+  // letter.
   #isTyping = false;
   // Whether the whole catalogue is loaded.
   isWhole = false;
@@ -121,7 +123,8 @@ export class Search extends EventTarget {
   }
 }
 
-// On a page without the book list, Enter opens the search results, and the link at the top leads to the last search.
+// Sets up the search on a page without the book list. Enter opens the search results, and the link at the top leads
+// back to the last search.
 export function linkToSearch() {
   input.addEventListener("keydown", ({ key, isComposing }) => {
     if (key === "Enter" && !isComposing) {

@@ -4,7 +4,7 @@ const TIMEOUT_MS = 15_000;
 // The timeout of a probe for the orchestrator's address. A firewall may silently drop the request.
 const CONTACT_MS = 5_000;
 const QUERY_LENGTH_MAX = 200;
-// The most ids that one request may contain.
+// One request may contain at most this many book ids.
 const IDS_MAX = 100;
 
 let origin = "";
@@ -21,7 +21,7 @@ export class ShopError extends Error {
     this.totalCents = totalCents;
   }
 
-  // Whether a retry would be refused again. That excludes timeouts (408), price changes (409) and rate limits (429).
+  // Whether a retry would be refused too. A timeout (408), a price change (409) or a rate limit (429) is not final.
   get isFinal() {
     return this.status >= 400 && this.status < 500 && ![408, 409, 429].includes(this.status);
   }
@@ -32,7 +32,7 @@ export class ShopError extends Error {
   }
 }
 
-// Resolves with `count` books from position `offset` on, and with the total number of books.
+// Resolves with `count` books starting at `offset`, and with the total number of books.
 export async function listBooks(offset, count) {
   const { books, total = books.length } = await request(`/books?${new URLSearchParams({ offset, limit: count })}`);
   return { books, total };
@@ -114,8 +114,8 @@ async function request(path, { signal, ...options } = {}) {
   return body;
 }
 
-// The orchestrator is on the page's host, at the port in config.json. Behind a reverse proxy that serves both from one
-// address, it is at the page's own origin.
+// The orchestrator is normally on the page's host, at the port in config.json. If a reverse proxy serves the page and
+// the orchestrator from one address, the orchestrator is at the page's own origin.
 async function findOrigin() {
   const beside = await besideThePage();
   if (await responds(`${beside}/healthz`)) {
@@ -142,7 +142,8 @@ async function responds(url, options = {}) {
   }
 }
 
-// Resolves with a hint for the operator if a CORS or proxy setting keeps the page from the orchestrator, or else "".
+// Resolves with a hint for the operator if a CORS or proxy setting blocks calls to the orchestrator. Otherwise resolves
+// with "".
 export async function configurationHint() {
   const beside = await besideThePage().catch(() => "");
   if (origin || !beside) {

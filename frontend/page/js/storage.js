@@ -1,4 +1,4 @@
-// Wraps web storage. If the browser refuses to store a value, it is kept in memory until the page is closed.
+// Wraps web storage. If the browser refuses to store a value, the value is kept in memory until the page is closed.
 
 const refused = new Map();
 

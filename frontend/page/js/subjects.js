@@ -3,7 +3,7 @@
 const SUBJECTS_SHOWN = 8;
 const TITLES_BEFORE_SAMPLERS = 18;
 
-// Puts the books with the subject "sampler" (Book A and so on) after the first TITLES_BEFORE_SAMPLERS real titles.
+// Puts the placeholder books (Book A and so on, subject "sampler") after the first TITLES_BEFORE_SAMPLERS real titles.
 export function arranged(books) {
   const isSampler = (book) => book.subjects.includes("sampler");
   const titles = mixed(books.filter((book) => !isSampler(book)));
