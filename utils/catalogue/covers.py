@@ -1,4 +1,4 @@
-"""The identity and the size limit of a stored cover image. docs/covers.md describes how covers are stored."""
+"""Defines the digest and the size limit of a stored cover image. docs/covers.md describes how covers are stored."""
 
 import hashlib
 import re

@@ -12,7 +12,7 @@ from utils.observe.logging import get_logger
 log = get_logger()
 
 VERSION: Final = 2
-# The attributes of a book besides its title. They have the same names in imported lists, BookDetails and CatalogueBook.
+# Lists a book's attributes other than its title. Imported lists, BookDetails and CatalogueBook all use these names.
 DETAIL_FIELDS: Final = (
     "author", "year", "subjects", "description", "isbn", "sku", "format", "condition", "publisher", "language",
     "location",
@@ -43,7 +43,7 @@ class BookDetails(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     location: str = ""
     # The digest that identifies the cover image, which is stored outside the replicated database.
     cover: str = ""
-    # The number of copies that the most recent import stated. It lets a later import recognise an outdated count.
+    # The stock count in the book's most recent import. A later import uses this value to recognise an outdated count.
     counted: int | None = None
 
 

@@ -47,19 +47,19 @@ class StaleEntries(msgspec.Struct, frozen=True):
 
 
 class Page(StaleEntries, frozen=True):
-    """One page of keys or changes. It covers the log up to `revision`, which is None if the node is too old to say."""
+    """One page of keys or changes, current up to the log index `revision`. Older node versions report None."""
 
     revision: int | None
     more: bool
 
 
 class Operation(msgspec.Struct, frozen=True):
-    """One step of a transaction. It writes `put`, or adds `add` to an integer, or only checks the key's version."""
+    """One step of a transaction. The step writes `put`, adds `add` to an integer, or only checks the key's version."""
 
     key: str
     put: int | str | None = None
     add: int | None = None
-    # 0 requires that the key is new.
+    # An expected version of 0 requires that the key does not exist yet.
     expected_version: int | None = None
 
 
@@ -187,7 +187,7 @@ class DatabaseClient:
         await self._send_once(send, timeout_s)
 
     async def transact(self, operations: Sequence[Operation], *, timeout_s: float) -> None:
-        """Applies all operations or none. They may name each key once, and total at most 1 MiB and 2,000 keys.
+        """Applies all operations or none. Each key may appear once, and the limits are 1 MiB and 2,000 keys.
 
         Raises FailedPrecondition, whose metadata has the `key` and the `reason`: "version_conflict", "too_few_copies"
         or "too_many_copies". Raises NotFound for an addition to a key that was never written.

@@ -8,8 +8,8 @@ customer.
 STOCK_PREFIX = "stock:"
 PRICE_PREFIX = "price:"
 DETAILS_PREFIX = "book:"
-# A writer of book details must write this key with or after the details. Before the orchestrator rejects an unknown
-# book, it reads this key's version to check that its cache is current.
+# Any change to book details must also write this key, in the same transaction or a later one. Before the orchestrator
+# rejects an unknown book, it reads this key's version to check that its cache is current.
 DETAILS_CHANGED = "books:changed"
 # The title prefix of the books that the lab's simulated customers buy. They are not part of the shop's catalogue.
 LAB_EDITION = "Lab Edition"

@@ -23,10 +23,10 @@ PAGE_TIMEOUT_S: Final = 5.0
 
 
 class Changes(msgspec.Struct, frozen=True):
-    """The current entries of some keys. An entry may repeat one that the reader already has."""
+    """The current entries of some keys. The reader may receive the same entry more than once."""
 
     entries: Sequence[DatabaseEntry]
-    # True if the reader must first discard everything that it has. Keys are never deleted otherwise.
+    # True if the reader must first discard all its entries. This flag is the only way in which keys are deleted.
     starts_over: bool = False
 
 
@@ -35,26 +35,29 @@ class _FullRead(msgspec.Struct):
 
     prefixes: list[str]
     after_key: str = ""
-    # The lowest revision of the pages so far. Changes after that revision make the pages consistent.
+    # The lowest revision among the pages read so far. Replaying the changes after this revision makes the pages
+    # consistent with each other.
     revision: int | None = 2**64
     fresh_at: float | None = float("inf")
 
 
 class Watcher:
-    """Use it from one task. A full read takes the prefixes in the given order."""
+    """Use a Watcher from one task. A full read scans the prefixes in the given order."""
 
     def __init__(self, database: DatabaseClient, prefixes: Sequence[str]) -> None:
         self._database = database
         self._prefixes = tuple(prefixes)
         self._revision: int | None = None
         self._full_read: _FullRead | None = None
-        # The reader has every change that was committed before this `time.monotonic()`. None until it first catches up.
+        # The reader has every change that was committed before this `time.monotonic()` value. The value is None until
+        # the reader has caught up for the first time.
         self.fresh_at: float | None = None
 
     async def changes(self) -> AsyncIterator[Changes]:
         """Yields pages until the reader has caught up. Call it periodically. Raises ServiceError.
 
-        A page counts as delivered when the next one is requested, so a reader that fails gets its page again.
+        A page counts as delivered only when the reader requests the next page. If the reader fails before that, the
+        page is yielded again.
         """
         if self._revision is not None:
             try:
