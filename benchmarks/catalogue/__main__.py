@@ -34,7 +34,8 @@ QUERIES: Final = (
     "a journey through the mountains", "history of science", "jane austen", "a boy and his dog",
 )  # fmt: skip
 _WORDS: Final = ("book", "novel", "story", "classic", "new", "old", "good", "short", "long", "best")
-# Each measure, with its label and the highest ratio to the sample shop that counts as meeting the goal.
+# Maps each measure to its label and its goal. The goal is the highest acceptable ratio of the large shop's value to the
+# sample shop's value.
 GOALS: Final = {
     "idle_cpu": ("idle CPU, % of a core", 1.3),
     "order_p99_ms": (f"order with {CLIENTS} clients, p99 ms", 2.0),
@@ -97,7 +98,7 @@ def measure(books: int, rounds: int) -> dict[str, object]:
         )
         with running_bookstore() as sample:
             theirs, ours = compare([sample, large], rounds)
-        # The sample shop has stopped, so no shared page is counted as partly its own.
+        # Measure memory after the sample shop has stopped, because PSS would divide shared pages between the two shops.
         memory_mb = {name: round(size / 1e6) for name, size in memory_by_process(large.state).items()}
     print(f"{'':<34}{'sample':>9}{'large':>9}{'ratio':>7}{'goal':>6}")
     for name, (label, goal) in GOALS.items():

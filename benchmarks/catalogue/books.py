@@ -15,7 +15,10 @@ _COLUMNS: Final = ("Title", "Author", "ISBN", "SKU", "Price", "Copies", "Year", 
 
 
 def write_list(path: Path, books: int) -> None:
-    """Words are as frequent as in the samples, so common words match many books. A quarter of the books is sold out."""
+    """Writes books whose words are as frequent as in the samples, so a common word matches many books.
+
+    A quarter of the books are sold out.
+    """
     chance, samples = random.Random(books), load_catalogue()
     words = [word for book in samples for word in re.findall(r"[a-z]+", book.description.lower())]
     title_words = sorted({word.capitalize() for word in words if len(word) > 3})

@@ -66,7 +66,7 @@ def _wait_until(is_done: Callable[[], bool]) -> None:
 
 
 def _terms(system: RunningSystem) -> int:
-    """Returns the sum of the three clusters' terms, which every election raises."""
+    """Returns the sum of the three clusters' Raft terms. Every election raises this sum."""
 
     async def term(node: str) -> int:
         async with contextlib.aclosing(Channel(system.address(node))) as channel:

@@ -13,9 +13,10 @@ from suggestions.encoder import DIMENSIONS, MODEL
 from suggestions.minilm import MiniLmEncoder
 from suggestions.model import fetch
 
-# The real vectors of this many books are the centres of the clusters, so real queries have neighbours.
+# The synthetic vectors cluster around the real vectors of this many books, so that real queries find neighbours.
 CLUSTERS: Final = 64
-# Real embeddings vary in far fewer dimensions than they have, and the cost of an HNSW search depends on that number.
+# Real embeddings vary along only a few of their dimensions. The number of such dimensions determines the cost of an
+# HNSW search.
 NOISE_DIMENSIONS: Final = 24
 NOISE_LENGTH: Final = 0.7
 # The HNSW graph of 200,000 vectors takes about 450 MB. A build that exceeds this setting is many times slower.
@@ -52,7 +53,7 @@ def fill_vectors(database_url: str) -> None:
 
 
 def _books_without_vector(connection: psycopg.Connection[Any]) -> tuple[dict[str, bytes], list[str]]:
-    """Returns the digests of their texts by book id, and the texts of up to CLUSTERS of them."""
+    """Finds the books that lack a vector. Returns their text digests by book id, and up to CLUSTERS of their texts."""
     digests: dict[str, bytes] = {}
     texts: list[str] = []
     with connection.cursor("books", row_factory=namedtuple_row) as cursor:
@@ -68,7 +69,7 @@ def _books_without_vector(connection: psycopg.Connection[Any]) -> tuple[dict[str
 
 
 def _vectors_around(centres: Sequence[Sequence[float]]) -> Iterator[bytes]:
-    """Yields unit vectors without end, in pgvector's binary format."""
+    """Yields an endless sequence of unit vectors in pgvector's binary format."""
     random = np.random.default_rng(0)
     directions = random.normal(size=(NOISE_DIMENSIONS, DIMENSIONS))
     directions *= NOISE_LENGTH / np.linalg.norm(directions)

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from statistics import fmean
 from typing import Final
 
-# Roughly the number of results that a customer looks at.
+# A customer looks at roughly this many results.
 CUT: Final = 5
 
 
