@@ -1,4 +1,4 @@
-"""The images are built while other tests run, so that the tests of containers need not wait for them."""
+"""The images are built while other tests run, so that the container tests need not wait for the build."""
 
 import pytest
 

@@ -70,7 +70,7 @@ def configuration(process: Process, environment: Mapping[str, str]) -> dict[str,
 def compose_environment(process: Process, pod: Pod) -> dict[str, str]:
     """Returns the settings in docker-compose.yaml, with the addresses of pods.
 
-    An orchestrator calls the verification services that have its own number.
+    Each orchestrator pod calls the verification pods that have the same ordinal.
     """
     environment = {
         # Replace each variable reference, such as ${NAME:-default}, with its default value.
@@ -93,9 +93,9 @@ def compose_environment(process: Process, pod: Pod) -> dict[str, str]:
 
 
 def differences(process: Process) -> set[str]:
-    """Returns the settings that may differ.
+    """Returns the settings that may differ between Kubernetes and Compose.
 
-    A pod's role cannot depend on its number, and all customers may have the address of one load balancer. Only
+    A pod's role cannot depend on its ordinal. Behind a load balancer, all customers may share one IP address. Only
     orchestrators use the addresses of the verification services.
     """
     return {"role", "http_threads_per_address", *(() if process.module == "orchestrator" else VERIFICATION_SERVICES)}

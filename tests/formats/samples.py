@@ -117,7 +117,7 @@ DATABASE_COMMANDS: Final[dict[str, database.Command]] = {
 
 _FOURTH = Attempt("d" * 32, 4, 2)
 _CHARGE = Charge(4_998, _CARD)
-# What the payment service stores for an order: its participant record and its payment.
+# Each sample pairs the two values that the payment service stores for an order: the participant record and the payment.
 PAYMENTS: Final[tuple[tuple[Record[Charge], Payment | None], ...]] = (
     (
         Record(_ATTEMPTS[0], Phase.COMMITTED, 1, confirmation_code="PAY-1", story=_HISTORY),

@@ -46,7 +46,7 @@ class Machine(Protocol):
     def restore(self, snapshot: bytes) -> None: ...
 
 
-# For each replicated log, maps the prefix of its golden files to its command format and sample commands. MACHINES has
+# COMMANDS maps each replicated log's golden file prefix to the log's command format and sample commands. MACHINES has
 # the snapshot format and the state machine of each log.
 COMMANDS: Final[dict[str, tuple[Format[Any], Mapping[str, Any]]]] = {
     "order_queue": (QUEUE_COMMAND, samples.QUEUE_COMMANDS),

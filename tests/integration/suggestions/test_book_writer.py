@@ -1,4 +1,4 @@
-"""The writer changes only the rows that differ, and shares its tables with the previous version of the program."""
+"""The writer changes only the rows that differ, and its tables remain usable by the previous release."""
 
 import asyncio
 from typing import Any
@@ -15,7 +15,7 @@ from tests.support.postgres import PostgresServer
 from utils.catalogue import CatalogueBook
 from utils.catalogue.details import BookDetails, book_of
 
-# The columns that the previous version writes. It knows no key, and leaves `words` NULL in its oldest rows.
+# The previous release writes only these columns. It does not set `key`, and its oldest rows have NULL in `words`.
 PREVIOUS_UPSERT = """
     INSERT INTO books (book_id, title, author, year, subjects, description) VALUES (%s, %s, %s, %s, %s, %s)
     ON CONFLICT (book_id) DO UPDATE SET title = excluded.title

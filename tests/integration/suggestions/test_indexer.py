@@ -1,4 +1,4 @@
-"""PostgreSQL follows the catalogue through outages of either side, and each vector is computed once."""
+"""PostgreSQL catches up with the catalogue after an outage of either database. Each vector is computed once."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence

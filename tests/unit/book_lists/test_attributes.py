@@ -1,4 +1,7 @@
-"""The cells that identify and describe a book. A flaw in an optional field is a note, unless a person just typed it."""
+"""Tests the cells that identify and describe a book.
+
+A flaw in an optional field causes only a note in an imported file, but an error in typed input.
+"""
 
 from decimal import Decimal
 

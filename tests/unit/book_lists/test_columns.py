@@ -1,4 +1,4 @@
-"""Nothing that changes the meaning of a price, a quantity or a status is ignored. An unclear column is a question."""
+"""The import never ignores a qualifier of a price, quantity or status. The user must resolve an unclear column."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""An export is a valid file whatever its text, and the import reads the same text back."""
+"""An export is a valid file for any book text, and importing the export gives back the same text."""
 
 import io
 from decimal import Decimal

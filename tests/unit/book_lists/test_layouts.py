@@ -1,4 +1,4 @@
-"""The exports of other shop systems import as they are. The headers are real, and the rows are invented."""
+"""The exports of other shop systems can be imported unedited. The headers are real, and the rows are invented."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Text files become rows that hold exactly the cells of the file, within the limits on size."""
+"""Text files are parsed into rows with exactly the file's cells, and the size limits are enforced."""
 
 import io
 import tracemalloc

@@ -1,4 +1,4 @@
-"""A workbook's cells arrive with the currency, percent sign or error that the spreadsheet shows."""
+"""A workbook's cells keep the currency, percent sign or error that the spreadsheet displays."""
 
 import io
 import zipfile
@@ -38,7 +38,7 @@ def with_part(data: bytes, name: str, text: str) -> bytes:
 
 
 def with_rows(rows: str) -> bytes:
-    """Returns a workbook in which the style 1 is a price in pounds."""
+    """Returns a workbook in which style 1 formats a cell as a price in pounds."""
     return with_part(workbook(1, '"£"0.00'), SHEET, f"<worksheet><sheetData>{rows}</sheetData></worksheet>")
 
 
@@ -107,7 +107,7 @@ def test_each_file_format_reports_currencies_and_errors(suffix: str) -> None:
         ('<c t="e"><v>#REF!</v></c>', BrokenCell("#REF!", ERROR)),
         ("<c><f>A1*2</f><v/></c>", NO_VALUE),
         ('<c t="str"><f>A1</f></c>', NO_VALUE),
-        # The workbook asks to be calculated on opening, so this zero is a placeholder.
+        # The workbook requests a recalculation when it is opened, so this zero is a placeholder.
         ("<c><f>A1*2</f><v>0</v></c>", NO_VALUE),
         ("<c><f>A1*2</f><v>14</v></c>", Decimal(14)),
         ('<c t="str"><f>""</f><v></v></c>', ""),

@@ -22,7 +22,7 @@ from utils.db_client.keys import price_key, stock_key
 from utils.rpc.errors import Unavailable
 from utils.two_phase_commit.messages import Attempt, Decision, VoteKind
 
-# A fault runs instead of one transaction. It gets the function that would apply the transaction.
+# A fault replaces one transaction. The fault's argument is a function that applies the original transaction.
 Fault = Callable[[Callable[[], Awaitable[Any]]], Awaitable[Any]]
 
 

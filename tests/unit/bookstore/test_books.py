@@ -1,4 +1,4 @@
-"""Operations on single books, and what `bookstore books` prints for them."""
+"""Tests the operations on single books, and what `bookstore books` prints for each operation."""
 
 from collections.abc import Awaitable, Callable
 from typing import Any

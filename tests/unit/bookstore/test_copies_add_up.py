@@ -20,7 +20,7 @@ from utils.two_phase_commit.messages import Attempt
 SKUS = ("new", "good", "poor")
 FIRST_COUNT = 40
 skus = st.sampled_from(SKUS)
-# Each step is the fate of one transaction, and the book that a customer buys just before that transaction.
+# Each step has the fault for one transaction, if any, and the book that a customer buys just before that transaction.
 steps = st.lists(st.tuples(st.sampled_from([no_fault, lose_request, lose_response]), st.none() | skus), max_size=4)
 Steps = list[tuple[Fault, str | None]]
 

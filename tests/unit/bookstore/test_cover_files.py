@@ -1,4 +1,4 @@
-"""Which file in a folder becomes the cover of which book."""
+"""Tests how the image files in a folder are matched to books."""
 
 from pathlib import Path
 

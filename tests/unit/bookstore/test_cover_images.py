@@ -1,4 +1,4 @@
-"""The conversion of an uploaded image to a cover."""
+"""Tests the conversion of an uploaded image to a cover."""
 
 import io
 import random

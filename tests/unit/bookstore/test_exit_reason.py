@@ -1,4 +1,4 @@
-"""The exit reasons and repair commands that the launcher shows to an operator."""
+"""Tests the exit reasons and repair commands that the launcher shows to an operator."""
 
 import json
 import traceback

@@ -1,4 +1,4 @@
-"""Packing, order filters and exports, against an in-memory queue."""
+"""Tests packing, order filters and exports against an in-memory queue."""
 
 import argparse
 import contextlib

@@ -72,7 +72,7 @@ class FakeOrchestrator:
     # The keys of the books found for each query. Any other query finds nothing.
     found: dict[str, list[str]] = field(default_factory=dict)
     ranking: str = "semantic"
-    # The keys of the books recommended for any basket, except those that are in the basket.
+    # The fake recommends the books with these keys for any basket, and leaves out those already in the basket.
     recommended: list[str] = field(default_factory=list)
     searches: list[str] = field(default_factory=list)
     baskets: list[list[str]] = field(default_factory=list)

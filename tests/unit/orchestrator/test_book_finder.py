@@ -1,4 +1,4 @@
-"""Tests which book an order's item means, and how it is priced."""
+"""Tests how an order's item is resolved to a book and priced."""
 
 import threading
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Tests the listing, single books and readiness, as they follow the database."""
+"""Tests that the listing, single books and readiness reflect changes in the database."""
 
 import json
 from typing import Any

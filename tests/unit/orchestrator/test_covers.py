@@ -1,4 +1,4 @@
-"""The routes that serve covers: caching, errors and generated images."""
+"""Tests the routes that serve covers: caching, errors and generated images."""
 
 import io
 from collections.abc import Callable
@@ -45,7 +45,7 @@ def test_an_uploaded_cover_may_be_cached_forever() -> None:
         ("/covers/generated/nothing.png", AssertionError, 404, "book_not_found"),
         (PATH, Unavailable, 503, "unavailable"),
         (PATH, DeadlineExceeded, 503, "unavailable"),
-        # A suggestions service that is not upgraded yet does not know the method.
+        # An older suggestions service refuses the call, because it does not know the method.
         (PATH, PermissionDenied, 503, "unavailable"),
     ],
 )

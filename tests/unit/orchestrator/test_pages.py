@@ -1,4 +1,4 @@
-"""What a link preview or a search engine reads: book pages, the sitemap and robots.txt."""
+"""Tests what a link preview or a search engine reads: book pages, the sitemap and robots.txt."""
 
 import html
 import json

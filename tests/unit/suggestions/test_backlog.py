@@ -1,4 +1,4 @@
-"""Books in stock get their vectors first, and `books progress` sees every book that still needs one."""
+"""Books in stock get their vectors first, and `books progress` counts every book that still needs a vector."""
 
 import pytest
 

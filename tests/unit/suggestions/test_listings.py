@@ -1,4 +1,4 @@
-"""Without vectors, books on the same subjects are suggested, at a cost that does not grow with the catalogue."""
+"""Without vectors, the service suggests books on the same subjects. The cost does not grow with the catalogue."""
 
 from collections.abc import Container
 
