@@ -69,6 +69,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
 
     async def ReadAll(self, request: pb.ReadAllRequest, context: Any) -> pb.ReadAllResponse:
         entries_max = min(request.max_entries or ENTRIES_MAX, ENTRIES_MAX)
+        await self._require_revision(request.min_revision, context)
         stale_ms = await self._consistent(request.consistency, context)
         entries, more = self._machine.keyspace.scan(request.prefix, request.after_key, entries_max)
         page = _within_size(entries)
@@ -77,8 +78,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         )
 
     async def ReadChanges(self, request: pb.ReadChangesRequest, context: Any) -> pb.ReadChangesResponse:
-        if request.after_revision > self._applied:
-            await self._reach(request.after_revision, context)
+        await self._require_revision(request.after_revision, context)
         applied, prefixes, keys_max = self._applied, tuple(request.prefixes), ENTRIES_MAX
         while changed := self._machine.changes.after(request.after_revision, applied, keys_max):
             keys, revision = changed
@@ -162,8 +162,10 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
     def _exceeds_released_limit(self, new_keys: int) -> bool:
         return len(self._machine.keyspace.stored) + new_keys > RELEASED_KEYS_MAX
 
-    async def _reach(self, revision: int, context: Any) -> None:
+    async def _require_revision(self, revision: int, context: Any) -> None:
         """Raises unless this node has the revision. Only the primary can tell that a revision does not exist."""
+        if revision <= self._applied:
+            return
         if not self._node.status.ready:
             raise Unavailable(f"{self._node.status.node_id} has not reached revision {revision} yet")
         await self._consistent(pb.CONSISTENCY_LINEARIZABLE, context)

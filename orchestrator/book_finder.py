@@ -60,6 +60,9 @@ class BookFinder:
             raise BookNotFound("This is not a valid title.")
         loaded = self._follower.loaded
         matches = _with_id_or_title(loaded.catalogue, name) if loaded else []
+        if len(matches) > 1 and all(match.key != name for match in matches):
+            # The key `name` may belong to a book that has another title by now.
+            _only(matches, "")
         try:
             stock = self._database.stock(matches[0].key if len(matches) == 1 else name)
             if stock is None:

@@ -1,7 +1,9 @@
 """Follows the catalogue in the database cluster."""
 
+import time
 from collections.abc import AsyncGenerator, Sequence
 from dataclasses import dataclass, field
+from typing import Final
 
 from suggestions.listings import Listings
 from utils.catalogue import CatalogueBook
@@ -9,6 +11,8 @@ from utils.catalogue.details import book_of, decode, own_book_id
 from utils.db_client.client import DatabaseClient, DatabaseEntry
 from utils.db_client.keys import DETAILS_PREFIX
 from utils.db_client.watch import Watcher
+
+CURRENT_S: Final = 10.0
 
 
 @dataclass
@@ -40,6 +44,11 @@ class LiveCatalogue:
         Before the first database read, `listings` has only the samples.
         """
         return self._watcher.fresh_at is not None
+
+    @property
+    def is_current(self) -> bool:
+        """Whether `listings` is recent. The copy from a partitioned node is complete, but may lack many new books."""
+        return (fresh_at := self._watcher.fresh_at) is not None and time.monotonic() - fresh_at <= CURRENT_S
 
     @property
     def unedited_samples(self) -> list[CatalogueBook]:

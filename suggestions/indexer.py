@@ -149,7 +149,7 @@ class Indexer:
 
     async def _finish_writing(self) -> None:
         """Raises StoreUnavailableError."""
-        if self._catalogue.is_known and not self._reconciled:
+        if self._catalogue.is_current and not self._reconciled:
             await self._write(self._catalogue.unedited_samples)
             await self._delete_unlisted()
             self._reconciled = True

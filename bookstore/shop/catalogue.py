@@ -84,7 +84,10 @@ def add_book(shop: Shop, title: str, **fields: Unpack[BookFields]) -> ShopBook:
 
     def add() -> ShopBook:
         inventory = storage.read_inventory(shop)
-        compared = Comparison([stated], inventory.books, other_keys=inventory.other_keys, again=True, restore=True)
+        # A new SKU makes a separate item. An import would instead give that SKU to a similar book without one.
+        books = [book for book in inventory.books if book.details.sku or not row.sku]
+        taken = {*inventory.other_keys, *(book.key for book in inventory.books)}
+        compared = Comparison([stated], books, other_keys=taken, again=True, restore=True)
         if compared.problems:
             raise InvalidInputError(f"“{title}” {compared.problems[0].message}")
         change = next(iter(compared.changes), None)

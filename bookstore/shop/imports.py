@@ -8,7 +8,7 @@ and a repeated import is recognised.
 import datetime as dt
 import hashlib
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import IO, Final
 
 import msgspec
@@ -89,7 +89,10 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
     `restore`, removed books in the list go back on sale. Raises RefusedError if the catalogue would grow beyond its
     limit.
     """
-    key, total = _progress_key(rows.rows), len(rows.rows)
+    is_delivery = any(row.copies_added for row in rows.rows)
+    # A delivery is recognised by its books and quantities alone, so it must also resume in an order based on those.
+    listed = sorted(rows.rows, key=_delivered) if is_delivery else rows.rows
+    key, total = _progress_key(map(_delivered if is_delivery else _cells, listed)), len(listed)
     entry = storage.read_entry(shop, key)
     stored = msgspec.json.decode(str(entry.value), type=_Progress) if entry else _Progress()
     progress, warnings, is_repeat = _Progress(0, again, restore), [], False
@@ -101,7 +104,7 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
         is_repeat = not again
     inventory = storage.read_inventory(shop)
     compared = Comparison(
-        rows.rows,
+        listed,
         inventory.books,
         other_keys=inventory.other_keys,
         again=progress.again,
@@ -112,7 +115,7 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
     catalogue.check_limit(inventory.books, compared.changes)
     problems = sorted((*rows.problems, *compared.problems), key=lambda problem: problem.row)
     notes = [*rows.notes, *compared.notes]
-    if problems and any(row.copies_added for row in rows.rows):
+    if problems and is_delivery:
         warnings.append("If you skip rows of a delivery, import them later from a file without the other rows.")
     if compared.counts_ignored:
         warnings.append(f"Outdated counts that are not applied: {compared.counts_ignored:,}.")
@@ -203,10 +206,18 @@ def _without_count(change: Change) -> Change:
     return Change(change.before, change.after.with_details(counted=counted))
 
 
-def _progress_key(rows: Sequence[BookRow]) -> str:
-    """Ignores row numbers and empty cells, so the same list has the same key in another file format."""
+def _delivered(row: BookRow) -> tuple[str, int]:
+    return row.book_id or row.isbn or row.sku or row.title, row.copies_added or 0
+
+
+def _cells(row: BookRow) -> dict[str, object]:
+    """Omits the row number and empty cells, so that the same list has the same key in another file format."""
+    cells = msgspec.structs.asdict(row).items()
+    return {name: value for name, value in cells if name != "row" and value not in (None, "", ())}
+
+
+def _progress_key(rows: Iterable[object]) -> str:
     digest = hashlib.sha256()
     for row in rows:
-        cells = msgspec.structs.asdict(row).items()
-        digest.update(msgspec.json.encode({k: v for k, v in cells if k != "row" and v not in (None, "", ())}))
+        digest.update(msgspec.json.encode(row))
     return _PROGRESS_PREFIX + digest.hexdigest()[:32]

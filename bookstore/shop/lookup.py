@@ -24,9 +24,9 @@ def search(books: Sequence[ShopBook], query: str) -> list[ShopBook]:
 def find_book(books: Sequence[ShopBook], name: str, *, partial: bool = False, prefer_removed: bool = False) -> ShopBook:
     """Returns the book, even a removed one, with this id, SKU, ISBN or title.
 
-    With `partial`, a name that matches no book may instead be a part of the title of one book on sale. If several books
-    match, books on sale are preferred, unless `prefer_removed` is set. Raises NotFoundError if no book matches, and
-    InvalidInputError if the name is ambiguous.
+    With `partial`, a name that matches no book may instead be a part of the title of one book on sale. An ISBN prefers
+    copies on sale to removed copies, and `prefer_removed` prefers removed books. Raises NotFoundError if no book
+    matches, and InvalidInputError if the name is ambiguous.
     """
     name = spelling.line(name)
     if not name:
@@ -40,7 +40,9 @@ def find_book(books: Sequence[ShopBook], name: str, *, partial: bool = False, pr
     )
     for test in tests:
         if found := list(filter(test, books)):
-            return _only([book for book in found if book.details.removed == prefer_removed] or found, name)
+            is_isbn = all(book.details.isbn == isbn for book in found)
+            preferred = [book for book in found if book.details.removed == prefer_removed]
+            return _only(preferred if preferred and (is_isbn or prefer_removed) else found, name)
     found = [book for book in books if not book.details.removed and title in names.title_key(book.title)]
     if found and partial:
         return _only(found, name)

@@ -1,5 +1,6 @@
 """A copy of the catalogue in memory. The cost of a lookup or an update does not grow with the number of books."""
 
+import functools
 import threading
 from collections.abc import Iterator, Sequence
 from itertools import islice
@@ -50,7 +51,7 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
     def book(self) -> CatalogueBook:
         """Decodes the book's attributes. The returned price and stock are not current."""
         if self.details:
-            return book_of(self.key, _DETAILS.decode(self.details), self.sample)
+            return _decoded(self.key, self.details, self.sample)
         return self.sample or book_of(self.key, BookDetails())
 
 
@@ -173,6 +174,12 @@ class Catalogue:
                 listing.remove(row if entry.sample else (old.title, old.key))
             if entry.is_listed:
                 listing.add(row if entry.sample else (entry.title, entry.key))
+
+
+@functools.lru_cache(maxsize=1_000)
+def _decoded(key: str, details: bytes, sample: CatalogueBook | None) -> CatalogueBook:
+    """Every visitor requests the first page, and decoding its books would take most of that request's time."""
+    return book_of(key, _DETAILS.decode(details), sample)
 
 
 def _with_details(entry: Entry, text: str) -> Entry:

@@ -184,10 +184,9 @@ def test_etcd_layouts_of_every_version_are_read(path: Path) -> None:
 
 @pytest.mark.parametrize("path", golden("book_details-*.json"), ids=names(golden("book_details-*.json")))
 def test_details_of_books_of_every_version_are_read(path: Path) -> None:
-    version = int(path.stem.rpartition("-")[2])
     for key, text in read(path).items():
         expected = samples.BOOK_DETAILS[key.removeprefix(DETAILS_PREFIX)]
-        assert decode(key, text.decode()) == replace(expected, version=version)
+        assert decode(key, text.decode()) == replace(expected, version=2 if expected.title else 1)
 
 
 def test_details_of_a_later_version_are_left_out() -> None:

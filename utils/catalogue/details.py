@@ -51,7 +51,13 @@ _DECODER: Final = msgspec.json.Decoder(BookDetails)
 
 
 def encode(details: BookDetails) -> str:
-    return msgspec.json.encode(msgspec.structs.replace(details, version=VERSION)).decode()
+    """A reader of version 1 ignores the newer fields, but skips a whole record of version 2.
+
+    Version 2 is therefore written only where that reader would list a book under the wrong title. A removal is always
+    written as version 1, so that an orchestrator that is not upgraded yet stops selling the book.
+    """
+    version = VERSION if details.title and not details.removed else 1
+    return msgspec.json.encode(msgspec.structs.replace(details, version=version)).decode()
 
 
 def decode(key: str, text: str) -> BookDetails | None:

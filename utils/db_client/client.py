@@ -22,6 +22,8 @@ from utils.rpc.transport import Credentials
 
 # A stale read tries the next node if the current node takes longer than this to return a response or a page.
 STALE_TRY_TIMEOUT_S = 1.0
+# A stale read also tries the next node if the response is older than this, because the node may be partitioned.
+STALE_MS_ACCEPTED = 5_000
 WRITES_IN_FLIGHT_MAX = 64
 _PAGE = 1_000
 # The largest value of the uint32 field.
@@ -142,9 +144,11 @@ class DatabaseClient:
 
         return await self._read_round_robin(ask, timeout_s)
 
-    async def read_page_stale(self, prefix: str, after_key: str, *, timeout_s: float) -> Page:
-        """Returns the next page of the keys that begin with `prefix`, from any node."""
-        request = pb.ReadAllRequest(prefix=prefix, after_key=after_key, consistency=pb.CONSISTENCY_STALE)
+    async def read_page_stale(self, prefix: str, after_key: str, *, min_revision: int = 0, timeout_s: float) -> Page:
+        """Returns the next page of the keys that begin with `prefix`, from any node that has `min_revision`."""
+        request = pb.ReadAllRequest(
+            prefix=prefix, after_key=after_key, consistency=pb.CONSISTENCY_STALE, min_revision=min_revision
+        )
 
         async def ask(node: database_pb2_grpc.DatabaseServiceStub, timeout: float) -> Page:
             page = await node.ReadAll(request, timeout=min(timeout, STALE_TRY_TIMEOUT_S))
@@ -229,11 +233,11 @@ class DatabaseClient:
     async def _read_round_robin(
         self, ask: Callable[[database_pb2_grpc.DatabaseServiceStub, float], Awaitable[_Stale]], timeout_s: float
     ) -> _Stale:
-        """Returns the first response with a known staleness, or any response if none has one. Raises if all fail."""
+        """Returns the first response that is fresh enough, or else the freshest response. Raises if all nodes fail."""
         deadline = asyncio.get_running_loop().time() + timeout_s
         nodes = list(self._nodes.values())
         self._turn = (self._turn + 1) % len(nodes)
-        response: _Stale | None = None
+        responses: list[_Stale] = []
         error: ServiceError | None = None
         for node in nodes[self._turn :] + nodes[: self._turn]:
             remaining = deadline - asyncio.get_running_loop().time()
@@ -244,10 +248,11 @@ class DatabaseClient:
             except (Unavailable, DeadlineExceeded) as failure:
                 error = failure
                 continue
-            if response.stale_ms is not None:
+            if _staleness_ms(response) <= STALE_MS_ACCEPTED:
                 return response
-        if response is not None:
-            return response
+            responses.append(response)
+        if responses:
+            return min(responses, key=_staleness_ms)
         raise error or DeadlineExceeded("no time was left to read")
 
 
@@ -269,6 +274,10 @@ async def _pages(
         oldest = max(oldest or 0, page.stale_ms) if known else None
         more, after_key = page.more, entries[-1].key if entries else ""
     return tuple(entries), oldest
+
+
+def _staleness_ms(response: StaleEntries) -> float:
+    return float("inf") if response.stale_ms is None else response.stale_ms
 
 
 def _page(response: pb.ReadAllResponse | pb.ReadChangesResponse, revision: int | None) -> Page:

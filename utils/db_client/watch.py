@@ -2,7 +2,7 @@
 
 | what happens | what the watcher does |
 |---|---|
-| A node is slow, down or behind the watcher's revision. | It asks the next node. |
+| A node is slow, down, partitioned or behind the watcher's revision. | It asks the next node. |
 | All nodes are unavailable. | It raises ServiceError, and the next call resumes where this one stopped. |
 | The watcher has fallen behind the nodes' change history. | It reads all keys again. |
 | A node is too old to report changes. | It reads all keys on every call, until the node is upgraded. |
@@ -35,72 +35,74 @@ class _FullRead(msgspec.Struct):
 
     prefixes: list[str]
     after_key: str = ""
-    # The lowest revision among the pages read so far. Replaying the changes after this revision makes the pages
-    # consistent with each other.
-    revision: int | None = 2**64
-    fresh_at: float | None = float("inf")
+    # The revision and freshness of the first page. No later page is older, so the read misses only later changes.
+    revision: int | None = None
+    fresh_at: float | None = None
+    has_begun: bool = False
 
 
 class Watcher:
-    """Use a Watcher from one task. A full read scans the prefixes in the given order."""
+    """Use a watcher from one task. A full read takes the prefixes in the given order."""
 
     def __init__(self, database: DatabaseClient, prefixes: Sequence[str]) -> None:
         self._database = database
         self._prefixes = tuple(prefixes)
-        self._revision: int | None = None
-        self._full_read: _FullRead | None = None
+        # The reader has all changes up to this revision, so the watcher accepts no older page.
+        self._revision = 0
+        self._full_read: _FullRead | None = _FullRead(list(prefixes))
         # The reader has every change that was committed before this `time.monotonic()` value. The value is None until
         # the reader has caught up for the first time.
         self.fresh_at: float | None = None
 
     async def changes(self) -> AsyncIterator[Changes]:
-        """Yields pages until the reader has caught up. Call it periodically. Raises ServiceError.
+        """Yields pages until the reader has caught up. Call this method periodically. Raises ServiceError.
 
         A page counts as delivered only when the reader requests the next page. If the reader fails before that, the
         page is yielded again.
         """
-        if self._revision is not None:
-            try:
-                async for changes in self._read_changes():
-                    yield changes
-            except (FailedPrecondition, Unimplemented, PermissionDenied) as error:
-                if error.metadata.get("reason") == "future_revision":
-                    self.fresh_at = None
-                    yield Changes((), starts_over=True)
-                self._revision = None
-            else:
-                return
-        async for changes in self._read_all():
-            yield changes
+        try:
+            async for changes in self._read_all(self._full_read) if self._full_read else self._read_changes():
+                yield changes
+        except (FailedPrecondition, Unimplemented, PermissionDenied) as error:
+            if error.metadata.get("reason") == "future_revision":
+                self.fresh_at = None
+                yield Changes((), starts_over=True)
+                self._revision = 0
+            self._full_read = _FullRead(list(self._prefixes))
+            async for changes in self._read_all(self._full_read):
+                yield changes
 
     async def _read_changes(self) -> AsyncIterator[Changes]:
         more = True
         while more:
-            assert self._revision is not None
             asked_at = time.monotonic()
             page = await self._database.read_changes(self._prefixes, self._revision, timeout_s=PAGE_TIMEOUT_S)
             if page.entries:
                 yield Changes(page.entries)
+            assert page.revision is not None
             self._revision, more = page.revision, page.more
         self._caught_up(_fresh_at(asked_at, page.stale_ms))
 
-    async def _read_all(self) -> AsyncIterator[Changes]:
-        read = self._full_read = self._full_read or _FullRead(list(self._prefixes))
+    async def _read_all(self, read: _FullRead) -> AsyncIterator[Changes]:
         while read.prefixes:
-            asked_at = time.monotonic()
-            page = await self._database.read_page_stale(read.prefixes[0], read.after_key, timeout_s=PAGE_TIMEOUT_S)
+            asked_at, oldest = time.monotonic(), read.revision or self._revision
+            page = await self._database.read_page_stale(
+                read.prefixes[0], read.after_key, min_revision=oldest, timeout_s=PAGE_TIMEOUT_S
+            )
             if page.entries:
                 yield Changes(page.entries)
-            fresh_at = _fresh_at(asked_at, page.stale_ms)
-            read.fresh_at = None if read.fresh_at is None or fresh_at is None else min(read.fresh_at, fresh_at)
-            read.revision = (
-                None if read.revision is None or page.revision is None else min(read.revision, page.revision)
-            )
+            if not read.has_begun:
+                read.revision, read.fresh_at, read.has_begun = page.revision, _fresh_at(asked_at, page.stale_ms), True
+            if page.revision is None:
+                read.revision = None
             read.after_key = page.entries[-1].key if page.more else ""
             if not page.more:
                 del read.prefixes[0]
         count("database.full_reads")
-        self._revision, self._full_read = read.revision, None
+        if read.revision is None:
+            self._full_read = _FullRead(list(self._prefixes))
+        else:
+            self._revision, self._full_read = read.revision, None
         self._caught_up(read.fresh_at)
 
     def _caught_up(self, fresh_at: float | None) -> None:

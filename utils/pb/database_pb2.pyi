@@ -422,11 +422,14 @@ class ReadAllRequest(_message.Message):
     AFTER_KEY_FIELD_NUMBER: _builtins.int
     MAX_ENTRIES_FIELD_NUMBER: _builtins.int
     CONSISTENCY_FIELD_NUMBER: _builtins.int
+    MIN_REVISION_FIELD_NUMBER: _builtins.int
     prefix: _builtins.str
     after_key: _builtins.str
     """The last key of the previous page. Empty for the first page."""
     max_entries: _builtins.int
     consistency: Global___Consistency.ValueType
+    min_revision: _builtins.int
+    """A node that has not reached this revision fails as it does in ReadChanges."""
     def __init__(
         self,
         *,
@@ -434,10 +437,11 @@ class ReadAllRequest(_message.Message):
         after_key: _builtins.str = ...,
         max_entries: _builtins.int = ...,
         consistency: Global___Consistency.ValueType = ...,
+        min_revision: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_key", b"after_key", "consistency", b"consistency", "max_entries", b"max_entries", "prefix", b"prefix"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_key", b"after_key", "consistency", b"consistency", "max_entries", b"max_entries", "min_revision", b"min_revision", "prefix", b"prefix"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

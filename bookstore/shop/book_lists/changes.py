@@ -112,7 +112,7 @@ class Comparison:
         return key
 
     def _updated(self, row: BookRow, book: ShopBook) -> ShopBook:
-        stays_removed = book.details.removed and not (row.for_sale or self._restore)
+        stays_removed = book.details.removed and not self._restore
         after = _with_cells(self._with_stock(row, book), row, title=corrected_title(row, book), removed=stays_removed)
         if stays_removed:
             self.notes.append(f"Row {row.row}: “{book.title}” was removed, and stays off sale (--restore).")

@@ -216,7 +216,8 @@ async def test_lost_books_are_restored(shop: Shop, loss: str) -> None:
         await shop.expect_indexed("Book A", "Book B", "Kelp")
 
 
-async def test_nothing_is_deleted_until_the_catalogue_is_known(shop: Shop) -> None:
+@pytest.mark.parametrize("stale_ms", [None, 600_000])
+async def test_nothing_is_deleted_until_the_current_catalogue_is_known(shop: Shop, stale_ms: int | None) -> None:
     shop.database.unavailable = True
     async with shop.running():
         await shop.expect_indexed("Book A", "Book B")
@@ -224,7 +225,7 @@ async def test_nothing_is_deleted_until_the_catalogue_is_known(shop: Shop) -> No
         await shop.expect_indexed("Book A", "Book B", "Kelp")
     shop.database.empty()
     shop.database.put_details(B.key, BookDetails(removed=True))
-    shop.database.stale_ms = None
+    shop.database.stale_ms = stale_ms
     async with shop.running():
         await shop.expect_indexed("Book A", "Book B", "Kelp")
         shop.database.stale_ms = 5

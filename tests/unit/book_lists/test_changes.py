@@ -190,10 +190,10 @@ def test_a_title_alone_does_not_choose_between_two_books() -> None:
 
 
 @pytest.mark.parametrize(("for_sale", "restore"), [(None, False), (True, False), (None, True)])
-def test_only_a_status_or_the_flag_restores_a_removed_book(for_sale: bool | None, restore: bool) -> None:
+def test_only_the_flag_restores_a_removed_book(for_sale: bool | None, restore: bool) -> None:
     rows = [BookRow(2, "Emma", price_cents=800, for_sale=for_sale)]
     compared = Comparison(rows, [EMMA.with_details(removed=True)], restore=restore)
-    stays_removed = not (for_sale or restore)
+    stays_removed = not restore
     assert after(compared) == [replace(EMMA.with_details(removed=stays_removed), price_cents=800)]
     assert compared.notes == ["Row 2: “Emma” was removed, and stays off sale (--restore)."] * stays_removed
 

@@ -81,7 +81,7 @@ class Bookseller(RuleBasedStateMachine):
     @rule(delivered=st.dictionaries(skus, st.integers(1, 2), min_size=1), faults=steps)
     def import_a_delivery(self, delivered: dict[str, int], faults: Steps) -> None:
         rows = [BookRow(2, sku=sku, copies_added=copies) for sku, copies in delivered.items()]
-        self.import_list(rows, faults, again=rows in self.lists)
+        self.import_list(rows, faults, again=any(set(rows) == set(earlier) for earlier in self.lists))
         for sku, copies in delivered.items():
             self.ledger[sku] += copies
 

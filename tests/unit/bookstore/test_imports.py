@@ -9,7 +9,7 @@ import pytest
 from bookstore.shop import catalogue, imports, storage
 from bookstore.shop.book_lists.rows import BookRow, BookRows
 from bookstore.shop.connection import Shop
-from bookstore.shop.errors import RefusedError, UnavailableError
+from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
 from tests.unit.bookstore.local_database import (
     Fault,
     LocalDatabase,
@@ -196,7 +196,7 @@ def test_the_preview_shows_withdrawals_and_restorations(shop: Shop, file: Path, 
     import_text(shop, TWO_BOOKS)
     catalogue.remove_book(shop, "Eden")
     file.write_text("Title,Status\nFiasco,Sold\nEden,For sale\n")
-    run("books", "import", file, "--yes")
+    run("books", "import", file, "--yes", "--restore")
     shown = capsys.readouterr().out
     assert "back on sale: “Eden”" in shown
     assert "withdrawn from sale: “Fiasco”" in shown
@@ -214,3 +214,25 @@ def test_the_preview_says_how_many_more_notes_changes_and_problems_there_are(fil
     ]
     run("books", "import", file, "--skip-problems", "--all")
     assert capsys.readouterr().out.count("new: ") == 25
+
+
+def test_a_delivery_is_recognised_in_another_order_and_with_further_columns(shop: Shop) -> None:
+    import_text(shop, TWO_BOOKS)
+    import_text(shop, DELIVERY)
+    with pytest.raises(RefusedError, match="already imported"):
+        import_text(shop, "Title,Qty (received),Language\nEden,3,Polish\nFiasco,2,Polish\n")
+    assert stock(shop) == {"Eden": 8, "Fiasco": 7}
+
+
+def test_a_book_that_is_added_with_a_new_sku_is_a_separate_item(shop: Shop) -> None:
+    import_text(shop, FIASCO)
+    catalogue.add_book(shop, "Fiasco", sku="U2", price="3", copies="1")
+    books = catalogue.list_books(shop)
+    assert {(book.details.sku, book.price_cents, book.copies) for book in books} == {("", 1_250, 5), ("U2", 300, 1)}
+
+
+def test_the_title_of_a_removed_book_does_not_select_its_namesake(shop: Shop) -> None:
+    import_text(shop, "Title,Author,SKU,Price,Copies\nPoems,Auden,A,5,1\nPoems,Yeats,Y,5,1\n")
+    catalogue.remove_book(shop, "A")
+    with pytest.raises(InvalidInputError, match="several books match “Poems”"):
+        catalogue.remove_book(shop, "Poems")

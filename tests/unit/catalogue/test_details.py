@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from utils.catalogue import load_catalogue
-from utils.catalogue.details import BookDetails, book_of, details_of
+from utils.catalogue.details import BookDetails, book_of, details_of, encode
 
 
 def test_an_own_book_keeps_its_released_id_when_its_title_is_corrected() -> None:
@@ -16,3 +16,7 @@ def test_an_edited_sample_keeps_its_id_and_its_other_fields() -> None:
     sample = load_catalogue()[0]
     edited = replace(details_of(sample), title="Book Alpha", year=1999)
     assert book_of(sample.key, edited, sample) == replace(sample, title="Book Alpha", year=1999)
+
+
+def test_a_removal_is_readable_by_the_previous_release() -> None:
+    assert encode(BookDetails(title="Kelp", removed=True)) == '{"removed":true,"title":"Kelp"}'

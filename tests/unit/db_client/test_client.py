@@ -156,3 +156,10 @@ async def test_a_float_value_or_a_single_address_string_raises_a_clear_error() -
     async with contextlib.aclosing(DatabaseClient(["127.0.0.1:1"])) as client:
         with pytest.raises(TypeError, match=r"an integer or a string, not 9\.99"):
             await client.write("price:a", 9.99, timeout_s=1)
+
+
+@pytest.mark.parametrize(("ages_ms", "chosen_ms"), [((600_000, 40), 40), ((600_000, 9_000, None), 9_000)])
+async def test_a_partitioned_node_is_read_only_if_no_node_is_fresher(ages_ms: tuple[int, ...], chosen_ms: int) -> None:
+    async with serving(*map(Node, ages_ms)) as client:
+        for _ in ages_ms:
+            assert (await client.read_all_stale("price:", timeout_s=60)).stale_ms == chosen_ms

@@ -185,3 +185,12 @@ async def test_a_reader_starts_over_when_the_database_was_emptied(reader: Reader
         node.consensus.become(last_applied=1)
     await reader.pages()
     assert list(reader.entries) == ["stock:Book A", "stock:Book B"]
+
+
+async def test_a_lagging_node_cannot_end_a_full_read_early(reader: Reader, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(servicer, "ENTRIES_MAX", 1)
+    # The client asks the second node first.
+    put({f"book:{key}": "{}" for key in "WXYZ"}, reader.nodes[1])
+    reader.nodes[0].consensus.lose_leadership()
+    await reader.pages()
+    assert list(reader.entries) == ["book:W", "book:X", "book:Y", "book:Z", "stock:Book A", "stock:Book B"]

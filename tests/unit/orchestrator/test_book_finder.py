@@ -269,6 +269,7 @@ def test_stock_is_read_from_the_primary_by_key_id_or_title(shop: Shop) -> None:
     with pytest.raises(BookNotFound):
         shop.finder.stock("Nobody wrote this")
     shop.add("Dune [2]", title="Dune")
+    shop.add("Dune", title="Dune Messiah")
     with pytest.raises(BookAmbiguous):
         shop.finder.stock("Dune")
     shop.database.failure = UNAVAILABLE

@@ -32,7 +32,7 @@ class FakeDatabase(DatabaseClient):
     def empty(self) -> None:
         self._entries, self._revision = {}, 0
 
-    async def read_page_stale(self, prefix: str, after_key: str, *, timeout_s: float) -> Page:
+    async def read_page_stale(self, prefix: str, after_key: str, *, min_revision: int, timeout_s: float) -> Page:
         return await self.read_changes((prefix,), 0, timeout_s=timeout_s)
 
     async def read_changes(self, prefixes: Sequence[str], after_revision: int, *, timeout_s: float) -> Page:
