@@ -1,12 +1,12 @@
 """The database's replicated state machine, and the commands in its log."""
 
-import zlib
 from collections.abc import Callable, Iterable
-from itertools import islice
+from itertools import chain, islice
 from typing import assert_never
 
 import msgspec
 
+from db_node import snapshot_parts
 from db_node.change_history import ChangeHistory
 from db_node.keyspace import Keyspace, Operation, Quantities, Refusal, RefusalReason, Stored, Value, WriteResult
 from db_node.remembered_requests import LastRequest, RememberedRequests, RequestId
@@ -127,14 +127,13 @@ class _State(msgspec.Struct):
     highest_epoch: int = 0
     # The ids of the orders that were restocked, from OrderIds.dump.
     restocked: bytes = b""
-    # `stored` holds only the first _PART_KEYS keys. These compressed parts hold the other keys, and need format version
-    # 5.
-    parts: tuple[bytes, ...] = ()
 
 
 SNAPSHOT: Format[_State] = Format("a snapshot of the database", _State, version=5)
-# Encoding one part holds the GIL for about a millisecond.
-_PART_KEYS = 2_000
+# Version 5 is a sequence of parts: a snapshot of version 4 with the first keys, and then dictionaries of further keys.
+_IN_PARTS = bytes((5,))
+# Encoding one part holds the GIL for about two milliseconds.
+_PART_KEYS = 1_000
 _PART = msgspec.msgpack.Decoder(dict[str, Stored])
 
 
@@ -178,16 +177,19 @@ class DatabaseMachine:
         def encode_state() -> bytes:
             items = iter(stored.items())
             state.stored = dict(islice(items, _PART_KEYS))
-            while part := dict(islice(items, _PART_KEYS)):
-                state.parts += (zlib.compress(msgspec.msgpack.encode(part), level=1),)
-            return SNAPSHOT.encode(state, version=5 if state.parts else 4)
+            first = SNAPSHOT.encode(state, version=4)
+            if len(stored) <= _PART_KEYS:
+                return first
+            others = map(msgspec.msgpack.encode, iter(lambda: dict(islice(items, _PART_KEYS)), {}))
+            return snapshot_parts.pack(_IN_PARTS, chain([first], others))
 
         return encode_state
 
     def restore(self, snapshot: bytes) -> None:
-        state = SNAPSHOT.decode(snapshot)
-        for part in state.parts:
-            state.stored.update(_PART.decode(zlib.decompress(part)))
+        parts = snapshot_parts.unpack(_IN_PARTS, snapshot) if snapshot.startswith(_IN_PARTS) else iter([snapshot])
+        state = SNAPSHOT.decode(next(parts))
+        for part in parts:
+            state.stored.update(_PART.decode(part))
         self._load(state)
         self.changes = ChangeHistory(is_complete=False)
 
