@@ -130,7 +130,8 @@ class Edge:
                     return
             rest.close()
         except asyncio.CancelledError:
-            # The exiting process cancels a stalled download, and the server would log that as an error.
+            # A stalled download is cancelled at shutdown. Suppress that cancellation, or the server would log it as an
+            # error.
             if not self._is_closed:
                 raise
         finally:
@@ -167,9 +168,9 @@ class Edge:
         if not self._refused:
             asyncio.get_running_loop().call_later(_LOG_INTERVAL_S, self._log_refused)
         self._refused[problem.code] += 1
-        # Granian closes a connection with an unread body only when nothing references the request. Flask keeps
-        # exceptions in reference cycles, and an exception references its stack frames. To release the request, drop the
-        # traceback and run the application in a separate task.
+        # If a request's body is unread, Granian closes the connection only once nothing references the request. The
+        # exception references the request through its traceback, and Flask keeps exceptions alive in reference cycles.
+        # So drop the traceback, and run the application in a separate task.
         problem.__traceback__ = problem.__context__ = None
         return await asyncio.create_task(_run_app(self._app, environ(scope, b"") | {PROBLEM: problem}))
 

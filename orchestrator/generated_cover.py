@@ -19,7 +19,7 @@ _LINE_SPACING: Final = 1.18
 # A pattern of square tiles fills the bottom of the cover.
 _TILE: Final = 150
 _TILE_ROWS: Final = 2
-# Each palette has the colours of the background, the title, the author and an accent.
+# Each palette has four colours: background, title, author and accent.
 _PALETTES: Final = (
     ("#1f3a4d", "#f3e9d2", "#e8b04b", "#d9583b"),
     ("#7a2e3a", "#f8eedd", "#f0c9a0", "#e27d60"),

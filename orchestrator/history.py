@@ -1,4 +1,4 @@
-"""Builds the responses about an order's event history, whose schemas are in utils/api/bookstore.yaml."""
+"""Builds the JSON responses that describe an order's event history. See utils/api/bookstore.yaml for the schemas."""
 
 from typing import Any, Final
 
@@ -122,7 +122,7 @@ def _pending(history: OrderHistory) -> list[str]:
 
 
 def _unrecorded(history: OrderHistory) -> list[str]:
-    """Describes the events that must have happened but that no service has a record of."""
+    """Describes the gaps in the history: events that must have happened, although no service has a record of them."""
     unrecorded: list[str] = []
     begun = {attempt_of(event) for event in history.events if event.host == ORDER_EXECUTOR}
     if ORDER_EXECUTOR not in history.missing:
@@ -135,7 +135,7 @@ def _unrecorded(history: OrderHistory) -> list[str]:
         counts = [event.clock[name] for event in history.events if event.host == name]
         if counts and (lost := max(counts) - len(counts)):
             unrecorded.append(f"the first {lost} events of {name}: it keeps the latest")
-    # The queue reports which executor claimed an order only while the order is pending.
+    # Once an order has completed, the queue no longer knows which executor claimed it.
     if history.record.order is not None and history.record.state is not OrderState.PENDING:
         unrecorded.append("which executor claimed the order: only the queue's leader of that time knew")
     return unrecorded

@@ -1,4 +1,7 @@
-"""Derives order ids, request fingerprints and customer hashes by HMAC, so that they cannot be guessed or checked."""
+"""Derives order ids, request fingerprints and customer hashes.
+
+They are HMACs, so nobody without the secret can predict them or test a guess against them.
+"""
 
 import hashlib
 import hmac
@@ -22,7 +25,7 @@ class Identities:
         self._secret = secret.encode()
 
     def order_id(self, idempotency_key: str | None) -> str:
-        """Derives a 32-hex-digit order id from the idempotency key. Without a key it is random. Raises KeyInvalid."""
+        """Returns 32 hex digits, derived from the idempotency key or random if there is none. Raises KeyInvalid."""
         if idempotency_key is None:
             return secrets.token_hex(16)
         if len(idempotency_key) > KEY_LENGTH_MAX or not _IDEMPOTENCY_KEY.fullmatch(idempotency_key):

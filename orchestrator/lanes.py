@@ -15,7 +15,8 @@ from orchestrator.model.problems import Overloaded
 _T = TypeVar("_T")
 
 WAITING_MAX: Final = 512
-# The wait for a thread plus the time to handle the request must fit within the drain timeout at shutdown.
+# How long a request may wait for a thread. Keep it short, so that a queued request can still finish within the drain
+# timeout at shutdown.
 WAIT_S: Final = 2.0
 _BUSY: Final = "The shop is too busy to process this request. Please try again."
 

@@ -64,8 +64,8 @@ class Pages:
         return response
 
     def _page(self, template: str, values: Mapping[str, Any], status: int = 200) -> Response:
-        # The web server replaces these security headers, because only the web server knows the REST API's public port.
-        # Avoid "no-store", which would keep the page out of the browser's back-forward cache.
+        # The storefront's web server overrides these security headers, because only it knows the REST API's public
+        # port. Avoid "no-store", which would keep the page out of the browser's back-forward cache.
         headers = {**security_headers("'self'"), "Cache-Control": "no-cache"}
         return Response(self._templates.get_template(template).render(values), status, headers, mimetype="text/html")
 

@@ -31,9 +31,9 @@ class Executor:
             status = self._election.status
             if status.ready and not self._is_retiring:
                 if status.epoch <= self._epoch_ended:
-                    # A briefly full disk can make this node lead the same epoch again. The node has forgotten that
-                    # epoch's attempt numbers, and reusing a number would break fencing. The node therefore crashes,
-                    # because a restart leads to a higher epoch.
+                    # If the disk was briefly full, this node can become ready again in an epoch that it has already
+                    # stopped leading. It no longer knows which attempt numbers it used, and reusing one would break
+                    # fencing. So crash: after a restart, the epoch will be higher.
                     raise RuntimeError(f"epoch {status.epoch} had already ended on this node, and cannot be led again")
                 await self._lead(status.epoch)
                 self._epoch_ended = status.epoch
@@ -74,7 +74,7 @@ class Executor:
     async def _until_deposed(self, leading: LeaderEpoch) -> None:
         """Waits until this node loses the epoch.
 
-        A node that is not ready during a handover still holds the epoch, because the handover may fail.
+        During a handover the node is not ready, but it keeps the epoch in case the handover fails.
         """
         while True:
             status = self._election.status

@@ -46,10 +46,12 @@ from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, 
 
 log = get_logger()
 
-# The leader stops taking new orders once it holds this multiple of `in_flight_max`, because more orders would only make
-# an outage worse. Below that limit, decided orders that wait for an unavailable participant do not block new orders.
+# Decided orders that are waiting for an unavailable participant do not count towards `in_flight_max`. But once the
+# leader holds HELD_FACTOR * `in_flight_max` orders in total, it stops dequeuing, because more orders would only make
+# the outage worse.
 HELD_FACTOR = 16
-# Decisions are garbage-collected in batches of this many queue positions. One order uses up to three positions.
+# Decisions are garbage-collected once this many queue positions can be freed. A position is an index in the queue's
+# log, where each order takes up to three entries.
 PUBLISH_POSITIONS = 256
 
 
@@ -299,7 +301,7 @@ class LeaderEpoch:
                 count("executor.orders_finished")
                 return coordinator.finished()
             case ConfirmFinished():
-                # Only the current leader may raise the alarm. So first submit a no-op, which fails on a deposed leader.
+                # Only the current leader may raise an alarm, so confirm leadership first by submitting a no-op.
                 await self._records.submit(PublishFinished(0))
                 following = coordinator.confirmed(self._decisions.finished_below)
                 if coordinator.is_finished:

@@ -27,7 +27,7 @@ from utils.rpc.server import RpcServer
 from utils.two_phase_commit.decision_log import DecisionLog
 from utils.two_phase_commit.io.participant_service import ParticipantClient
 
-# Each election method has its own decision log. After a switch, the orders in flight would be decided again.
+# Each election method has its own decision log, so switching methods with orders in flight would decide them twice.
 _HOW_TO_SWITCH = "let the executors finish every order first, stop them all and the queue"
 
 
@@ -43,8 +43,8 @@ def _elect(config: ExecutorConfig, database: ClusterChannel) -> tuple[Election, 
 class ExecutorNode:
     def __init__(self, config: ExecutorConfig) -> None:
         queue = ClusterChannel(config.order_queue)
-        # A rejection lists its reasons in the order of these participants. A single-process participant is treated as a
-        # one-node cluster, so that a call to it keeps reconnecting until the call's deadline.
+        # A rejection's reasons appear in the same sequence as these participants. A single-process participant is
+        # treated as a one-node cluster, so that a call to it keeps reconnecting until the call's deadline.
         participants = {
             DATABASE: ClusterChannel(config.db_nodes),
             PAYMENT: ClusterChannel([config.payment_service]),

@@ -1,7 +1,7 @@
-"""One order's vector clock at one leader, and the event history that is stored with the order's decision.
+"""A leader's vector clock for one order, and the event history that is stored with the order's decision.
 
 All executors count as one host in an event history, but a leader does not know which attempts its predecessors began.
-Each leader therefore starts its counter at a multiple of its epoch, so counts always increase across epochs.
+Each leader therefore starts counting at epoch * COUNTS_PER_EPOCH, so the count always increases across epochs.
 """
 
 import msgspec
@@ -20,7 +20,7 @@ from utils.clocks.vector_clock import VectorClock
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.messages import Attempt
 
-# This step exceeds the number of events that one leader can create for one order.
+# Each epoch gets its own range of clock values, which is larger than a leader can use up on one order.
 COUNTS_PER_EPOCH = 1 << 20
 # An order's history has at most this many events. The queue never accepts a result with a longer history
 # (utils.rpc.convert).

@@ -40,7 +40,7 @@ class OrderQueue(Protocol):
     """Every method may raise ServiceError."""
 
     async def dequeue(self, epoch: int, held_order_ids: Sequence[str], max_orders: int, wait_s: float) -> Claimed:
-        """Waits up to `wait_s` for orders. Afterwards, only the caller's held orders and the new ones are claimed."""
+        """Claims new orders, waiting up to `wait_s` for some. Releases earlier claims, except for `held_order_ids`."""
 
     async def complete(self, results: Sequence[OrderResult]) -> Sequence[None]:
         """Stores the results. The queue keeps only the first result for each order."""
@@ -92,7 +92,7 @@ class Election(Protocol):
         """This node's read-only copy of the decision log, which is complete while the node is ready."""
 
     def changed(self) -> Coroutine[Any, Any, object]:
-        """Waits until the epoch, the leader or this node's readiness changes after the start of the call."""
+        """Waits for the next change to the epoch, the leader or this node's readiness."""
 
     async def record(self, commands: Sequence[Command], *, epoch: int) -> Sequence[OrderDecision | None]:
         """Applies the commands, and returns the first recorded decision for each command's order.

@@ -16,7 +16,10 @@ def rotate_after(setting: str) -> int | None:
 
 
 class Rotation:
-    """Counts the orders of one epoch. Rotation waits for a slow order, which the next leader would have to restart."""
+    """Counts the orders taken in one epoch, to decide when to rotate the leadership.
+
+    Rotation is postponed while a slow order is in flight, because the next leader would have to restart that order.
+    """
 
     def __init__(self, after: int | None) -> None:
         self._after = after
@@ -37,6 +40,6 @@ class Rotation:
         self._taken += orders
 
     def tried(self, held: Iterable[str]) -> None:
-        """Restarts the order count after a rotation failed because the `held` orders were slow or no node took over."""
+        """Records a failed rotation. Resets the count, and postpones the next try until the `held` orders are done."""
         self._taken = 0
         self._slow = frozenset(held)

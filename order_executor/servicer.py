@@ -12,7 +12,7 @@ from utils.rpc.convert import history_to_proto, order_id_from_proto
 from utils.rpc.errors import InvalidArgument
 from utils.two_phase_commit.convert import attempt_from_proto, attempt_to_proto, resolution_to_proto
 
-# A Resolve request has at most this many attempts. Participants send smaller batches.
+# The maximum number of two-phase commit attempts in one Resolve request. Participants send smaller batches.
 ATTEMPTS_MAX = 1_024
 
 

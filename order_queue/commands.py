@@ -1,6 +1,6 @@
 """The commands in the queue's Raft log, and the results that the state machine returns for them.
 
-A command's tag and field names are stored. docs/formats.md explains how they may change.
+Each command's tag and field names are part of the on-disk format. docs/formats.md explains how they may change.
 """
 
 from typing import Final
@@ -55,7 +55,7 @@ class MarkRecorded(msgspec.Struct, frozen=True, tag=True):
 
 # The stored tag predates the name of the class, and must not change.
 class Evict(msgspec.Struct, frozen=True, tag="Forget"):
-    """Evicts the records of orders that were completed by `up_to_index` and are stored in PostgreSQL.
+    """Evicts the orders that completed at or before log index `up_to_index` and are already in PostgreSQL.
 
     The queue keeps their ids. One command evicts at most `orders_max` orders, oldest first.
     """
@@ -125,7 +125,7 @@ _VERSION_WITHOUT_LABELS: Final = 6
 
 
 def encode(command: Command) -> bytes:
-    """Writes version 6 if the command needs nothing newer, so that older nodes can follow an upgraded leader."""
+    """Uses format version 6 where possible, so that older nodes can still follow an upgraded leader."""
     order = _order_in(command)
     needs_labels = order is not None and any(item.label or item.sku or item.location for item in order.items)
     return COMMAND.encode(command, version=None if needs_labels else _VERSION_WITHOUT_LABELS)

@@ -26,8 +26,8 @@ class QueueConfig(EtcdConfig):
     # At most this many completed orders stay in memory. An order takes 1.6 KB, or three times as much during a
     # snapshot.
     remembered_max: int = variable("QUEUE_REMEMBERED_MAX", default=50_000, minimum=1)
-    # Ageing prevents starvation of small orders: waiting for this many log positions adds as much priority as one more
-    # book. With 0, larger orders always come first.
+    # Ageing prevents starvation of small orders. Each time the log grows by this many entries, a waiting order gains as
+    # much priority as one extra book would give it. With 0, larger orders always come first.
     ageing: int = variable("QUEUE_AGEING", default=0, minimum=0, maximum=1_000_000)
     # An order's personal data is erased this many days after its completion and shipping. The value 0 disables
     # automatic erasure.

@@ -1,4 +1,4 @@
-"""Erases the personal data of old orders. The eraser works only on the queue's leader.
+"""Erases the personal data of old orders. The eraser runs only on the queue's leader.
 
 An order's age is measured by PostgreSQL's clock, from the time when the completed order was written there.
 """

@@ -23,8 +23,8 @@ log = get_logger()
 
 # This limit keeps a response below the message size limit. See validation.ORDER_BYTES_MAX.
 _LISTED_MAX: Final = 100
-# Listing is refused if more orders than this await PostgreSQL. Each page decodes all such orders, which blocks the
-# event loop.
+# ListOrders is refused while more than this many orders are waiting to be written to PostgreSQL. Each call has to
+# decode all of them, which blocks the event loop.
 _UNRECORDED_MAX: Final = 2_000
 
 
@@ -41,7 +41,7 @@ class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
             raise Unavailable(f"{self._machine.unrecorded_count} orders are not yet in PostgreSQL: try again later")
         unarchived = {record.order_id: record for record in self._machine.unarchived()}
         archived = await self._archived(wanted)
-        # A full page from PostgreSQL may be followed by more rows, so end the merged page where that page ends.
+        # If PostgreSQL returned a full page, it may have more rows, so the merged page must not go past its last row.
         end = archived[-1].position if len(archived) >= _LISTED_MAX else float("inf")
         found = [record for record in archived if record.order_id not in unarchived]
         found += [record for record in unarchived.values() if wanted.includes(record) and record.position <= end]
@@ -95,7 +95,8 @@ class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         """Erases the order's personal data if its state allows that. Raises ServiceError."""
 
         def command(archived: OrderRecord | None) -> commands.Change:
-            # Strip personal data before it enters the log, unless the order awaits shipping and will be refused.
+            # Strip the personal data so that it does not enter the log. An order that awaits shipping is left intact,
+            # because its erasure will be refused.
             if archived is not None and not archived.is_to_be_sent:
                 archived = without_personal_data(archived)
             return commands.ErasePersonalData(order_id, self._bounds, archived)

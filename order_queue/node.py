@@ -61,7 +61,7 @@ class QueueNode:
         self.failed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     async def start(self) -> None:
-        """Raises LogDamagedError, or RuntimeError if the port is in use. Any later failure is set on `failed`."""
+        """Raises LogDamagedError, or RuntimeError if the port is in use. Later failures are reported via `failed`."""
         await self.consensus.start()
         await self._server.start()
         self._run_in_background(self._follow_leadership())
@@ -107,7 +107,7 @@ class QueueNode:
                 await self.consensus.changed()
                 continue
             seen = now
-            # Keep the claims on a new leader: an executor may have polled this node before the node became ready.
+            # A new leader keeps its claims, because an executor may have polled this node before it became ready.
             if status.leader_id != status.node_id:
                 self.claims.release_all()
             self.wakeups.wake_all()

@@ -15,8 +15,8 @@ _REMOVED_SURPLUS_MAX = 64
 class OrderHeap:
     """Orders with the most books come first, and ties go to the earliest arrival. Thread-safe.
 
-    With `ageing`, an order comes before one that has one more book but arrived at least `ageing` log positions later.
-    All orders age at the same rate, so the relative priority of two orders never changes.
+    With `ageing`, arriving that many log positions earlier makes up for having one book fewer. All orders age at the
+    same rate, so the relative priority of two orders never changes.
 
     Deletion is lazy: an entry stays in the heap until it reaches the top or the heap is rebuilt, so removal takes
     amortised O(log n) steps. A sorted list beside the heap speeds up `ahead_of`, which is called for every waiting

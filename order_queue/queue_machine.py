@@ -50,7 +50,8 @@ class QueueMachine:
         self._pending: dict[str, OrderRecord] = {}
         # Completed orders are stored encoded, which takes a third of the memory and spares the garbage collector.
         self._completed: dict[str, bytes] = {}
-        # The log index and order id of each order's latest change, until PostgreSQL is known to have that change.
+        # A (log index, order id) pair for each order's latest change, kept until that change is known to be in
+        # PostgreSQL.
         self._unrecorded: deque[tuple[int, str]] = deque()
         # An ordered set of order ids, oldest refund request first.
         self._unfinished_refunds: dict[str, None] = {}
@@ -132,10 +133,10 @@ class QueueMachine:
         return next((record.position for record in self._pending.values()), None)
 
     def first_unrecorded(self, count: int) -> list[OrderRecord]:
-        """Returns `count` completed orders whose latest change PostgreSQL may not have, earliest change first.
+        """Returns the first `count` completed orders with changes that may not be in PostgreSQL, oldest change first.
 
-        The result is longer if several orders changed at its last log index, because MarkRecorded marks all those
-        orders.
+        Orders that changed at the same log index are never split up, because MarkRecorded covers a whole index. The
+        result may therefore be longer than `count`.
         """
         chosen: list[OrderRecord] = []
         for index, order_id in self._unrecorded:
@@ -303,8 +304,7 @@ class QueueMachine:
         self._heap.push(record.order_id, quantity=record.order.quantity, position=record.position)
 
     def _update_completed(self, record: OrderRecord) -> None:
-        # Remove the order's earlier change from the unrecorded changes, because PostgreSQL needs only the latest
-        # change.
+        # PostgreSQL needs only the order's latest change, so drop any earlier one that is still unrecorded.
         self._unrecorded = deque(entry for entry in self._unrecorded if entry[1] != record.order_id)
         self._store_completed(record)
 

@@ -110,7 +110,8 @@ WHERE position > %(after)s
 ORDER BY position FETCH FIRST %(count)s ROWS WITH TIES
 """).format(_TO_BE_SENT)
 
-# Selects orders with personal data whose completion and shipping (if any) are more than `age_s` seconds old.
+# Selects orders that still hold personal data, more than `age_s` seconds after they were completed and (if applicable)
+# shipped.
 _ERASABLE: Final = SQL("""
 SELECT order_id FROM order_records
 WHERE recorded_at < now() - make_interval(secs => %(age_s)s)
@@ -127,7 +128,7 @@ ORDER BY recorded_at DESC, ended_index DESC LIMIT 1
 
 
 class OrderFilter(msgspec.Struct, frozen=True):
-    """Matches the orders after position `after` that meet every condition that is set."""
+    """Matches orders whose position is above `after`. The other fields, if set, narrow the match further."""
 
     after: int = 0
     to_be_sent: bool = False
@@ -176,7 +177,7 @@ class RecordStore:
         return [row["order_id"] for row in rows]
 
     async def recorded_before(self, age_s: float) -> int:
-        """Returns a log index such that all orders up to it were written over `age_s` seconds ago, or 0 if none."""
+        """Returns the log index up to which all orders have been in PostgreSQL for over `age_s` seconds, or 0."""
         async with self._cursor() as cursor:
             row = await (await cursor.execute(_RECORDED_BEFORE, (age_s,))).fetchone()
         return 0 if row is None else int(row["ended_index"])

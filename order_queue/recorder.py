@@ -1,6 +1,6 @@
 """Writes completed orders to PostgreSQL, and evicts old ones from the queue.
 
-The recorder works only on the queue's leader.
+The recorder runs only on the queue's leader.
 
 The recorder follows the outbox pattern. The state machine keeps a result until a MarkRecorded command covers it, and
 the recorder proposes that command only after PostgreSQL has the result. If the leader crashes in between, the next
@@ -71,7 +71,7 @@ class OrderRecorder:
             # A PostgreSQL error that coincides with a cancellation hides the CancelledError, so check explicitly.
             while not task.cancelling():
                 if not self._node.status.ready:
-                    # Becoming the leader wakes all waiting tasks, so this wait also ends then.
+                    # This wait also ends when the node becomes the leader, because that wakes all waiting tasks.
                     await self._wakeups.wait(UNRECORDED)
                 elif not self._machine.unrecorded_count:
                     await self._wakeups.wait(UNRECORDED)
@@ -89,7 +89,7 @@ class OrderRecorder:
             await self._store.close()
 
     async def _record(self) -> bool:
-        """Writes and marks one batch, and returns whether both steps succeeded."""
+        """Writes one batch to PostgreSQL and marks it as recorded. Returns whether both steps succeeded."""
         records = self._machine.first_unrecorded(BATCH_MAX)
         try:
             await self._store.write(records)

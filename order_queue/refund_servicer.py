@@ -30,8 +30,8 @@ class RefundServicer(NodeServicer, refund_pb2_grpc.RefundServiceServicer):
         while record.refund is not None and not record.refund.done_index and (left_s := remaining_s(deadline)) > 0:
             self._leading_term()
             await self._wakeups.wait(refund_of(record.order_id), left_s)
-            # If the order was evicted meanwhile, its refund is complete. This response then has the older record, and a
-            # retry gets the current record from PostgreSQL.
+            # If the order was evicted during the wait, its refund must be complete. Return the stale record anyway: the
+            # caller's retry will get the current one from PostgreSQL.
             record = self._machine.record(record.order_id) or record
         return pb.RequestRefundResponse(record=order_record_to_proto(record))
 

@@ -173,7 +173,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         raise queue_full(full)
 
     def _poll_response(self, records: Sequence[OrderRecord]) -> pb.DequeueResponse:
-        """Builds the response to a poll, in which `ended_below` is the position below which all orders are completed.
+        """Builds the response to a poll. Every order at a position below its `ended_below` is completed.
 
         `ended_below` is correct even on a deposed leader: completion is final, and new orders get higher positions.
         """

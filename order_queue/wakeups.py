@@ -1,4 +1,4 @@
-"""Wakes a call that is waiting on this node when the command that it waits for is applied."""
+"""Lets calls on this node wait until a relevant command has been applied."""
 
 import asyncio
 from typing import Final
@@ -6,11 +6,11 @@ from typing import Final
 from order_queue.commands import Changed, CommandResult, Completed, RefundCompleted, Registered
 from order_queue.queue_machine import QueueMachine
 
-# Wakes a poll for orders when an order arrives or a newer poll begins.
+# Wakes a waiting Dequeue call when an order arrives or a newer poll begins.
 WORK: Final = "work"
 # Wakes the recorder when an order is completed or a completed order changes.
 UNRECORDED: Final = "unrecorded"
-# Wakes a poll for refunds when a refund may have been requested.
+# Wakes a waiting PollRefunds call when a refund may have been requested.
 REFUNDS: Final = "refunds"
 
 

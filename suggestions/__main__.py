@@ -64,7 +64,7 @@ async def main(stopping: asyncio.Event) -> None:
     )
 
     async def load_encoder() -> None:
-        # The encoder logs its error, and search then uses full text.
+        # If loading fails, the encoder logs the error and the service falls back to full-text search.
         with suppress(EncoderError):
             await encoder.load()
 

@@ -8,7 +8,7 @@ from utils.observe.counters import BOOKS_WITHOUT_VECTOR, count
 
 
 class Backlog:
-    """Holds book keys. Books in stock come first, newest first. Use the backlog from a single event loop."""
+    """A last-in, first-out queue of book keys, in which sold-out books come last. Use it from a single event loop."""
 
     def __init__(self) -> None:
         self._waiting: dict[str, None] = {}

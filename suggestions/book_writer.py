@@ -21,14 +21,14 @@ CHECK_TIMEOUT_S: Final = 2.0
 WRITE_TIMEOUT_S: Final = 60.0
 IDS_PER_PAGE: Final = 2_000
 
-# The trigger in schema_2.sql reads the setting `bookstore.writer`. Query plans are not cached, because an import can
-# make the tables a thousand times larger within a minute.
+# `bookstore.writer` tells the trigger in schema_2.sql that these writes come from the indexer. Query plans are not
+# cached, because an import can make the tables a thousand times larger within a minute.
 _SESSION: Final = (
     f"-c bookstore.writer=indexer -c statement_timeout={WRITE_TIMEOUT_S:.0f}s -c plan_cache_mode=force_custom_plan"
     " -c enable_seqscan=off -c jit=off"
 )
-# A restored backup may have the same epoch but fewer books. The server's start time or the table's OID reveals such a
-# restore.
+# A restored backup may have the same epoch but fewer books. To detect a restore, the value also includes the server's
+# start time and the table's OID.
 _EPOCH: Final = "SELECT concat_ws(' ', epoch, pg_postmaster_start_time(), 'books'::regclass::oid) FROM books_epoch"
 # Selects the columns of BookRow, followed by the digest of the text from which the vector was computed.
 _STORED: Final = """
@@ -86,7 +86,7 @@ class BookWriter:
     """Has its own connections, so that no search waits for a write. Every method can raise StoreUnavailableError."""
 
     def __init__(self, database_url: str) -> None:
-        # The indexer checks PostgreSQL, writes books and saves vectors concurrently.
+        # One connection for each concurrent task: checking PostgreSQL, writing books and saving vectors.
         self._postgres = Postgres(database_url, connections_max=3, session=_SESSION)
 
     async def open(self) -> None:
@@ -138,7 +138,7 @@ class BookWriter:
         await self._execute(_MERGE_PENDING, {})
 
     async def texts_without_vector(self, book_ids: Iterable[str]) -> dict[str, str]:
-        """Finds which of these books are stored without a current vector, and returns their texts by book id."""
+        """Maps book id to text for each of these books that is stored but has no up-to-date vector."""
         stored = await self._stored(list(book_ids))
         texts = ((book_id, text_of(row), digest) for book_id, (row, digest) in stored.items())
         return {book_id: text for book_id, text, digest in texts if digest != digest_of(text)}

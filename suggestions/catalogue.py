@@ -21,7 +21,7 @@ class Update:
 
     books: list[CatalogueBook] = field(default_factory=list)
     removed: list[str] = field(default_factory=list)
-    # True if the whole catalogue is being read again. A book that is missing from all later updates is no longer sold.
+    # True if a full re-read of the catalogue starts here. Any book that the re-read does not yield is no longer sold.
     starts_over: bool = False
     changes_listings: bool = False
 
@@ -47,7 +47,7 @@ class LiveCatalogue:
 
     @property
     def is_current(self) -> bool:
-        """Whether `listings` is recent. The copy from a partitioned node is complete, but may lack many new books."""
+        """Whether `listings` is up to date. A copy read from a partitioned node can be complete but stale."""
         return (fresh_at := self._watcher.fresh_at) is not None and time.monotonic() - fresh_at <= CURRENT_S
 
     @property

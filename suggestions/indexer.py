@@ -26,12 +26,13 @@ log = get_logger()
 FOLLOW_INTERVAL_S: Final = 2.0
 CHECK_INTERVAL_S: Final = 2.0
 RETRY_INTERVAL_S: Final = 0.5
-# Orders and searches share the event loop, and preparing this many books blocks it for a few milliseconds.
+# Batches are small because preparing one blocks the event loop, which also serves orders and searches. A batch of this
+# size takes a few milliseconds.
 BOOKS_PER_BATCH: Final = 200
 
 
 class Indexer:
-    """While nothing changes, each interval costs only one PostgreSQL row and one empty page of database changes."""
+    """When idle, each interval costs only a one-row PostgreSQL query and one empty poll of the database cluster."""
 
     def __init__(
         self,
@@ -43,10 +44,10 @@ class Indexer:
         on_vectors: Callable[[bool], Awaitable[None]],
         on_changes: Callable[[], None],
     ) -> None:
-        """`on_books` is told whether PostgreSQL can serve queries, which it can even during an import.
+        """`on_books` receives a flag: whether PostgreSQL can serve queries. An import does not prevent that.
 
-        After each check of PostgreSQL, `on_vectors` is told whether PostgreSQL is available and has every book's
-        vector. `on_changes` is called when books change, so that caches can be invalidated.
+        After each check of PostgreSQL, `on_vectors` receives a flag: whether PostgreSQL is available and has a vector
+        for every book. `on_changes` is called when books change, so that caches can be invalidated.
         """
         self._writer = writer
         self._catalogue = catalogue
@@ -57,7 +58,7 @@ class Indexer:
         self._has_books: bool | None = None
         # The epoch is None until the tables are prepared, and is reset to None after a failed write.
         self._epoch: str | None = None
-        # True if PostgreSQL may lack an update that the catalogue has already yielded.
+        # True if an update from the catalogue may not have been written to PostgreSQL.
         self._missed_updates = False
         # True once PostgreSQL has the sample books and no longer has any book that is missing from the catalogue.
         self._reconciled = False

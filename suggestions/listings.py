@@ -64,7 +64,7 @@ class Listings:
         if listing == self.get(book.key):
             return False
         self.remove(book.key)
-        # Copy the bytes to free the spare capacity in the encoder's buffer.
+        # msgspec over-allocates its output buffer, so store an exact-size copy.
         self._encoded[book.key] = bytes(memoryview(msgspec.msgpack.encode(listing)))
         for subject in listing.subjects:
             keys = self._by_subject.setdefault(subject, [])

@@ -107,8 +107,8 @@ def _anywhere(query: str, condition: str) -> str:
     """
 
 
-# The four groups of matches are disjoint, and the most promising one comes first. A group is read only if the earlier
-# groups are too small. If `lacked_model` is set, books that already have a vector from that model are skipped.
+# Matches fall into four disjoint groups, which are read from most to least relevant until there are enough matches. If
+# `lacked_model` is set, books that already have a vector from that model are skipped.
 BY_WORDS: Final = f"""
     WITH {_QUERY}, few AS MATERIALIZED (
         SELECT book_id, title, author, words FROM books LIMIT {FEW_BOOKS}
@@ -131,7 +131,8 @@ BY_WORDS: Final = f"""
 """
 
 # Finds books whose title or author has a word that starts with one of the `beginnings`, longest prefix first. The
-# result is empty if any book contains `word`. For a common word, scanning a few books is faster than using the index.
+# result is empty if any book contains `word`. That check scans a few books first, because for a common word a scan is
+# faster than the index.
 NAMES_NEAR: Final = f"""
     WITH query AS MATERIALIZED (SELECT plainto_tsquery('english', %(word)s) AS every)
     SELECT title, author

@@ -23,7 +23,7 @@ FETCH_RETRY_S: Final = 60.0
 
 
 async def find_model(chosen: str) -> Path:
-    """Returns the model directory. Unless `chosen` names one, downloads the model and retries until that succeeds."""
+    """Returns the model directory: `chosen` if it is set. Otherwise downloads the model, retrying until it succeeds."""
     if chosen:
         return Path(chosen)
     while True:

@@ -41,5 +41,5 @@ def arranged(candidates: Iterable[Listing], owned: Iterable[Listing], sold_out: 
 
 
 def _names_of_work(book: Listing) -> list[str]:
-    """A book with neither an author nor an ISBN is known only by its title."""
+    """Falls back to the title alone if the book has neither an author nor an ISBN."""
     return names_of_work(book.title, book.author, book.isbn) or [book.title]

@@ -23,13 +23,13 @@ from utils.observe.logging import get_logger
 
 log = get_logger()
 
-# Extra candidates are fetched to replace sold-out books and duplicate copies of a work. The next larger count is tried
-# only if too few candidates remain.
+# How many nearest books to fetch. Sold-out books and duplicates of a work are filtered out afterwards, so more are
+# fetched than needed. If too few remain, the query is repeated with the next count.
 NEAR_COUNTS: Final = (40, 160, 640)
 ENTRIES_CACHED_MAX: Final = 4_096
 # Each count in NEAR_COUNTS has its own cache. A cache holds at most this many books, which take about 10 MB.
 NEAR_CACHED_MAX: Final = 25_600
-# Cached nearest books expire, because another replica may have stored new vectors.
+# Cached nearest-neighbour results expire, because another replica may have stored new vectors.
 NEAR_AGE_S_MAX: Final = 60.0
 # Cached purchase histories expire quickly, so that a customer's latest order soon affects suggestions.
 BOUGHT_AGE_S_MAX: Final = 10.0
@@ -99,13 +99,14 @@ class Recommender:
         """Call this when books or vectors have changed."""
         for cache in self._near.values():
             cache.clear()
-        # Use a new cache, so that model calls still in flight store their outdated choices in the discarded cache.
+        # Replace the cache instead of clearing it. Model calls still in flight then write their outdated choices to the
+        # old cache, which nobody reads.
         self._choices: LruCache[tuple[Taste, int], Sequence[Listing]] = LruCache(ENTRIES_CACHED_MAX)
 
     async def suggest(
         self, keys: Collection[str], limit: int, *, customer_hash: str = "", deadline: float = math.inf
     ) -> Suggestions:
-        """Returns at most `limit` books for an order before `deadline`, in event loop time. Never fails.
+        """Returns at most `limit` suggestions for an order. `deadline` is in event loop time. Never fails.
 
         The result excludes sold-out books. It also excludes all editions of the books that the customer has in the
         basket or is known to have bought.
@@ -121,7 +122,7 @@ class Recommender:
             near, source = await self._candidates(taste, max(limit, CANDIDATES))
             if not near:
                 return Suggestions((), source)
-            # Orders do not share model calls, so that stopping one order cannot cancel another order's call.
+            # Each order makes its own model call. If calls were shared, stopping one order could cancel another's call.
             loop = asyncio.get_running_loop()
             by_book = {listing.book: listing for listing in near}
             titles = sorted(listing.title for listing in self._listings.of(taste.basket))
@@ -132,8 +133,8 @@ class Recommender:
             except GenerativeAiError:
                 return Suggestions.of(near[:limit], source)
             chosen = [by_book[book] for book in books]
-            # If the model chose among fallback candidates, cache its choice only briefly. The choice is then replaced
-            # soon after PostgreSQL recovers.
+            # A choice made from fallback candidates is cached only briefly, so that it is replaced soon after
+            # PostgreSQL recovers.
             age_s_max = CHOICE_AGE_S_MAX if source == "vectors" else NEAR_AGE_S_MAX
             choices.put((taste, limit), chosen, loop.time() + age_s_max)
         return Suggestions.of(chosen, "ai")

@@ -70,7 +70,7 @@ class Vectoriser:
                 with self._backlog.batch(VECTORS_PER_BATCH, self._sold_out()) as keys:
                     computed += await self._compute(keys)
             except StoreUnavailableError:
-                # The indexer logs the outage.
+                # Nothing is logged here, because the indexer already logs the outage.
                 await asyncio.sleep(STORE_RETRY_S)
             except EncoderError as error:
                 log.warning("vectors cannot be computed: using full-text search", cause=str(error))

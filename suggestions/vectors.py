@@ -22,7 +22,7 @@ from utils import portability
 NICENESS: Final = 19
 # The niceness of this process's session relative to other sessions. At 19, indexing would starve on a busy machine.
 SESSION_NICENESS: Final = 10
-# The threads share one copy of the model, and each needs up to 50 MB more.
+# The threads share one copy of the model, but each thread adds up to 50 MB of memory.
 THREADS_MAX: Final = 4
 _CPU_QUOTA: Final = Path("/sys/fs/cgroup/cpu.max")
 _LINE_BYTES_MAX: Final = 2**24
@@ -69,7 +69,7 @@ class VectorWorker:
 
 
 def thread_count(cores: int, quota_file: Path = _CPU_QUOTA) -> int:
-    """Leaves one core of a container's CPU quota unused, because an exhausted quota also pauses the service."""
+    """Leaves one core of the container's CPU quota free, since exhausting the quota would throttle the service too."""
     # Without a quota, the file is missing or starts with "max".
     with suppress(OSError, ValueError):
         quota_us, period_us = map(int, quota_file.read_text().split())

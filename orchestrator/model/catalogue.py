@@ -56,11 +56,11 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
 
 
 class Catalogue:
-    """Thread-safe. The listing has the shop's own books by title, followed by the samples in their given order."""
+    """Lists the shop's own books sorted by title, then the sample books in the order given. Thread-safe."""
 
     def __init__(self, samples: Sequence[CatalogueBook]) -> None:
         self._lock = threading.Lock()
-        # The samples are the first rows. A row is never deleted, because a database key is never deleted.
+        # The sample books occupy the first rows. Rows are never deleted, because the database never deletes a key.
         self._entries: list[Entry] = []
         self._rows: dict[str, int] = {}
         self._sample_count = len(samples)
@@ -136,7 +136,7 @@ class Catalogue:
     def pages(self, limit: int) -> Iterator[list[Entry]]:
         """Yields the whole listing.
 
-        Changing one book during the iteration never makes another book go missing or repeat.
+        If a book changes during the iteration, every other book is still yielded exactly once.
         """
         last = None
         while True:
@@ -191,7 +191,7 @@ def _with_details(entry: Entry, text: str) -> Entry:
 
 
 def _names(entry: Entry) -> set[str]:
-    """Returns the entry's names in the index. Each name has a prefix for its kind, such as "title"."""
+    """Returns the names under which the entry is indexed. Each is prefixed with its kind, such as "title"."""
     if not entry.title:
         return set()
     book = entry.book()

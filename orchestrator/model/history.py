@@ -10,7 +10,7 @@ from utils.domain.order_record import OrderRecord
 
 # Maps a participant's event to its vote.
 VOTES: Final = {"prepared": "commit", "declined": "abort", "busy": "busy"}
-# Maps each of the coordinator's decision events to the event that a participant records when it applies the decision.
+# Maps the coordinator's decision event to the event that participants record when they apply that decision.
 DECISIONS: Final = {"commit decided": "committed", "reject decided": "aborted"}
 
 # Identifies a two-phase commit attempt by its epoch and its number.
@@ -28,7 +28,7 @@ class OrderHistory(msgspec.Struct, frozen=True):
     claim: Claim | None = None
     # The current two-phase commit attempt, if an executor has the order and has not decided yet.
     under_way: AttemptKey | None = None
-    # The error message of each service that did not respond. For a completed order, only the queue is queried.
+    # Maps each service that did not respond to its error message. For a completed order, only the queue is queried.
     missing: Mapping[str, str] = {}
 
     @property
@@ -37,7 +37,7 @@ class OrderHistory(msgspec.Struct, frozen=True):
 
     @property
     def participants(self) -> Sequence[str]:
-        # The database and payment always take part. Any other participants are found by their votes.
+        # The database and the payment service always take part. Other participants are identified from their votes.
         voted = (event.host for event in self.events if event.name in VOTES)
         return tuple(dict.fromkeys((DATABASE, PAYMENT, *voted)))
 
@@ -46,7 +46,7 @@ class OrderHistory(msgspec.Struct, frozen=True):
         if (decided := self.decided) is None:
             return ""
         ends = [event for event in self.events if event.host == participant and event.name == DECISIONS[decided.name]]
-        # Aborting an attempt also aborts all earlier ones, so a later attempt's abort applies to this attempt.
+        # An abort also covers all earlier attempts, so the abort of a later attempt counts too.
         return ends[-1].name if ends and attempt_of(ends[-1]) >= attempt_of(decided) else ""
 
 

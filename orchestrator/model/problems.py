@@ -43,7 +43,7 @@ class KeyInvalid(Problem, status=400, code="idempotency_key_invalid"):
 
 
 class QueryInvalid(Problem, status=400, code="query_invalid"):
-    """A parameter of the query string is missing or breaks a limit."""
+    """A query-string parameter is missing or outside its limits."""
 
 
 class OrderRejected(Problem, status=400, code="order_rejected"):

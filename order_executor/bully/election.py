@@ -1,8 +1,8 @@
 """Leader election by Bully, fenced by an epoch in the database.
 
 A reign begins when the algorithm elects this node. The node first raises the epoch and then reads all decisions. The
-database records a decision only if its writer holds the current epoch, so only one of the two leaders of a partition
-can act.
+database records a decision only if its writer holds the current epoch. So even if a partition produces two leaders,
+only one of them can act.
 """
 
 import asyncio
@@ -42,7 +42,7 @@ class BullyElection:
         self._servicer = BullyServicer(config.node_id, config.peers, self._receive)
         self._messenger = Messenger(config.node_id, config.peers, config.election_timeout_ms / 1_000)
         self._ticker = Ticker(config.heartbeat_interval_ms / 1_000, self._tick)
-        # The epoch that this node holds is set only after the node has read all earlier decisions.
+        # The epoch that this node holds. It stays None until the node has read all earlier decisions.
         self._epoch: Epoch | None = None
         self._epoch_seen = 0
         self._reign = 0

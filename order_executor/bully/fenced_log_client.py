@@ -23,7 +23,10 @@ class FencedLogClient:
         return convert.epoch_from_proto(response.epoch)
 
     async def raise_epoch(self, expected_number: int, node_id: str, incarnation: str) -> Epoch:
-        """Returns the epoch after the call. The caller holds the epoch if the result has the caller's incarnation."""
+        """Tries to raise the epoch, and returns the current epoch.
+
+        The caller holds that epoch if the result carries the caller's `incarnation`.
+        """
         request = pb.RaiseEpochRequest(expected_number=expected_number, node_id=node_id, incarnation=incarnation)
         response = await self._stub.RaiseEpoch(request, timeout=OPERATION_TIMEOUT_S)
         return convert.epoch_from_proto(response.epoch)
@@ -42,7 +45,7 @@ class FencedLogClient:
         ]
 
     async def read_into(self, log: DecisionLog) -> None:
-        """Replaces `log`'s content with the database's. The copy is complete if the caller keeps the epoch."""
+        """Overwrites `log` with the database's decisions. The copy is complete unless the caller loses the epoch."""
         decisions: list[OrderDecision] = []
         while True:
             request = pb.ReadDecisionsRequest(after=len(decisions))

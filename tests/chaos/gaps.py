@@ -51,8 +51,8 @@ def gaps(history: History) -> list[Gap]:
     since_s = 0.0
     for at_s, is_end, key in moments:
         if is_end:
-            # Skip an order whose first response already reports the outcome, because the order's waiting time is
-            # unknown.
+            # Nothing is pending if the order's first response already reported its outcome. Its waiting time is then
+            # unknown, so record no gap.
             if pending:
                 found.append(_gap(history, since_s, at_s))
             pending.discard(key)

@@ -153,7 +153,7 @@ class Recorder:
             self.history.disturbances.append(disturbance)
 
     def counts(self) -> tuple[int, int]:
-        """Returns the numbers of purchases and exchanges so far."""
+        """Returns how many purchases and how many exchanges have been recorded so far."""
         with self._guard:
             return len(self.history.purchases), len(self.history.exchanges)
 

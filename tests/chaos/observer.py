@@ -98,7 +98,7 @@ class Observer:
         self._runtime.run(_with_channel(self._database, write))
 
     def refund(self, order_id: str, restock: bool) -> str:
-        """Requests a refund and waits briefly. Returns its code, or "" if it is still pending. Raises ServiceError."""
+        """Requests a refund and waits briefly. Returns the refund code, or "" if still pending. Raises ServiceError."""
         request = refund_pb2.RequestRefundRequest(
             order_id=order_id, operator="chaos", reason="A test.", restock=restock, wait_ms=_REFUND_WAIT_MS
         )

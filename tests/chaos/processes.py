@@ -146,7 +146,7 @@ def _tree(pid: int) -> list[psutil.Process]:
 
 
 def _signal(members: list[psutil.Process], number: signal.Signals) -> None:
-    """Signals the processes almost simultaneously. The slow lookup of the processes is left to the caller."""
+    """Signals the processes almost simultaneously. The caller looks them up beforehand, because that is slow."""
     for member in members:
         with suppress(psutil.NoSuchProcess):
             member.send_signal(number)

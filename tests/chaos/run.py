@@ -30,7 +30,7 @@ SHOPPERS = 16
 # A run is inconclusive if the average time between its faults exceeds this many seconds.
 SECONDS_PER_CYCLE_MAX = 30.0
 WARM_UP_S = 3.0
-# How long clients may take to finish. The limit is the deadline for completing orders, plus time for one last response.
+# How long clients may take to finish: the time allowed for an order to complete, plus time for one last response.
 FINISH_S = END_S_MAX + 60.0
 # How long to wait for new orders to complete after a fault. The timeout exceeds the deadline of any order.
 CALM_TIMEOUT_S = END_S_MAX + 10.0

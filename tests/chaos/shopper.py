@@ -101,7 +101,7 @@ class Shopper:
     def _ask(self, purchase: Purchase, route: Route) -> list[Exchange]:
         chance = self._random.random()
         if chance < SHORT_TIMEOUT_SHARE:
-            # After a short timeout the client cannot know whether the order was placed, so the caller has to retry.
+            # Use a timeout so short that the client may not learn whether the order was placed, and has to retry.
             return [self._shop.order(purchase, route, self._random.uniform(*SHORT_TIMEOUT_S))]
         if chance < SHORT_TIMEOUT_SHARE + CONCURRENT_SHARE:
             other = Route.CHECKOUT if route is Route.CHECKOUT_V2 else Route.CHECKOUT_V2

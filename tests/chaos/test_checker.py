@@ -127,8 +127,7 @@ def log() -> Log:
             # The executor never received the previous batch, so the queue hands out the same orders again.
             HandOut(("order-second", "order-transfer"), 17),
             HandOut(("order-late",), 20),
-            # The queue may skip the larger order of four books here. This node had not yet applied that order's enqueue
-            # entry.
+            # Skipping the larger, four-book order is legal here, because this node had not yet applied its Enqueue.
             HandOut(("order-first",), 11),
         ],
     )

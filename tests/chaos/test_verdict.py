@@ -1,4 +1,4 @@
-"""A verdict reports violations, and fails a run with too little traffic as inconclusive."""
+"""A verdict reports violations. A run with too little traffic is inconclusive, and therefore fails."""
 
 import json
 from collections import Counter

@@ -70,7 +70,7 @@ class Verdict:
 
     @property
     def stalled(self) -> str:
-        """Describes a period in which no order completed for longer than the limit. Returns "" if there was none."""
+        """Describes the longest gap between completed orders if it exceeds the limit. Otherwise returns ""."""
         is_too_long = self.longest_gap_s > self.gap_s_max
         return (
             f"no order completed in {self.longest_gap_s:.2f} s, and {self.gap_s_max} are allowed" if is_too_long else ""

@@ -89,7 +89,7 @@ class Customers:
 
 @contextmanager
 def customers(title: str) -> Iterator[Customers]:
-    """Stocks `title` amply and orders it in background threads during the block. Re-raises their failures."""
+    """Stocks plenty of `title`, and keeps ordering it in background threads. Re-raises the threads' exceptions."""
     bookstore("db", "--nodes", DB_NODES, "set", f"stock:{title}", str(PLENTY))
     ordering = Customers(title)
     with ThreadPoolExecutor(CLIENTS) as threads:

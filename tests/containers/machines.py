@@ -188,7 +188,7 @@ class Containers:
 
 
 def _pause(container: str) -> bool:
-    """Returns False if Docker cannot freeze the container, which happens during uninterruptible sleep."""
+    """Returns False if Docker cannot freeze the container because one of its processes is in uninterruptible sleep."""
     try:
         docker("pause", container)
     except AssertionError as error:
@@ -200,7 +200,7 @@ def _pause(container: str) -> bool:
 
 @contextmanager
 def _occupied_addresses(left: list[tuple[str, str]]) -> Iterator[None]:
-    """Starts placeholder containers that take the just-released addresses in `left`, a list of (network, address)."""
+    """Occupies the just-released (network, address) pairs in `left` with placeholder containers."""
     made: list[str] = []
     try:
         for network in {network for network, _ in left}:

@@ -122,7 +122,7 @@ def test_a_stopped_orchestrator_has_responded_to_every_request(compose: Compose)
     # Ignore older log lines: earlier tests killed the orchestrator or made it reject requests.
     began = datetime.now(UTC).isoformat()
     with customers("Harry Potter") as ordering:
-        # The container has 10 s to stop. The rest of the timeout allows for a busy Docker engine.
+        # Docker gives the container only 10 s to stop. The timeout is much longer in case the Docker engine is busy.
         compose("stop", "orchestrator", timeout_s=300)
         (stopped,) = json.loads(docker("inspect", orchestrator))
         logged = [json.loads(line) for line in docker_logs(orchestrator, "--since", began)]

@@ -1,4 +1,4 @@
-"""The lab container shows the other containers and places orders, with an identity that has few permissions."""
+"""Despite its limited permissions, the lab container can show the other containers' status and place orders."""
 
 import json
 import re

@@ -28,7 +28,7 @@ def of_kind(directory: Path, *kinds: str) -> dict[str, Object]:
 
 @dataclass(frozen=True)
 class Pod:
-    """`host` is the pod's own name in the network, or "" if it has none."""
+    """`host` is the pod's stable DNS name, or "" if the pod is not part of a StatefulSet."""
 
     workload: str
     host: str

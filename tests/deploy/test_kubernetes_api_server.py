@@ -1,4 +1,4 @@
-"""A real API server accepts the manifests, applied as deploy/kubernetes/README.md says, and admits their pods."""
+"""Applies the manifests as in deploy/kubernetes/README.md. A real API server must accept them and admit their pods."""
 
 import json
 import re
@@ -41,7 +41,7 @@ def create(kubectl: Kubectl, objects: list[Object]) -> None:
 
 
 def replica_of(workload: Object) -> list[Object]:
-    """Returns a Pod and its claims, as the workload's controller would create them."""
+    """Returns a Pod and its PersistentVolumeClaims, as the workload's controller would create them."""
     name, template = workload["metadata"]["name"], workload["spec"]["template"]
     claims, volumes = [], list(template["spec"]["volumes"])
     for claim in workload["spec"].get("volumeClaimTemplates", ()):

@@ -42,7 +42,7 @@ _GENERAL = {
     "grpc.health.v1.Health",
     "grpc.reflection.v1alpha.ServerReflection",
 }
-# These callers have no pod. The lab's container exists only in compose.
+# These callers have no pod. The lab container exists only in the Compose deployment.
 _ELSEWHERE = {permissions.OPERATOR, permissions.LAB}
 # These connections do not use gRPC, so the table of permitted gRPC callers does not list them.
 _WITHOUT_GRPC = {("order-queue", "postgres"), ("suggestions", "postgres"), ("frontend", "orchestrator")}
