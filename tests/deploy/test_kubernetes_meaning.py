@@ -68,7 +68,7 @@ def configuration(process: Process, environment: Mapping[str, str]) -> dict[str,
 
 
 def compose_environment(process: Process, pod: Pod) -> dict[str, str]:
-    """Returns the settings in docker-compose.yaml, with the addresses of pods.
+    """Returns the process's environment from docker-compose.yaml, with pod addresses in place of Compose addresses.
 
     Each orchestrator pod calls the verification pods that have the same ordinal.
     """
@@ -95,8 +95,9 @@ def compose_environment(process: Process, pod: Pod) -> dict[str, str]:
 def differences(process: Process) -> set[str]:
     """Returns the settings that may differ between Kubernetes and Compose.
 
-    A pod's role cannot depend on its ordinal. Behind a load balancer, all customers may share one IP address. Only
-    orchestrators use the addresses of the verification services.
+    The role may differ because pods cannot be configured by ordinal. The per-address thread limit may differ because a
+    load balancer can give all customers the same IP address. The verification services' addresses matter only to
+    orchestrators, so they may differ in every other process.
     """
     return {"role", "http_threads_per_address", *(() if process.module == "orchestrator" else VERIFICATION_SERVICES)}
 
@@ -137,7 +138,7 @@ def _bytes(quantity: str) -> int:
 
 
 def reachable(directory: Path) -> set[str]:
-    """Returns the host:port of every Service, and of every pod that a headless Service gives a DNS name."""
+    """Returns every host:port that cluster DNS provides: one per Service, or one per pod for a headless Service."""
     found = set()
     for name, service in of_kind(directory, "Service").items():
         selected = [pod for pod in pods(directory) if pod.selected_by({"matchLabels": service["spec"]["selector"]})]
@@ -245,7 +246,7 @@ def test_probes_use_existing_paths_and_ports(directory: Path) -> None:
             assert (pod.environment.get("PORT") or pod.environment["DB_PORT"]) == str(pod.ports["grpc"])
 
 
-# Secrets, certificates and containment.
+# Secrets, certificates and pod security.
 
 
 @pytest.fixture(scope="module")
@@ -301,7 +302,7 @@ def test_secrets_are_kept_when_they_are_made_again(made: tuple[SecretFiles, Any]
 
 @everywhere
 def test_every_pod_is_restricted(directory: Path) -> None:
-    """Checks the restricted Pod Security Standard, and the same restrictions as in docker-compose.yaml."""
+    """Every pod meets the "restricted" Pod Security Standard and is as locked down as its Compose container."""
     for pod in pods(directory):
         context = pod.spec["securityContext"]
         assert context["runAsNonRoot"] is True

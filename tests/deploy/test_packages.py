@@ -66,7 +66,7 @@ def test_the_list_of_packages_has_what_images_contain_with_hashes() -> None:
 
 
 def of_kind(listed: dict[str, Any], kind: str) -> dict[str, set[str]]:
-    """Maps each SBOM package of this kind to the set of images that contain it, which is empty if none is listed."""
+    """Maps each SBOM package of this kind to the images that contain it. A package may have no images listed."""
     found: dict[str, set[str]] = {}
     for each in listed["components"]:
         if each["purl"].startswith(f"pkg:{kind}/"):

@@ -1,4 +1,4 @@
-"""The Swarm stack has the settings of docker-compose.yaml."""
+"""The Swarm stack uses the same settings as docker-compose.yaml."""
 
 import copy
 from pathlib import Path

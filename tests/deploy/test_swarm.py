@@ -66,7 +66,7 @@ class Swarm:
         self.deploy()
 
     def deploy(self, **settings: str) -> None:
-        """Runs the operator's command. Every payment is authorised."""
+        """Deploys the stack with the operator's command, and configures it to authorise every card payment."""
         outcome = subprocess.run(
             self._command,
             cwd=ROOT,

@@ -42,9 +42,9 @@ class CustomersLog:
             return [order_id for order_id, state in zip(self.titles, states, strict=True) if state == "PENDING"]
 
     def check(self, http: httpx.Client) -> None:
-        """Waits for all orders.
+        """Waits for all orders to complete.
 
-        Asserts that each order was approved and took one copy, and that no other payment exists.
+        Asserts that each order was approved and reduced the stock by one, and that only these orders were charged.
         """
         eventually(lambda: not self.pending(http), "every accepted order completes", COMPLETION_TIMEOUT_S)
         assert {_state(http, order_id)["status"] for order_id in self.titles} == {"Order Approved"}

@@ -47,7 +47,10 @@ def exported(http: httpx.Client, order_id: str) -> list[LoggedEvent]:
 
 
 def checked(response: httpx.Response) -> dict[str, Any] | None:
-    """Returns the body if it describes an accepted order. Raises AssertionError if the order's clock lacks an event."""
+    """Returns the response body if it describes an accepted order, and None otherwise.
+
+    Raises AssertionError if an event is missing from the order's vector clock.
+    """
     response.read()
     if response.headers.get("Content-Type") != "application/json":
         return None

@@ -1,4 +1,4 @@
-"""The orchestrator follows the real database as books are added, renamed and removed."""
+"""The orchestrator picks up changes from the real database as books are added, renamed and removed."""
 
 from typing import Any
 

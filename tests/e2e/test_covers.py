@@ -1,4 +1,4 @@
-"""Covers on a running system, from the command to the storefront's address."""
+"""End-to-end test of cover images: a cover that is set on the command line is served by the storefront."""
 
 import io
 import os

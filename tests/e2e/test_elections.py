@@ -48,8 +48,8 @@ def test_bully_the_highest_leads_is_killed_and_leads_again(tmp_path: Path) -> No
         os.kill(payment := system.pid(PAYMENT), signal.SIGSTOP)
         try:
             log.order(http, ORDERS)
-            # Pause the leader first. The supervisor would restart a killed leader before the other executors noticed
-            # the failure.
+            # Pause the leader instead of killing it, because the supervisor would restart a killed leader before the
+            # other executors noticed the failure.
             os.kill(pid := system.pid(highest), signal.SIGSTOP)
             eventually(lambda: executor_leader(system) > (next_highest, epoch), "the next highest leads")
         finally:

@@ -1,4 +1,4 @@
-"""End-to-end tests with the replicated logs of the database, the queue and the executors stored in etcd."""
+"""End-to-end tests in which the database, the queue and the executors keep their replicated logs in etcd."""
 
 import os
 import signal

@@ -36,7 +36,10 @@ def is_completed(http: httpx.Client, order_id: str) -> bool:
 
 
 def assert_in_causal_order(events: list[LoggedEvent], *steps: list[tuple[str, str]]) -> None:
-    """Asserts that each step's events happened before the next step's. An event is a (host, text prefix) pair."""
+    """Asserts that all events in each step happened before all events in the next step.
+
+    A step is a list of events, each identified by its host and a prefix of its text.
+    """
 
     def named(step: list[tuple[str, str]]) -> list[LoggedEvent]:
         found = [
@@ -62,7 +65,7 @@ FIRST_STEPS = (
 
 
 def acceptance(events: list[LoggedEvent]) -> list[list[tuple[str, str]]]:
-    """Returns the expected steps up to "enqueued". Event F is optional, because suggestions may time out."""
+    """Returns the steps expected until the order is enqueued. Event F is optional because suggestions may time out."""
     last_steps = [[("suggestions", "F")], [("order_queue", "enqueued")]]
     return [*FIRST_STEPS, *(last_steps if any(event.host == "suggestions" for event in events) else last_steps[1:])]
 

@@ -1,4 +1,4 @@
-"""Packing, listing and erasing orders on a running system, including a crash of the queue's leader."""
+"""End-to-end tests of packing and listing orders and erasing customer data, even when the queue's leader crashes."""
 
 import csv
 import os

@@ -65,7 +65,7 @@ def shopkeeper(tmp_path_factory: pytest.TempPathFactory) -> Shopkeeper:
 
 @pytest.fixture
 def orchestrator(shopkeeper: Shopkeeper) -> Iterator[str]:
-    """The URL of an empty shop that runs in the user's data folder."""
+    """Starts an empty shop in the user's data folder, and yields its URL."""
     process = shopkeeper.start("up", "--empty", "--free-ports")
 
     def ready_system() -> state.SystemState | None:
@@ -96,7 +96,7 @@ def test_an_imported_book_is_sold(shopkeeper: Shopkeeper, orchestrator: str) -> 
 
 
 def test_the_newest_packages_can_load_the_encoder(shopkeeper: Shopkeeper) -> None:
-    """An installation resolves the newest dependency versions, not those in the lock file."""
+    """Installing the wheel ignores the lock file, so users get the newest version of each dependency."""
     load = "import sys, suggestions.minilm as m; m.MiniLmEncoder(m.Path(sys.argv[1])).encode(['whales'])"
     subprocess.run([shopkeeper.python, "-I", "-c", load, model_files()], check=True, timeout=300)
 

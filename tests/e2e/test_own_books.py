@@ -1,4 +1,4 @@
-"""A bookseller maintains the catalogue of a running bookstore, and customers get the book that they order."""
+"""A bookseller edits the catalogue while the bookstore is running, and customers still get the books they ordered."""
 
 import csv
 import subprocess

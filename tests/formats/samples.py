@@ -117,7 +117,7 @@ DATABASE_COMMANDS: Final[dict[str, database.Command]] = {
 
 _FOURTH = Attempt("d" * 32, 4, 2)
 _CHARGE = Charge(4_998, _CARD)
-# Each sample pairs the two values that the payment service stores for an order: the participant record and the payment.
+# Each sample is a (participant record, payment) pair, which is what the payment service stores for an order.
 PAYMENTS: Final[tuple[tuple[Record[Charge], Payment | None], ...]] = (
     (
         Record(_ATTEMPTS[0], Phase.COMMITTED, 1, confirmation_code="PAY-1", story=_HISTORY),
@@ -147,7 +147,7 @@ RAFT_HARD_STATE: Final = HardState(2, "node_1")
 
 ETCD_LEADER: Final = EtcdLeader("node_1", "node_1:50054")
 ETCD_TERM: Final = 7
-# The log index of the first command, and the commands.
+# A pair: (log index of the first command, commands).
 ETCD_COMMANDS: Final = (3, (b"a command", b"another"))
 ETCD_SNAPSHOT: Final = SnapshotPointer(2, 1)
 ETCD_CHUNK: Final = b"the state of a machine"

@@ -1,4 +1,4 @@
-"""Encodes the samples with the current code. Results are keyed by golden file name, which is format and version."""
+"""Encodes the samples with the current code. Results are keyed by golden file name (format plus version)."""
 
 import json
 import sqlite3
@@ -46,8 +46,8 @@ class Machine(Protocol):
     def restore(self, snapshot: bytes) -> None: ...
 
 
-# COMMANDS maps each replicated log's golden file prefix to the log's command format and sample commands. MACHINES has
-# the snapshot format and the state machine of each log.
+# Both tables have one entry per replicated log, keyed by the prefix of its golden files. COMMANDS holds the command
+# format and the sample commands. MACHINES holds the snapshot format and the state machine.
 COMMANDS: Final[dict[str, tuple[Format[Any], Mapping[str, Any]]]] = {
     "order_queue": (QUEUE_COMMAND, samples.QUEUE_COMMANDS),
     "database": (COMMAND, samples.DATABASE_COMMANDS),
@@ -70,7 +70,7 @@ def applied(name: str, commands: Iterable[bytes]) -> Machine:
 
 
 def raft_files(directory: Path) -> tuple[Path, Path]:
-    """Writes a Raft log with a base and two records, and the snapshot that precedes it. Returns both paths."""
+    """Writes a Raft snapshot and a two-record log that continues from it. Returns (log path, snapshot path)."""
     snapshot, log = directory / "snapshot-0000000000000002.raft", directory / "log-0000000000000003.raft"
     write_snapshot(_FILES, snapshot, samples.RAFT_SNAPSHOT, cluster_id=CLUSTER_ID, node_id=NODE_ID)
     header = FileHeader(log_file.VERSION, CLUSTER_ID, NODE_ID, first_sequence=3, base=LogBase(2, 1))
@@ -154,7 +154,7 @@ async def written_rows(dsn: str) -> dict[str, bytes]:
 
 
 def read(path: Path) -> dict[str, bytes]:
-    """Returns the content of a golden file of commands or snapshots, by sample name."""
+    """Reads a golden file of commands or snapshots, and returns the encoded samples by name."""
     return {name: bytes.fromhex(data) for name, data in json.loads(path.read_text()).items()}
 
 

@@ -1,6 +1,6 @@
-"""Makes a process on Linux look like one on macOS, as far as the product can tell.
+"""Makes the product believe that it is running on macOS when it is really running on Linux.
 
-`sys.platform` changes for utils/portability.py only, because the installed libraries were built for Linux.
+`sys.platform` is patched only for utils/portability.py, because the installed libraries were built for Linux.
 """
 
 import errno
@@ -18,7 +18,8 @@ import psutil  # noqa: F401 its build for Linux reads Linux-only names when it i
 
 from utils import portability
 
-# This variable names a file to which each process appends one line per event: its NODE_ID and the event.
+# This environment variable holds the path of an event log. Processes append one line per event: NODE_ID, then the
+# event.
 VARIABLE = "FAKE_MACOS_EVENTS"
 F_FULLFSYNC = 51
 DARWIN = types.SimpleNamespace(platform="darwin")
@@ -73,9 +74,9 @@ def _replace_syncs() -> None:
 
 
 def _refuse_linux(event: str, arguments: tuple[object, ...]) -> None:
-    """Makes the project's uses of /proc and of Linux-only libc calls fail.
+    """Raises an error when project code accesses /proc or looks up a Linux-only libc function.
 
-    Each use is also recorded, because the caller may hide the error.
+    The attempt is also recorded, because the caller may swallow the error.
     """
     if event in {"open", "os.listdir", "os.scandir"} and str(arguments[0]).startswith("/proc") and _is_our_call():
         _record(f"{event} {arguments[0]}")
@@ -86,7 +87,10 @@ def _refuse_linux(event: str, arguments: tuple[object, ...]) -> None:
 
 
 def _is_our_call() -> bool:
-    """Returns whether the project's own code made the call. Libraries such as psutil have separate code for macOS."""
+    """Returns whether the call came from project code.
+
+    Libraries such as psutil are exempt, because they would run different code on a real Mac.
+    """
     frame = sys._getframe(2)
     while frame is not None:
         file = frame.f_code.co_filename

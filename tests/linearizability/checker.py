@@ -137,7 +137,8 @@ def check(model: Model, operations: Sequence[Operation], *, steps_max: int = STE
         if event is not None:
             following = model.step(state, event.operation.call, event.operation.result)
             place = (chosen | 1 << event.number, following)
-            # Skip an unanswered operation that leaves the state unchanged. Such an operation can simply be omitted.
+            # An operation with no response may be omitted, so there is no need to try it if it leaves the state
+            # unchanged.
             is_redundant = event.response is None and following == state
             if following is not None and place not in seen and not is_redundant:
                 seen.add(place)

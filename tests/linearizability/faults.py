@@ -76,10 +76,10 @@ FAULTS: tuple[Fault, ...] = (
 async def inflict(
     processes: ReplicatedProcesses, choice: random.Random, histories: Sequence[History], *, answered_min: int = 0
 ) -> Report:
-    """Injects every fault into the current leader, in random order, while clients record `histories`.
+    """Injects each kind of fault into the current leader, in random order, while clients record `histories`.
 
-    After each fault, waits for `answered_min` responses in each history. The wait is limited to ten times the usual
-    interval between faults.
+    After each fault, waits until every history has gained `answered_min` responses, but for no longer than ten times
+    the usual interval between faults.
     """
     first_term = (await processes.leader_status()).term
     answered = []

@@ -112,9 +112,9 @@ class Queue:
 
 
 class QueueModel:
-    """A priority queue: orders with more books come first, and ties are broken by arrival.
+    """A priority queue: orders with more books come first, and ties go to the earlier order.
 
-    An empty result of Dequeue is always legal, because an empty response tells a poller to retry after a leader change.
+    Dequeue may always return nothing, because that is how the queue tells a poller to retry after a leader change.
     """
 
     initial = Queue()

@@ -30,7 +30,7 @@ _HANDED_OUT_MIN = 5
 
 
 async def run(directory: Path, *, seed: int) -> Report:
-    """Raises AssertionError when the history is not linearizable, or there was too little traffic to tell."""
+    """Raises AssertionError if the history is not linearizable, or has too few operations to be meaningful."""
     choice = random.Random(seed)
     recorder = Recorder(choice)
     async with running(ReplicatedProcesses("order_queue", queue_settings, directory)) as processes:
@@ -54,7 +54,7 @@ async def run(directory: Path, *, seed: int) -> Report:
 
 
 class QueueUsers:
-    """The queue's clients. `positions` collects each order's position from all responses."""
+    """The clients that use the queue. `positions` maps each order to the queue position that a response reported."""
 
     def __init__(self, recorder: Recorder, addresses: Sequence[str]) -> None:
         self.positions: dict[int, int] = {}

@@ -40,7 +40,7 @@ def _settings(node_id: str, port: int, peers: dict[str, str]) -> dict[str, str]:
 
 
 async def run(directory: Path, *, seed: int) -> Report:
-    """Raises AssertionError when a history is not linearizable, or there was too little traffic to tell."""
+    """Raises AssertionError if a history is not linearizable, or has too few operations to be meaningful."""
     choice = random.Random(seed)
     recorders = {key: Recorder(choice) for key in KEYS}
     async with database_processes(directory) as processes, asyncio.TaskGroup() as clients:
@@ -60,7 +60,11 @@ async def run(directory: Path, *, seed: int) -> Report:
 
 
 class RegisterClient:
-    """`identity` is the client id that deduplicates writes. After a timeout, the workload uses a new client."""
+    """A client for one database key.
+
+    The database deduplicates writes by client id, which is `identity`. After a timeout, the workload switches to a new
+    client.
+    """
 
     def __init__(self, channel: ClusterChannel, key: str, identity: str) -> None:
         self.identity = identity

@@ -11,8 +11,8 @@ class Report:
     """`terms` is the number of new Raft terms during the run."""
 
     histories: Sequence[History]
-    # The number of responses between each fault and the next. Each number comes from the history that got the fewest
-    # responses in that period.
+    # For each fault, the number of responses received before the next fault. With several histories, this is the lowest
+    # count among them.
     answered: Sequence[int]
     terms: int
 

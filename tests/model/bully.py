@@ -17,10 +17,10 @@ from tests.model.world import World
 
 
 class Candidate(NamedTuple):
-    """A node halfway through becoming the leader.
+    """A node that is halfway through becoming the leader.
 
-    The node has raised the epoch but has not read the log. If READ_AFTER_RAISE is disabled, the node has instead read
-    `log` but has not raised the epoch.
+    Normally it has raised the epoch but not yet read the log. If READ_AFTER_RAISE is disabled, the steps are swapped:
+    it has read `log` but not yet raised the epoch.
     """
 
     epoch: int
@@ -63,9 +63,9 @@ class BullyWorld(World):
             yield Step("read" if reads_first else "raise", -1), state._replace(leaders=leaders, log=raised), None
 
     def after_commit(self, state: State, log: int) -> tuple[int, ...]:
-        """Leaves the leaders unchanged when a decision is committed.
+        """Returns the leaders unchanged.
 
-        Under Bully, only the proposer learns of the commit, from the log's response.
+        Under Bully, only the proposer learns that a decision was committed, and only when the log's response arrives.
         """
         return state.leaders
 

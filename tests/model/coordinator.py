@@ -112,7 +112,7 @@ class ModelCoordinator:
     def _voted(self, state: State, known: OrderDecision | None, participant: str, vote: Vote) -> Step:
         """Handles a participant's vote.
 
-        The leader believes an ALREADY_COMMITTED vote if the log confirms the commit, or if the leader's copy of the log
+        An ALREADY_COMMITTED vote raises an alarm, unless the log confirms the commit or the leader's copy of the log
         may be stale.
         """
         if vote.kind is VoteKind.ALREADY_COMMITTED:
@@ -144,7 +144,7 @@ class ModelCoordinator:
     def _next(self, state: State) -> Attempt:
         """Returns the next attempt.
 
-        The new attempt number exceeds the current number, and every number that a vote has reported for this epoch.
+        Its number is higher than the current attempt's, and higher than any that a vote has reported for this epoch.
         """
         others = [vote.other_attempt for vote in state.answers if isinstance(vote, Vote) and vote.other_attempt]
         used = [state.attempt.number, *(other.number for other in others if other.epoch == state.attempt.epoch)]

@@ -96,7 +96,7 @@ class Explorer:
         return lines[::-1]
 
     def _never_completes(self, state: State) -> CounterExample | None:
-        """Returns a counterexample if the orders do not complete even with a new leader and a reliable network."""
+        """Returns a counterexample if some order fails to complete, even given a new leader and a reliable network."""
         if self._world.scenario.has_lost_disk:
             return None
         key = (state.log, state.queue, state.database, state.payment)

@@ -32,13 +32,13 @@ HEALED_EPOCH = 12
 
 OUT_OF_STOCK = Reason("out_of_stock", "")
 DECLINED = Reason("payment_declined", "")
-# The reason that a leader gives when it wrongly rejects an order for a transient fault.
+# The rejection reason used when a leader wrongly rejects an order because of a transient fault.
 TROUBLE = Reason("trouble", "")
 
 
 @dataclass(frozen=True)
 class HandOut:
-    """The queue hands out an order. Any leader may receive this message, late or more than once."""
+    """The queue dispatches an order. This message may reach any leader, and may arrive late or more than once."""
 
     order_id: str
 
@@ -53,9 +53,9 @@ class Voted:
 
 @dataclass(frozen=True)
 class Silence:
-    """The Prepare has timed out after all retries, at every participant that has not responded yet.
+    """A Prepare timeout: the coordinator has run out of retries for every participant that has not responded yet.
 
-    One message stands for all those timeouts, because only the last timeout is observable. The outcome depends on which
+    One message represents all of these timeouts, because only the last one is observable. The outcome depends on which
     participants have responded by then.
     """
 
@@ -95,7 +95,7 @@ class Completed:
 
 @dataclass(frozen=True)
 class Finished:
-    """The log's response to the coordinator after recording that all participants acknowledged the decision."""
+    """The log tells the coordinator that the decision is now recorded as fully acknowledged."""
 
     order_id: str
 
@@ -133,9 +133,9 @@ class Standing(NamedTuple):
     attempt: Attempt | None = None
     # The phase is "busy", "prepared", "declined", "aborted" or "committed". It is empty if the order has no record.
     phase: str = ""
-    # Counts what the order holds: reserved copies at the database, or authorisations at payment.
+    # The number of copies reserved (at the database) or authorisations held (at the payment service) for the order.
     held: int = 0
-    # Counts what the order has consumed: sold copies at the database, or captures at payment.
+    # The number of copies sold (at the database) or payments captured (at the payment service) for the order.
     done: int = 0
 
 

@@ -48,8 +48,7 @@ class Leader(NamedTuple):
 
     epoch: int
     log: Any
-    # Holds one item per order: the coordinator's state and the response that the coordinator awaits. The item is None
-    # if the order is not in flight.
+    # One item per order: (coordinator state, awaited response), or None if the order is not in flight.
     orders: tuple[Any, ...]
 
 
@@ -66,9 +65,9 @@ class Abandoned(NamedTuple):
 
 
 class FullyAcknowledged(NamedTuple):
-    """The state of a coordinator after every participant has acknowledged its decision.
+    """The state of a coordinator once every participant has acknowledged the decision.
 
-    The queue does not hand that order to the same leader again.
+    The queue never dispatches such an order to the same leader again.
     """
 
 
@@ -84,8 +83,8 @@ class Nodes:
         self._scenario = scenario
         self._order_ids = scenario.order_ids
         self._without = without
-        # Losing a disk can trigger any alarm. Scenarios with a lost disk therefore check only that no node reports a
-        # false result.
+        # After a disk is lost, any alarm may be legitimate. Scenarios with a lost disk therefore check only that no
+        # node reports a false result.
         self._only_guarantees = only_guarantees or scenario.has_lost_disk
 
     def new_leader(self, epoch: int, log: Any) -> Leader:

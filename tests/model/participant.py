@@ -1,8 +1,8 @@
-"""The model's participant: its fencing state, and how much of its resource each order holds or has consumed.
+"""The model's participant, which tracks its fencing state and what each order has reserved or consumed.
 
-The model shares no logic with `utils.two_phase_commit.participant`. The resource is a counter. At the database it
-counts the copies of one book, and each order needs one copy. At the payment service it counts authorisations, which
-never run out.
+The model shares no logic with `utils.two_phase_commit.participant`. Each participant's resource is a simple counter.
+The database counts the copies of one book, and each order needs one copy. The payment service counts authorisations,
+which never run out.
 """
 
 from typing import NamedTuple, TypeAlias
@@ -18,7 +18,7 @@ State: TypeAlias = tuple[Standing, ...]
 
 
 class Resource(NamedTuple):
-    """The resource that a participant manages. The participant always votes abort for the orders in `declined`."""
+    """The resource that a participant manages. For orders in `declined`, the participant always votes to abort."""
 
     name: str
     order_ids: tuple[str, ...]
@@ -130,7 +130,7 @@ class ModelParticipant:
         if standing.phase == "prepared" and Rule.VOTES_ARE_DURABLE in self._without:
             return NOTHING._replace(done=standing.done)
         if standing.phase == "prepared" and Rule.HOLDS_HAVE_NO_TIMER in self._without:
-            # The hold expires, because the participant may be down for longer than any timer.
+            # Assume that the reservation has expired, because an outage can outlast any timer.
             return Standing(standing.attempt, "aborted", done=standing.done)
         return standing
 

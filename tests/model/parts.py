@@ -1,7 +1,7 @@
-"""The implementations that a model check can use for its nodes: the model, the real code, or both in lockstep.
+"""The interchangeable node implementations for a model check: the model, the real code, or both in lockstep.
 
-Each implementation maps a state and a message to the next state and the messages sent. States are immutable and
-hashable. The model's classes document the functions.
+Each implementation takes a state and a message, and returns the next state and the messages sent. States are immutable
+and hashable. The methods are documented on the model's classes.
 """
 
 from collections.abc import Mapping

@@ -144,7 +144,7 @@ class RealDatabase:
             )
             for record in records
         )
-        # The orders' records must agree with the stock entry.
+        # The book's stock counts must match the totals of the per-order records.
         assert entry.reserved == sum(standing.held for standing in standings)
         assert entry.value == self._resource.copies - sum(standing.done for standing in standings)
         return standings
@@ -255,7 +255,10 @@ def _log(state: bytes) -> DecisionLog:
 
 
 def _plain_answer(answer: Vote | Acknowledgement) -> Vote | Acknowledgement:
-    """Strips the human-readable messages, and replaces the confirmation code with a code that names the attempt."""
+    """Converts a real response to the model's form.
+
+    Human-readable messages are removed, and the confirmation code is replaced by one that identifies the attempt.
+    """
     if isinstance(answer, Vote):
         reasons = tuple(Reason(reason.code, "") for reason in answer.reasons)
         return msgspec.structs.replace(answer, reasons=reasons)

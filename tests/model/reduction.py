@@ -15,8 +15,8 @@ class Reduction:
 
     def __init__(self, world: World) -> None:
         self._world = world
-        # These fields cache two facts about each message: whether it is an acknowledgement, and which node's state
-        # determines when it is obsolete.
+        # These fields cache two facts about each message: whether it is an acknowledgement, and which node to check to
+        # see if the message is obsolete.
         self._sorted = 0
         self._acknowledgements = 0
         self._matter_to: dict[str | int, int] = {}
@@ -40,11 +40,11 @@ class Reduction:
         self._sorted += 1
 
     def _after_acknowledgements(self, state: State) -> State:
-        """Delivers the acknowledgements that cause no new message and disable no other step.
+        """Eagerly delivers the acknowledgements that neither trigger a new message nor disable another step.
 
-        Two kinds qualify: the first acknowledgement of a decision, and the log's confirmation of a fully acknowledged
-        order. Delivering such a message is invisible and independent of all other steps, so an immediate delivery loses
-        no behaviour.
+        Two kinds qualify: the first acknowledgement of a decision, and the log's confirmation that an order is fully
+        acknowledged. Their delivery is invisible and independent of all other steps, so delivering them immediately
+        hides no behaviour.
         """
         key = (state.leaders, state.messages & self._acknowledgements)
         if (leaders := self._acknowledged.get(key)) is None:
@@ -58,14 +58,15 @@ class Reduction:
         return state._replace(leaders=leaders)
 
     def _without_obsolete(self, state: State) -> State:
-        """Drops the messages that can never have an effect again.
+        """Drops obsolete messages, meaning those that can never have an effect again.
 
-        Dropping a message adds no behaviour, because message loss is always allowed. Dropping an obsolete message hides
-        no behaviour either. A message is obsolete only if neither the message nor its response would change any node.
+        This adds no behaviour, because any message may be lost anyway. It hides none either, because a message counts
+        as obsolete only if neither it nor its response would change any node.
 
-        An obsolete message stays obsolete, for three reasons. A coordinator never returns to an earlier attempt or
-        step. A participant's highest attempt never decreases. A node that needs a response later asks again. Only a
-        busy Prepare and an in-doubt inquiry can get a different response later.
+        An obsolete message stays obsolete, because a coordinator never returns to an earlier attempt or step, a
+        participant's highest attempt never decreases, and a node that later needs a response asks again. The exceptions
+        are a Prepare that found the participant busy and an in-doubt inquiry. Both can get a different response later,
+        so they are kept.
         """
         live = 0
         for reader, theirs in self._matter_to.items():
@@ -99,9 +100,9 @@ class Reduction:
         number, sent, fault = self._world.outcome(actor, node, message)
         if number != node or fault is not None:
             return True
-        # The step matters only if it sends a message that can still have an effect. Inquiries do not count, because
-        # they follow from the participant's own state. Leaders are skipped, because a leader sends messages only when
-        # its state changes.
+        # The node's state is unchanged, so the message matters only if it triggers a response that can still have an
+        # effect. Inquiries do not count, because the participant's state alone determines them. Leaders need no check,
+        # because they send messages only when their state changes.
         return actor != "leader" and any(
             not isinstance(self._world.message(answer), Ask) and self._is_live(state, answer)
             for answer in bits_of(sent)

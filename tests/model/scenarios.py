@@ -47,8 +47,7 @@ class Violation:
     # The guarantee that is violated.
     guarantee: str
     also: frozenset[Rule] = frozenset()
-    # False if disabling the rule breaks only an auxiliary invariant, for example by leaving a hold that no decision
-    # will release.
+    # False if disabling the rule breaks only an auxiliary invariant, for example by leaking a reservation.
     only_guarantees: bool = True
     # True if disabling the rule breaks liveness, which means that the order never completes.
     checks_liveness: bool = False

@@ -17,7 +17,11 @@ class State(NamedTuple):
 
 
 class Step(NamedTuple):
-    """`actor` is a participant, `log`, `queue`, an election step or a leader's epoch. `message` is interned."""
+    """One transition of the world.
+
+    `actor` is a participant's name, a leader's epoch, `log`, `queue`, or the name of an election step. `message` is the
+    number of an interned message.
+    """
 
     actor: str | int
     message: int

@@ -1,13 +1,14 @@
-"""The global state of all nodes, the network and the log, and every transition from that state.
+"""The global state (all nodes, the network and the log), and the transitions from one state to the next.
 
-The network is a set of messages that stay deliverable. A lost message is never delivered, a duplicate is delivered
-again, and the explorer chooses the order. A leader may stop at any moment, and a deposed leader may run indefinitely.
+The network is a set of messages, and delivering a message does not remove it. This models loss (a message is never
+delivered), duplication (it is delivered again) and reordering (the explorer picks any message next). A leader may stop
+at any moment, and a deposed leader may run indefinitely.
 
-The executors' log models Raft's guarantee: a leader's proposal is committed before any later leader's no-op, or never.
-The election of the next leader represents that no-op.
+The executors' log models Raft's guarantee that a leader's proposal is either committed before any later leader's no-op
+or never committed. In the model, electing the next leader plays the role of that no-op.
 
-Node states and messages are interned, so a world state is a few small integers, and each transition of a node is
-computed only once. This caching makes millions of states affordable.
+Node states and messages are interned, so a world state is just a few small integers and each node transition is
+computed only once. This makes it feasible to explore millions of states.
 """
 
 import itertools
@@ -179,9 +180,9 @@ class World:
         )
 
     def after_commit(self, state: State, log: int) -> tuple[int, ...]:
-        """The current leader applies the committed entry now.
+        """Returns the leaders' states after a commit. The current leader applies the entry immediately.
 
-        The leader's coordinator keeps waiting for the log's response, which is a separate message.
+        Its coordinator still waits for the log's response, which arrives as a separate message.
         """
         return (*state.leaders[:-1], self._applied(state.leaders[-1], log))
 
@@ -270,7 +271,7 @@ class World:
         return self._standings(name, state)[self._order_ids.index(order_id)]
 
     def node_of(self, state: State, reader: str | int) -> int:
-        """Returns the interned state of the node `reader`. Returns -1 if `reader` means all leaders."""
+        """Returns the interned state of the node that `reader` names, or -1 if `reader` stands for all leaders."""
         match reader:
             case "database":
                 return state.database

@@ -60,7 +60,7 @@ def completes_after_the_first_acknowledgement(patch: pytest.MonkeyPatch) -> None
 
 @mutant(killer=f"{_DECISIONS}an_unknown_outcome_repeats_the_same_proposal_and_nothing_else")
 def abandons_a_proposed_attempt(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: an attempt is aborted while its COMMIT proposal is unresolved, and the COMMIT is then recorded."""
+    """Mutant: an attempt is aborted while its COMMIT proposal is still unresolved, yet that COMMIT is later logged."""
     failed = Coordinator.failed
 
     def impatient(self: Coordinator, action: Any) -> list[Action]:
@@ -228,7 +228,7 @@ def votes_abort_instead_of_busy(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DATABASE}a_restored_database_behaves_like_the_original")
 def a_snapshot_without_remembered_requests(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a node that was restored from a snapshot forgets a DecrementStock, and applies its retry again."""
+    """Mutant: snapshots omit the deduplication table, so a restored node applies a retried DecrementStock twice."""
     patch.setattr(RememberedRequests, "__init__", lambda self, clients: setattr(self, "clients", {}))
 
 
@@ -247,7 +247,7 @@ def responds_before_the_vote_is_durable(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PAYMENT}a_new_attempt_has_the_same_outcome")
 def the_gateway_decides_each_attempt_anew(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: the gateway authorises an order's first attempt, but declines the second attempt."""
+    """Mutant: the gateway decides afresh for each attempt, so it can authorise an order and then decline it."""
     hold = Payments.hold
 
     def fickle(self: Payments, attempt: Any, work: Any) -> HoldResult:
@@ -274,7 +274,7 @@ def a_snapshot_loses_the_participant_records(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_LEADERSHIP}undecided_orders_are_bounded_and_each_poll_lists_the_held_ones")
 def a_poll_omits_the_held_orders(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: each poll hands the same orders out again."""
+    """Mutant: polls omit the orders that the executor already holds, so the queue dispatches those orders again."""
     poll = LeaderEpoch._poll
 
     async def silent(self: LeaderEpoch) -> None:

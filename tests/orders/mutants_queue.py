@@ -25,7 +25,7 @@ _SERVICER = "tests/unit/order_queue/test_servicer.py::test_"
 
 @mutant(killer=f"{_DEQUEUE}an_order_whose_hand_out_was_lost_is_handed_out_again")
 def dequeue_deletes_early(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: an order leaves the queue when it is handed out, so it is lost if the executor crashes."""
+    """Mutant: an order is deleted from the queue as soon as it is dequeued, so it is lost if the executor crashes."""
     hand_out = OrderQueueServicer._hand_out
 
     def greedy(self: OrderQueueServicer, poll: int, orders_max: int) -> list[OrderRecord]:
@@ -39,7 +39,7 @@ def dequeue_deletes_early(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DEQUEUE}leadership_is_confirmed_before_orders_are_handed_out")
 def hands_out_without_leading(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a deposed queue leader hands out orders that the new leader has already handed out or completed."""
+    """Mutant: a deposed queue leader dispatches orders that the new leader has already dispatched or completed."""
 
     async def trusting(self: OrderQueueServicer, context: Any) -> None:
         """Skips the confirmation of leadership."""
@@ -61,7 +61,7 @@ def keeps_claims_when_deposed(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DEQUEUE}polls_that_confirm_leadership_at_the_same_time_hand_an_order_out_once")
 def treats_every_poll_as_the_latest(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: the queue hands an order to a superseded poll, whose response the executor will never read."""
+    """Mutant: the queue returns an order to a poll that has been superseded, so the executor never sees the order."""
     patch.setattr(Claims, "is_latest", lambda self, poll: True)
 
 
@@ -82,7 +82,7 @@ def accepts_polls_of_a_deposed_executor(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_HEAP}most_books_come_first_and_ties_go_to_the_earliest_arrival")
 def ignores_the_size_of_an_order(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: orders are handed out in order of arrival, regardless of their number of books."""
+    """Mutant: orders are dequeued first come, first served, no matter how many books they contain."""
     push = OrderHeap.push
 
     def plain(self: OrderHeap, order_id: str, *, quantity: int, position: int) -> None:

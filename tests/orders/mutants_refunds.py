@@ -53,7 +53,7 @@ def refunds_an_uncaptured_payment(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DATABASE}the_copies_of_a_committed_order_return_once")
 def restocks_each_time_it_is_asked(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a retried request restocks copies that do not exist, so the shop oversells."""
+    """Mutant: a retried request restocks the same copies twice, so the shop oversells."""
     restock = DatabaseMachine._restock
 
     def again(self: DatabaseMachine, command: Restock) -> Any:
@@ -65,7 +65,7 @@ def restocks_each_time_it_is_asked(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DATABASE}the_copies_of_a_committed_order_return_once")
 def a_snapshot_loses_the_restocked_orders(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a node that was restored from a snapshot restocks again, and diverges from the other nodes."""
+    """Mutant: a node restored from a snapshot restocks an order a second time, and diverges from the other nodes."""
     restore = DatabaseMachine.restore
 
     def forgetful(self: DatabaseMachine, snapshot: bytes) -> None:

@@ -264,7 +264,7 @@ class Log(Service):
         return LeaderStatus("order_executor_1", self.epoch, "order_executor_1", None, True)
 
     def changed(self) -> Coroutine[Any, Any, Any]:
-        """Never completes, because the test replaces a crashed executor instead of deposing it."""
+        """Waits forever, because the test never deposes an executor. It only replaces one that has crashed."""
         return asyncio.Event().wait()
 
     def restart(self) -> None:

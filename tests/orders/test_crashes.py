@@ -1,8 +1,8 @@
-"""Crashes the coordinator, the database, payment, the queue and the log at every point and every pair of points.
+"""Crashes the coordinator, database, payment service, queue and log at every crash point and every pair of points.
 
 The real state machines and the real executor run in virtual time. Each case has five orders: two are approved, one is
-declined, and two compete for a last copy. One order arrives only after the first crash. Every approved order is
-refunded immediately, and all copies except the contested copy are restocked.
+declined, and two compete for the last copy of a book. One of the five arrives only after the first crash. Every
+approved order is refunded immediately, and all copies except the contested one are restocked.
 """
 
 import asyncio
@@ -29,12 +29,12 @@ STOCK = {"Book A": 10, "The Last Copy": 1}
 ORDERS = {1: "Book A", 2: "Book A", 3: "The Last Copy", 4: "The Last Copy", 5: "Book A"}
 DECLINED = 2
 LATE = 5
-# The only title that is refunded without restocking.
+# Refunds restock every title except this one.
 LOST = "The Last Copy"
 PRICE_CENTS = 1_250
 VIRTUAL_S_MAX = 600
 PAIRS = tuple(itertools.product(POINTS, repeat=2))
-# The cases are split into parts, so that each test ends well within its timeout.
+# The cases are split across this many tests, so that each test finishes well within its timeout.
 PARTS = 11
 
 
@@ -103,7 +103,7 @@ class System:
         self.refunds_requested = True
 
     def _record(self, number: int) -> OrderRecord:
-        """Returns the order's record, or a pending placeholder: order LATE is enqueued only after the first crash."""
+        """Returns the order's record, or a pending placeholder if the order (LATE) has not been enqueued yet."""
         record = self.queue.machine.record(order_id(number))
         return record or OrderRecord(order_id(number), OrderState.PENDING, 0, b"")
 

@@ -11,7 +11,7 @@ from tests.orders import mutants as in_orders
 from tests.simulation import mutants as in_raft, mutation
 from tests.simulation.mutation import Mutant
 
-# The cases are split into parts, so that each test ends well within its timeout.
+# The mutants are split across this many tests, so that each test finishes well within its timeout.
 PARTS = 8
 
 

@@ -1,6 +1,6 @@
-"""Runs a random customer against a temporary shop and checks invariants: python -m tests.page --seconds 300 --seed N.
+"""Simulates a random customer in a temporary shop, and checks invariants: python -m tests.page --seconds 300 --seed N
 
-With --mutants, it runs mutation tests on the page's scripts and reports how soon each mutant is killed.
+With --mutants, runs mutation tests on the page's scripts and reports how quickly each mutant is killed.
 """
 
 import argparse

@@ -125,7 +125,7 @@ class Customer:
         return wrong
 
     def _read(self, what: Callable[[RunningSystem], Any]) -> Any:
-        """Calls `what` in another thread, because Playwright already runs an event loop in this one."""
+        """Runs the callback in a separate thread, because Playwright already has an event loop running in this one."""
         return self._thread.submit(what, self._system).result()
 
     def _open(self) -> Page:
@@ -229,8 +229,8 @@ class Customer:
         """Simulates an unreliable network between the page and the orchestrator."""
         request = route.request
         headers = {name: request.headers[name] for name in ("content-type", "idempotency-key")}
-        # Take the agreed total from the request if it has one. The page may have refreshed its prices just before the
-        # click, so the total read earlier may be stale.
+        # Prefer the total in the request to the one read from the page earlier, because the page may have refreshed its
+        # prices just before the click.
         shown_cents = (request.post_data_json or {}).get("shownTotalCents", self._seen_cents)
 
         def deliver() -> httpx.Response | None:

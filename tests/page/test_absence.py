@@ -1,4 +1,4 @@
-"""If the orchestrator is down or a response is lost, the page reports it correctly and a retry makes only one order."""
+"""The page tells the customer when the orchestrator is down or a response is lost. Retrying never orders twice."""
 
 import os
 import re

@@ -1,4 +1,7 @@
-"""Checks the page at each screen size, light and dark, for clipping and axe violations, and saves screenshots."""
+"""Checks for clipped content and accessibility (axe) violations at each screen size, in light and dark mode.
+
+Also saves screenshots.
+"""
 
 import re
 from collections.abc import Callable, Iterator

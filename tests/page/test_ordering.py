@@ -112,7 +112,7 @@ def test_keyboard_alone_is_enough_and_the_focus_is_always_visible(page: Page) ->
     page.keyboard.press("Space")
     tab_to("submit-button")
     page.keyboard.press("Enter")
-    # The error box has the focus. Its link leads to the field, and Enter submits the corrected order.
+    # The error box gets the focus and links to the invalid field. Pressing Enter in that field resubmits the order.
     expect_rejected(page, "This is not a valid card number.")
     expect(page.locator("#problem")).to_be_focused()
     page.keyboard.press("Tab")

@@ -17,9 +17,9 @@ class Shop(Protocol):
 
 
 def open_shop(browser: Browser, system: Shop, basket: dict[str, int] | None = None, **options: Any) -> Page:
-    """Opens the storefront in a new browser context and waits for the books.
+    """Opens the storefront in a new browser context and waits for the books to appear.
 
-    `basket` maps titles to quantities. It is stored without ids, as earlier versions of the page stored it.
+    `basket` maps titles to quantities. It is written to localStorage in the old format, which has no book ids.
     """
     page = new_page(browser, **options)
     if basket is not None:

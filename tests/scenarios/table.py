@@ -113,9 +113,9 @@ class Table:
             self._work(message.recipient)
 
     def time_out(self, node_id: str) -> None:
-        """Expires the election timeout of `node_id`, and leaves its pre-vote requests in flight.
+        """Triggers an election timeout on `node_id`, and leaves its pre-vote requests in flight.
 
-        First advances the clocks of the other non-leaders by the minimum election timeout.
+        The clocks of the other non-leaders are first advanced by the minimum election timeout.
         """
         others = [other for other in self.nodes if other != node_id and not self[other].leads()]
         self.tick(*others, ticks=ELECTION_TICKS)

@@ -73,7 +73,8 @@ def test_a_stale_append_entries_truncates_nothing_figure_2() -> None:
 
 def test_a_follower_commits_no_further_than_the_leader_has_verified_figure_2_rule_5() -> None:
     table = _three()
-    # Leader a sends an entry to node c only, then crashes and loses that entry. Node b is elected while node c is down.
+    # Node a, the leader, sends an entry only to node c, then crashes and loses the entry. Node b is elected while node
+    # c is down.
     table.propose("a", b"of a deposed leader")
     table.deliver(lambda message: message.recipient == "c")
     table.crash("a", "c")
@@ -156,7 +157,7 @@ def test_entries_are_appended_while_a_snapshot_is_sent_and_all_of_them_arrive_7(
     table = _c_needs_a_snapshot()
     table.tick("a", ticks=HEARTBEAT_TICKS)
     for number in range(20):
-        # Deliver one message at a time, with a proposal after each.
+        # Alternate between delivering one message and proposing one command.
         if table.in_flight:
             message = table.in_flight.pop(0)
             table.step(message.sender, message.recipient, message.body)
@@ -191,8 +192,8 @@ def test_a_lost_snapshot_chunk_is_resent_7() -> None:
 
 def test_a_follower_slower_than_compaction_eventually_catches_up_7() -> None:
     table = _c_needs_a_snapshot()
-    # The leader keeps moving ahead of node c. After every three messages to or from node c, the leader commits another
-    # entry with node b and compacts its log.
+    # The leader keeps outrunning node c: each time three messages to or from node c are delivered, the leader and node
+    # b commit another entry, and the leader compacts its log.
     for _ in range(200):
         table.tick("a")
         to_c = [message for message in table.in_flight if "c" in (message.sender, message.recipient)]

@@ -71,8 +71,7 @@ class ShortMark:
     value: str
 
     def __post_init__(self) -> None:
-        # The value needs more than three characters. Three characters become only four in base64, and such a short
-        # pattern would match by chance.
+        # A value of three characters is only four characters in base64, and so short a pattern would match by chance.
         assert len(self.value) > 3, self.name
 
     @cached_property

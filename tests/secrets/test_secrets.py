@@ -69,7 +69,7 @@ def read_history(shop: Shopper, order_id: str) -> None:
 
 
 def rejected(shop: Shopper) -> None:
-    """Places orders that get rejected: by each verification event, for lack of stock, and by the bank."""
+    """Places orders that get rejected: some fail verification, some are out of stock, and the bank declines others."""
     changes: dict[str, Order] = {
         "A": {"items": []},
         "an unknown book": {"items": [{"name": "No such book", "quantity": 1}]},
@@ -126,7 +126,7 @@ def malformed(shop: Shopper) -> None:
 
 
 def invalid_http(shop: Shopper, page_url: str) -> None:
-    """Sends slow, truncated and invalid HTTP requests, and card numbers in URLs."""
+    """Sends slow, truncated and invalid HTTP requests, as well as requests with a card number in the URL."""
     for name, head in {
         "a slow body": "Content-Length: 100000",
         "a body of two lengths": "Content-Length: 5\r\nContent-Length: 6",
@@ -190,7 +190,7 @@ def everything_of(system: RunningSystem, database: list[tuple[str, bytes]]) -> I
 
 
 def secrets_of(data_directory: Path) -> list[Mark]:
-    """Returns marks for the system's own secrets. For a private key, the mark is one unique line of its PEM file."""
+    """Returns search marks for the system's own secrets. A private key is identified by one line of its PEM file."""
     kept = [path for directory in KEPT_IN for path in sorted((data_directory / directory).rglob("*")) if path.is_file()]
     secrets = [Mark(str(path), path.read_text()) for path in kept if path.parent.name == KEPT_IN[0]]
     keys = [path for path in kept if "PRIVATE KEY" in path.read_text()]
@@ -208,7 +208,7 @@ def logs_of(system: RunningSystem) -> Iterator[tuple[str, bytes]]:
 
 @contextlib.contextmanager
 def model() -> Iterator[FakeGenerativeAi]:
-    """A fake generative AI API that always responds. It stands for a third party, which must receive no secrets."""
+    """A fake generative AI API that always responds. It plays a third party, so no secret may reach it."""
     runtime = BlockingRuntime()
     fake = FakeGenerativeAi()
     fake.reply = says('{"risk": 10, "concern": "none"}')
@@ -324,6 +324,6 @@ run_service(main)
         CVV,
         Mark("account", "DE893704004405320130"),
     ]
-    # The script's source contains secrets. The traceback cannot quote that source, because `python -c` has no source
-    # file.
+    # The secrets also appear in the script's source. They cannot leak from there into the traceback, because `python
+    # -c` has no source file to quote.
     assert not list(search(process.stdout + process.stderr, marks, "what a crash prints"))

@@ -18,8 +18,8 @@ _SEEDS_PER_TASK = 5
 # Workers run without garbage collection, because replacing a worker after a few tasks is a cheaper way to free memory.
 _TASKS_PER_PROCESS = 8
 _PROGRESS_EVERY_S = 10.0
-# A seed whose simulation has too little activity does not count towards the requested number of seeds. A campaign may
-# therefore try extra seeds, up to the requested number multiplied by this factor.
+# Seeds that produce too little activity do not count, so a campaign may have to run more seeds than requested. It runs
+# at most this many times the requested number.
 _SEEDS_RUN_PER_COUNTED_MAX = 2
 
 

@@ -38,8 +38,8 @@ class HashChain:
         return self._hashes[index - self.base_index] if self.base_index <= index <= self.last_index else None
 
     def holds(self, index: int, prefix: int) -> bool:
-        """Returns True if the log has the hash `prefix` at `index`.
+        """Returns whether the log's hash at `index` equals `prefix`.
 
-        Also returns True if a snapshot covers `index`, because snapshots are checked when they arrive.
+        An index that a snapshot covers always passes, because snapshots are checked when they arrive.
         """
         return index < self.base_index or self.at(index) == prefix

@@ -122,7 +122,7 @@ class SimulatedFiles:
         return copy
 
     def contents(self) -> dict[str, bytearray]:
-        """Returns the bytes of each file by its name. Callers may change the bytes."""
+        """Returns the contents of each file, keyed by name. Editing a returned buffer edits the file."""
         return {name: inode.seen for name, inode in self._seen.items()}
 
     def point(self, label: str) -> None:

@@ -76,7 +76,7 @@ class Witness:
         self._begin_chain()
 
     def _kept(self, log: _Log, snapshot: RaftSnapshot) -> tuple[LogEntry, ...]:
-        """Returns the entries expected after the snapshot: none if the log conflicts with the snapshot."""
+        """Returns the entries that should remain after the snapshot. None remain if the log conflicts with it."""
         index = snapshot.last_included_index
         contradicts = any(e.index == index and e.term != snapshot.last_included_term for e in log.entries)
         return () if contradicts else log.after(index)

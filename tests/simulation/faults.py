@@ -11,8 +11,7 @@ _LONGEST_BETWEEN_FAULTS_US = 1_500_000
 _LONGEST_FAULT_US = 1_500_000
 _LONGEST_CONDITIONS_US = 3_000_000
 
-# The points at which a power failure can be injected: each disk operation (disk.py), and before and after each storage
-# call.
+# A power failure can be injected at each disk operation (disk.py), and before and after each storage call.
 CRASH_POINTS = (
     BEFORE_WORK,
     AFTER_WORK,
@@ -97,7 +96,7 @@ class Faults:
         return self._rng.choice(leaders if leaders and self._rng.random() < 0.5 else self._nodes)
 
     def _change_conditions(self) -> None:
-        """Draws new loss rates and delays. Messages can outlive an election, so stale messages keep arriving."""
+        """Picks new random loss rates and delays. A delay can outlast an election, so nodes receive stale messages."""
         if self._is_over:
             return
         self._network.loss = self._rng.choice((0.0, 0.01, 0.1, 0.3))

@@ -90,10 +90,10 @@ class Invariants:
                 return
 
     def committed(self, log: HashChain, previous_index: int, voters_before: Collection[str], core: RaftCore) -> None:
-        """Checks that the commit index never decreases, all nodes agree, and committed entries are on a majority.
+        """Checks that the commit index never decreases, that all nodes agree, and that a majority has each commit.
 
-        `voters_before` are the voters at the previous check. Within one round, a node may commit under that
-        configuration and then append a new configuration.
+        `voters_before` is the set of voters at the previous check. It is needed because, within one round, a node may
+        commit under that configuration and then append a new one.
         """
         index = core.commit_index
         require(index >= previous_index, "commit never regresses", f"{previous_index} to {index}")
@@ -138,11 +138,11 @@ class Invariants:
         require(is_durable, "durable vote", f"{message.sender} says it voted in {term}, its disk: {durable}")
 
     def disk_lost(self, node_id: str) -> None:
-        """Allows the replacement of `node_id` to vote in terms in which the old node has already voted.
+        """Allows the node that replaces `node_id` to vote again in terms in which the old node voted.
 
-        The replacement votes only after the old node has been removed. By then, the old votes can no longer elect a
-        leader (see utils/raft/README.md). If they did, `elected` would detect the second leader. Until the removal, the
-        old votes still count.
+        This is safe because the replacement votes only after the old node has been removed, and by then the old votes
+        can no longer elect a leader (see utils/raft/README.md). If they ever did, `elected` would detect the second
+        leader. Until the removal, the old votes still count.
         """
         for term in [term for voter, term in self._votes if voter == node_id]:
             self._votes_of_lost_disks.add((node_id, term, self._votes.pop((node_id, term))))

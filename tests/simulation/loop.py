@@ -42,8 +42,9 @@ class Process:
         ended: Callable[[int, BaseException], None],
         join: Callable[[], Coroutine[Any, Any, None]],
     ) -> None:
-        """`point(label)` marks a crash point. If that call raises PowerCut, `power_failed()` is called.
+        """Takes the callbacks that connect the process to the simulation.
 
+        `point(label)` is called at each crash point, and if it raises PowerCut, `power_failed()` is called.
         `ended(status, error)` is called if the process exits on its own. `join()` returns once the node is a learner.
         """
         self.clock_rate = clock_rate
@@ -55,7 +56,8 @@ class Process:
         self.is_alive = True
         self.is_stopped = False
         self.backlog: list[Handle] = []
-        # For each executor, the virtual time at which its only thread becomes idle.
+        # Each thread pool executor has a single thread. This maps the executor to the virtual time when it is next
+        # idle.
         self.executors_free_at: dict[Any, int] = {}
         self.context = contextvars.copy_context()
         self.context.run(_PROCESS.set, self)
@@ -180,7 +182,7 @@ class SimulatedLoop:
         return False
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
-        """Ignores the errors of tasks in killed processes and of futures that are never awaited."""
+        """Ignores unhandled errors, which come from tasks in killed processes and from futures that nobody awaits."""
 
     def _put(self, when_us: int, handle: Handle) -> None:
         heapq.heappush(self._agenda, (when_us, next(self._order), handle))

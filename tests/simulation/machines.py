@@ -121,7 +121,7 @@ class SimulatedMachine:
 class Commands:
     """Generates random client commands.
 
-    The commands share a few orders, books and keys, so that conflicts are frequent.
+    The commands all refer to a small set of orders, books and keys, so that they often conflict.
     """
 
     def __init__(self, rng: random.Random) -> None:

@@ -60,13 +60,13 @@ def writes_only_the_first_of_a_group(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_WRITER}a_compaction_is_written_in_order_and_after_its_snapshot")
 def groups_a_compaction_with_earlier_writes(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a compaction is skipped when it shares a disk write with earlier Ready batches."""
+    """Mutant: a compaction is skipped when it is grouped into one disk write with earlier Ready batches."""
     patch.setattr(writer_module, "_groups", lambda readies: [list(readies)])
 
 
 @mutant(killer=f"{_WRITER}a_compaction_is_written_in_order_and_after_its_snapshot")
 def begins_a_log_before_its_snapshot_is_durable(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a power cut between the log and snapshot writes leaves a compacted log without its snapshot."""
+    """Mutant: the compacted log is written before its snapshot, so a power cut in between leaves no snapshot."""
 
     async def write(self: LogWriter, group: Sequence[Ready]) -> None:
         first = group[0]
@@ -135,7 +135,7 @@ def reports_proposals_in_flight_at_a_stop_as_not_proposed(patch: pytest.MonkeyPa
 
 @mutant(killer=f"{_PROPOSALS}a_command_for_another_term_is_not_proposed")
 def ignores_the_required_term(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a leader chooses a command during one term, but the command is committed in a later term."""
+    """Mutant: a command that is valid only in the term in which it was proposed is committed in a later term."""
     propose = Proposals.propose
 
     def careless(self: Proposals, core: RaftCore, leader_address: str | None) -> None:
@@ -237,7 +237,7 @@ def applies_no_op_entries(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_APPLIER}a_full_disk_keeps_the_log_and_the_snapshot_is_retried")
 def compacts_the_log_before_the_snapshot_is_durable(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a power cut after the compaction loses entries that no durable snapshot covers."""
+    """Mutant: the log is compacted before the snapshot is durable, so a power cut can lose entries."""
 
     async def save(self: Applier, snapshot: RaftSnapshot, compactable_index: int) -> bool:
         self._tell(lambda core: core.compact(compactable_index))

@@ -1,4 +1,4 @@
-"""The bookstore starts after a power failure, and when environment variables of other programs are set."""
+"""The bookstore starts even after a power failure, or with environment variables that are meant for other programs."""
 
 import contextlib
 import os
@@ -64,7 +64,7 @@ def test_a_damaged_node_is_repaired_by_the_commands_that_it_shows(tmp_path: Path
 def preparing(tmp_path: Path) -> Iterator[tuple[subprocess.Popen[str], list[str]]]:
     """Starts a bookstore whose initdb hangs.
 
-    Yields the process and the command-line prefix for controlling that bookstore.
+    Yields the process, and the base command to which a test can append a subcommand for this bookstore.
     """
     programs = tmp_path / "programs"
     programs.mkdir()
@@ -73,8 +73,8 @@ def preparing(tmp_path: Path) -> Iterator[tuple[subprocess.Popen[str], list[str]
         (programs / name).chmod(0o755)
     command = [sys.executable, "-m", "bookstore", "--data-dir", str(tmp_path / "data [old]")]
     environment = {**os.environ, "POSTGRES_BIN": str(programs)}
-    # Install a SIGHUP handler, which exec resets to the default action in the child. Otherwise, under `nohup`, the
-    # child would inherit an ignored SIGHUP.
+    # Under `nohup`, SIGHUP is ignored, and the child would inherit that setting. Installing a handler prevents this,
+    # because exec resets a handled signal to its default action.
     outside = signal.signal(signal.SIGHUP, lambda *_: None)
     with subprocess.Popen(
         [*command, "up", "--free-ports"], env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
@@ -126,5 +126,5 @@ def test_postgres_starts_if_another_process_has_the_pid_in_its_lock_file(tmp_pat
         (tmp_path / "postgres" / "postmaster.pid").write_text(f"{unrelated.pid}\n")
         spec = postgres.prepare(tmp_path, port)
         with running(*spec.command, environment=spec.environment) as server:
-            # `running` asserts that the server has not exited.
+            # If the server exits instead of listening, `running` fails the test at the end of this block.
             eventually(lambda: ports_in_use({"postgres": port}) or server.poll() is not None, "it listens", WAIT_S)

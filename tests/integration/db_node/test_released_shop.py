@@ -1,4 +1,4 @@
-"""A shop that the previous release has stored opens with all its books, and the current commands maintain it."""
+"""After an upgrade from the previous release, a shop still has all its books and the current commands work on it."""
 
 import asyncio
 import json
@@ -18,7 +18,7 @@ Kelp,Tom Fenwick,,4.00,6,,,
 
 
 async def books(code: Path, processes: DatabaseProcesses, *arguments: object) -> str:
-    """Runs `bookstore books` of that version, and returns what it prints."""
+    """Runs `bookstore books` from the source tree in `code`, and returns its output."""
     command = (sys.executable, "-m", "bookstore", "books", "--nodes", ",".join(processes.addresses))
     process = await asyncio.create_subprocess_exec(
         *command, *map(str, arguments), cwd=code, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT

@@ -1,4 +1,4 @@
-"""On each consensus engine, a failover loses no vote, decision or write that the primary has acknowledged."""
+"""No vote, decision or write that the primary has acknowledged is lost in a failover, with either consensus engine."""
 
 import asyncio
 from collections.abc import AsyncIterator

@@ -1,4 +1,4 @@
-"""Kills database processes that keep their log in etcd, or pauses them until their lease expires."""
+"""Tests database processes on the etcd engine by killing them, or by pausing them until their lease expires."""
 
 import asyncio
 import signal

@@ -1,6 +1,6 @@
-"""Fraud detection with a model that responds, fails or hangs.
+"""Tests fraud detection with a generative model that responds, fails or hangs.
 
-The rules always apply, and orders meet their deadline.
+In every case the rule-based checks still apply, and the order meets its deadline.
 """
 
 import asyncio

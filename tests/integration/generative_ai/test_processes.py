@@ -27,7 +27,7 @@ LOADED_WITHIN_S = 60
 
 
 class Shop(Caller):
-    """A Caller whose SuggestBooks requests ask for actual books."""
+    """A Caller that requests real suggestions, for a basket that contains "Dune"."""
 
     async def suggest(self, start: object) -> suggestions_pb2.SuggestBooksResponse:
         stub = suggestions_pb2_grpc.SuggestionsServiceStub(self.channels[SUGGESTIONS])

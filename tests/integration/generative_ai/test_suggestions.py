@@ -1,4 +1,4 @@
-"""The generative model may choose only among the nearest books, and only within the order's deadline."""
+"""The generative model may pick only from the most similar books, and must respond before the order's deadline."""
 
 import asyncio
 from collections import Counter

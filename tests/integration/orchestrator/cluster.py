@@ -50,9 +50,10 @@ def outcome(*, stopped: bool = False, reasons: tuple[str, ...] = (), **clock: in
 
 
 class Cluster:
-    """Records the `requests` of each method by name. An entry in `hooks` overrides a method's default response.
+    """The fake services. `requests` records the requests received, keyed by method name.
 
-    All tests share one instance, so call `reset` before each.
+    An entry in `hooks` overrides a method's default response. All tests share one instance, so call `reset` before each
+    test.
     """
 
     def __init__(self) -> None:

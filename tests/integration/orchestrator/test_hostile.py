@@ -52,7 +52,10 @@ def http(server: Orchestrator) -> Iterator[httpx.Client]:
 
 
 def responses_to(server: Orchestrator, sent: bytes) -> list[tuple[int, bytes]]:
-    """Sends raw bytes and then a request that closes the connection. Returns the status and body of each response."""
+    """Sends raw bytes, followed by a final request that asks the server to close the connection.
+
+    Returns the status and body of each response.
+    """
     with server.connect() as connection:
         connection.settimeout(TIMEOUT_S)
         with contextlib.suppress(ConnectionError):
@@ -230,7 +233,7 @@ def test_pipelined_requests_are_answered_in_their_order(server: Orchestrator) ->
     assert [status for status, _ in received] == [200, 404, 404] * 20 + [200]
 
 
-# Origins, spoofed headers and other clients' keys
+# Origins, spoofed headers and other clients' idempotency keys
 
 
 @pytest.mark.parametrize("origin", ["http://evil.example", "http://localhost:8080@evil.example", "null"])

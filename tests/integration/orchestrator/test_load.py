@@ -83,7 +83,7 @@ def refusal(connection: socket.socket) -> tuple[int, str]:
 
 @needs_loopback_aliases
 def test_the_per_address_limit_gives_429_and_the_global_limit_503(cluster: Cluster, tmp_path: Path) -> None:
-    """The server has eight threads, and one client address may use four. A client that stalls mid-body uses none."""
+    """Each client address may use four of the server's eight threads. A stalled upload does not occupy a thread."""
     usual = fraud.DetectFraudResponse(outcome=outcome(transaction_verification=3, fraud_detection=2))
     cluster.hooks["DetectFraud"] = held = Held(usual)
     limits = {"HTTP_THREADS": "8", "HTTP_THREADS_PER_ADDRESS": "4"}
@@ -120,7 +120,10 @@ def test_the_per_address_limit_gives_429_and_the_global_limit_503(cluster: Clust
 
 
 def test_every_request_in_flight_gets_a_response_after_sigterm(cluster: Cluster, tmp_path: Path) -> None:
-    """At SIGTERM, one request finishes in time, one order is still pending, and one body never arrives."""
+    """Sends SIGTERM with three requests in flight.
+
+    One finishes in time, one is waiting for a pending order, and one has a body that never arrives.
+    """
 
     async def pending(request: queue.GetOrderRequest) -> queue.GetOrderResponse:
         await asyncio.sleep(request.wait_ms / 1_000)
@@ -148,5 +151,6 @@ def test_every_request_in_flight_gets_a_response_after_sigterm(cluster: Cluster,
         assert (response.status_code, response.json()["error"]["code"]) == (504, "order_pending")
         assert cluster.records.keys() == {response.json()["orderId"], verified.result().json()["orderId"]}
         assert refusal(stalled) == (408, "body_too_slow")
-        # The fixture's own SIGTERM would kill a process that is exiting and has already removed its signal handlers.
+        # Wait for the exit here. Otherwise the fixture would send a second SIGTERM, which would kill the process if it
+        # had already removed its signal handlers.
         assert server.process.wait(30) == 0

@@ -44,7 +44,7 @@ class Trap(ABC):
 
     @abstractmethod
     async def crash(self) -> None:
-        """Blocks forever, or until the next leader has taken over."""
+        """Simulates a crash by never returning, or a pause by returning only after the next leader has taken over."""
 
     async def spring(self, *points: CrashPoint) -> None:
         if self.is_at(*points):

@@ -33,7 +33,7 @@ class FencedLogDouble(FencedLogClient):
         self.log = log
         self.is_down = False
         self.responses_lost = 0
-        # While this event is clear, writes are delayed.
+        # Clear this event to block writes, and set it to let them proceed.
         self.may_write = asyncio.Event()
         self.may_write.set()
         self.raises = 0
@@ -164,7 +164,7 @@ class EtcdElectionMember(Member):
         await self._links.close()
 
     def receive_only_from(self, node_ids: Iterable[str]) -> None:
-        """etcd stays reachable only from the majority side of a partition."""
+        """Simulates a partition. The node can still reach etcd only if it is on the majority side."""
         if len(set(node_ids)) < self._majority:
             self._links.cut()
         else:
@@ -172,7 +172,7 @@ class EtcdElectionMember(Member):
 
 
 def member_configs(kind: str, directory: Path, count: int, timeout_ms: int = 300) -> dict[str, ExecutorConfig]:
-    """Returns the configurations, by node id, of a cluster without a queue or participants."""
+    """Returns each node's configuration, keyed by node id, for a cluster that has no queue and no participants."""
     node_ids = [f"order_executor_{number}" for number in range(1, count + 1)]
     ports = reserve_ports(count)
     peers = {node_id: f"127.0.0.1:{port}" for node_id, port in zip(node_ids, ports, strict=True)}

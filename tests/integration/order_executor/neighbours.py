@@ -96,7 +96,7 @@ class Neighbours:
         self._world = world
         self.ports = dict(zip(("queue", "database", "payment"), reserve_ports(3), strict=True))
         self._servers: dict[str, RpcServer] = {}
-        # Stores the epoch and the decisions of executors that elect by Bully.
+        # With Bully elections, the executors store their epoch and their decisions in this database.
         self.database_machine = DatabaseMachine()
         self._database_node = FakeConsensus(self.database_machine)
 
@@ -169,7 +169,7 @@ def addresses(environments: dict[str, dict[str, str]]) -> list[str]:
 async def resolve_in_doubt(world: World, executor_addresses: list[str]) -> None:
     """Asks the executors to resolve in-doubt attempts.
 
-    A real participant sends this inquiry if it hears nothing after the Prepare of a leader that crashed.
+    A real participant does this itself when a leader crashes after sending Prepare and no decision arrives.
     """
     channel = ClusterChannel(executor_addresses)
     stub = CoordinatorServiceStub(channel)

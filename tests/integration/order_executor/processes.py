@@ -23,11 +23,10 @@ async def start_executor(
 async def executor_processes(
     environments: dict[str, dict[str, str]], directory: Path, command: Sequence[str] = ("order_executor",)
 ) -> AsyncIterator[dict[str, Process]]:
-    """Runs `python -m <command>` for each environment.
+    """Runs `python -m <command>` once for each environment.
 
-    At the end, every process that still runs must shut down on request.
-
-    A test can replace a process that has exited by calling `start_executor`.
+    On exit, sends SIGTERM to the processes that are still running and expects them to shut down. If a process exits
+    earlier, a test can call `start_executor` to replace it.
     """
     processes: dict[str, Process] = {}
     try:

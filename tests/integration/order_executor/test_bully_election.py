@@ -1,6 +1,6 @@
-"""In a partition, Bully can elect two leaders.
+"""During a partition, Bully can elect two leaders.
 
-The epoch stored in the database blocks the writes of one leader, even if messages are lost or late.
+The epoch stored in the database ensures that only one of them can write, even if messages are lost or late.
 """
 
 import asyncio
@@ -111,7 +111,7 @@ async def test_an_epoch_raise_whose_response_was_lost_is_recognised(cluster: Ele
 
 
 async def test_a_restarted_node_does_not_reuse_its_old_epoch(cluster: ElectionCluster) -> None:
-    """A restarted node keeps its id. Only the incarnation shows that the stored epoch dates from before the restart."""
+    """The node id survives a restart, so the node needs its incarnation to tell that the stored epoch is stale."""
     old = await leader_of(cluster)
     held = cluster.log.epoch
     old.election._ticker.stop()
@@ -161,9 +161,9 @@ async def test_an_isolated_leader_learns_from_the_database_that_it_is_fenced(
 
 
 async def test_in_a_partition_the_two_leaders_alternate_and_never_overlap(cluster: ElectionCluster) -> None:
-    """Of two rival leaders, the last to raise the epoch wins.
+    """When two leaders compete, the one that raised the epoch last wins.
 
-    The loser waits before it raises the epoch again, so that orders can complete.
+    The loser backs off before raising the epoch again, which gives the winner time to complete orders.
     """
     await leader_of(cluster)
     cluster.split([THREE], [ONE, TWO])

@@ -22,7 +22,7 @@ DECLINED = 3
 
 @contextlib.asynccontextmanager
 async def orders_flowing(world: World) -> AsyncIterator[None]:
-    """Keeps the queue non-empty, and finally checks that every order completed exactly once."""
+    """Enqueues orders continuously. On exit, checks that every order completed exactly once."""
     number = 0
 
     async def put() -> None:

@@ -1,4 +1,7 @@
-"""A real executor and a real queue, whose leader is killed while a decision's outcome is unknown."""
+"""Kills the queue's leader while the executor does not yet know whether its decision was committed.
+
+Both the executor and the queue are real.
+"""
 
 import asyncio
 import contextlib
@@ -22,7 +25,7 @@ pytestmark = pytest.mark.slow
 
 @contextlib.asynccontextmanager
 async def executor_at(queue: QueueProcesses, world: World) -> AsyncIterator[Setup]:
-    """Runs an executor whose proposals have unknown outcomes until the test commits them."""
+    """Runs an executor whose proposals stay unresolved until the test commits them."""
     channel = ClusterChannel(tuple(queue.addresses.values()))
     setup = Setup(world, queue=OrderQueueClient(channel, "order_executor_1"))
     setup.node.fates.extend(["late"] * 1_000)
@@ -43,7 +46,7 @@ async def test_the_same_executor_polls_the_next_leader_and_does_not_take_the_ord
             await eventually_async(lambda: setup.node.proposals, "a decision is proposed", TIMEOUT_S)
             await queue.kill(await queue.leader())
             await queue.client.enqueue(2)
-            # The queue's new leader learns that the first order is in flight, and hands out only the second order.
+            # The queue's new leader learns that the first order is in flight, so it dispatches only the second.
             await eventually_async(
                 lambda: any(asked.order_id == order_id(2) for asked in attempts(world)),
                 "the second order is prepared",

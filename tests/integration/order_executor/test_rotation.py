@@ -34,8 +34,8 @@ async def test_leadership_rotates_while_orders_flow(
     epochs = [result.epoch for result in world.queue.results.values()]
     assert len(epochs) == ORDERS
     assert epochs == sorted(epochs)
-    # On a busy machine a transfer can time out, and the leader then takes another order. Most transfers must succeed
-    # without an election timeout.
+    # On a busy machine a transfer can time out, in which case the same leader also executes the next order. So require
+    # only that most transfers succeed without an election timeout.
     assert len(set(epochs)) > ORDERS // 2
     assert capsys.readouterr().out.count("why='the leader hands over to it'") > ORDERS // 2
 

@@ -14,7 +14,7 @@ def server() -> Iterator[PostgresServer]:
 
 @pytest.fixture
 def postgres(server: PostgresServer) -> PostgresServer:
-    """An empty database. A test that stops the server must restart it."""
+    """Provides an empty database. The server is shared, so a test that stops it must restart it."""
     with psycopg.connect(server.dsn, autocommit=True) as connection:
         connection.execute("DROP SCHEMA public CASCADE")
         connection.execute("CREATE SCHEMA public")

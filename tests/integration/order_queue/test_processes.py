@@ -13,7 +13,7 @@ from utils.pb import order_queue_pb2 as pb
 
 
 async def test_a_leader_crash_loses_no_accepted_order(tmp_path: Path, postgres: PostgresServer) -> None:
-    """Orders stream in while an executor dequeues them. The leader is killed midway, and later all nodes are."""
+    """Kills the leader while orders are being enqueued, and later kills all nodes while orders are being executed."""
     async with queue_processes(tmp_path, postgres.dsn) as queue:
         leader = await queue.leader()
         quantities = {number: number * 7 % 13 + 1 for number in range(1, 121)}
@@ -42,7 +42,7 @@ async def test_a_leader_crash_loses_no_accepted_order(tmp_path: Path, postgres: 
         for node_id in queue.node_ids:
             await queue.start(node_id)
 
-        # All queue nodes have now restarted. The executor has not yet completed half of the orders that it dequeued.
+        # All queue nodes have now restarted. The executor still holds 25 of the 50 orders that it dequeued.
         rest = await queue.client.poll(*first[25:])
         assert first + rest == sorted(quantities, key=lambda number: (-quantities[number], positions[number]))
         assert {(await queue.client.get(number)).state for number in first[:25]} == {pb.OrderRecord.STATE_APPROVED}

@@ -61,7 +61,7 @@ async def test_priority_claims_and_waiting_callers_outlive_the_leader(queue_on: 
         assert await executor == [5]
         for number in range(6, 21):
             await queue.client.enqueue(number, number % 5 + 1)
-        # Orders 3 and 4 were handed out in responses that the executor never received.
+        # Orders 3 and 4 were dequeued earlier, but the executor never received those responses.
         quantities = {3: 1, 4: 1} | {number: number % 5 + 1 for number in range(6, 21)}
         expected = sorted(quantities, key=lambda number: (-quantities[number], number))
         assert await queue.client.poll(2, 5, max_orders=12, epoch=5) == expected[:12]
@@ -94,7 +94,7 @@ async def test_a_follower_has_every_accepted_order_and_redirects_leader_only_req
                 await stub.GetOrder(pb.GetOrderRequest(order_id=order_id(2)), timeout=TIMEOUT_S)
 
 
-# This test runs only on Raft, because on etcd the last running node becomes the leader and stays healthy.
+# This test runs only on Raft. With etcd, a lone surviving node would become the leader and stay healthy.
 @pytest.mark.parametrize("queue_on", ["raft"], indirect=True)
 async def test_a_node_is_healthy_while_it_knows_a_leader(queue_on: QueueOn) -> None:
     async with queue_on() as queue:

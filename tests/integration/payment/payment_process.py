@@ -113,7 +113,7 @@ async def payment_process(directory: Path, **settings: str) -> AsyncIterator[Pay
 
 
 class ExecutorDouble(two_phase_commit_pb2_grpc.CoordinatorServiceServicer):
-    """Stands in for the executors' leader when a participant in doubt calls Resolve."""
+    """A fake executor leader that answers the Resolve calls of an in-doubt participant."""
 
     def __init__(self) -> None:
         self.known: dict[Attempt, ResolutionKind] = {}

@@ -49,7 +49,7 @@ async def leader(target: Target) -> AsyncIterator[Target]:
     # Wait until the leader has recorded the expected match_index for each node.
     await target.until(lambda _: [member.match_index for member in target.node.members] == [3, 2, 0])
     yield target
-    # Depose the node. A leader that stops would try to transfer leadership, but no peer is running.
+    # Depose the node before it stops. Otherwise it would try to transfer leadership, and no peer is running.
     await target.deliver(batch(append(0, 0, term=9)))
     await target.until(lambda status: status.role is RaftRole.FOLLOWER)
 

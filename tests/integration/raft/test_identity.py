@@ -85,7 +85,7 @@ async def test_a_node_can_join_only_with_its_own_id(target: Target, identities: 
 async def test_three_nodes_elect_a_leader_and_agree_while_their_certificates_are_renewed(
     tmp_path: Path, identities: Identities, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # Without this step, the last node to stop would wait for a leadership transfer.
+    # Disable leadership transfer on shutdown. Otherwise the last node to stop would wait for a successor.
     monkeypatch.setattr(RaftNode, "_hand_over", AsyncMock())
     peers = {node: f"127.0.0.1:{port}" for node, port in zip(NODES, reserve_ports(3), strict=True)}
     async with contextlib.AsyncExitStack() as stack:

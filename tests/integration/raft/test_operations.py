@@ -29,7 +29,7 @@ _LAG_MAX = 8
 
 @pytest.fixture(autouse=True)
 def long_status_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
-    """This long timeout keeps a slow node from being reported as down.
+    """Raises the status timeout, so that a slow node is not reported as down.
 
     A stopped node is still reported without delay, because it refuses connections immediately.
     """
@@ -90,8 +90,9 @@ async def test_nodes_are_added_removed_and_replaced_and_a_restart_with_the_old_e
             await first.until(lambda: first.node.status.role is not RaftRole.LEADER)
             await traffic.progresses()
             await cluster.stop(first)
-            # A node loses its disk and restarts with its old id, so it needs a snapshot of many chunks. The node has
-            # lost its vote and its log, so it must be removed from the cluster before it may vote or rejoin.
+            # A node loses its disk and restarts with its old id, so it has to catch up from a multi-chunk snapshot.
+            # Because it has lost its vote and its log, it may not vote or rejoin until it has been removed from the
+            # cluster.
             leader = await cluster.leader()
             for number in range(40):
                 await leader.node.propose(bytes([number]) * 30_000, timeout_s=20)

@@ -83,7 +83,7 @@ class MixedCluster:
     async def commit_with_leader(self, leader: str) -> None:
         """Transfers leadership to `leader`.
 
-        Then waits until all nodes have applied writes that this leader committed within a single term.
+        Then waits until that leader has committed several writes in one term, and all nodes have applied them.
         """
 
         async def attempt() -> bool:
@@ -143,7 +143,8 @@ async def test_a_rolling_upgrade_commits_with_every_leader_and_loses_no_acknowle
             lambda: all(psutil.CONN_ESTABLISHED in cluster.direct_port_states(node_id) for node_id in NODE_IDS),
             "the old nodes use direct connections",
         )
-        # Stop the leader, kill the leader, then stop a follower. With each mix of versions, every node leads once.
+        # Upgrade one node at a time: first a leader that is stopped, then a leader that is killed, then a follower.
+        # While the versions are mixed, every node takes a turn as leader.
         for node_id, how, leaders in (
             (first, signal.SIGTERM, (third, first, second)),
             (second, signal.SIGKILL, (first, third, second)),

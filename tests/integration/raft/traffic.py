@@ -49,8 +49,8 @@ async def traffic_on(cluster: RaftCluster[Journal]) -> AsyncIterator[Traffic]:
         flowing.cancel()
         await asyncio.gather(flowing, return_exceptions=True)
     leader = await cluster.leader()
-    # Propose one last command and wait for it. Waiting for the current last entry could hang, because Raft's internal
-    # entries never reach the state machines.
+    # Propose one last command and wait until it is applied. Waiting for the log's current last entry instead could
+    # hang, because that may be an internal Raft entry, which never reaches the state machines.
     index, _ = await leader.node.propose(b"last of %d" % len(leader.machine.commands), timeout_s=TIMEOUT_S)
     await cluster.applied(index)
     assert set(traffic.acknowledged) <= set(leader.machine.commands)

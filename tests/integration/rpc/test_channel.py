@@ -236,7 +236,7 @@ async def test_channel_reconnects_to_a_restarted_peer(double: PaymentDouble) -> 
 async def test_a_stopping_server_closes_idle_streams_immediately(double: PaymentDouble, server: RpcServer) -> None:
     channel = Channel(f"127.0.0.1:{server.port}")
     await stub_of(channel).GetPayment(Get(), timeout=5)
-    # The timeout is far shorter than the grace period, so `stop` must not wait for the idle stream.
+    # If `stop` waited for the idle stream, it would use the 60 s grace period and exceed this 10 s timeout.
     await asyncio.wait_for(server.stop(grace_s=60), 10)
     await channel.close()
 

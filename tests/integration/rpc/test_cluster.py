@@ -77,9 +77,9 @@ async def test_dead_node_is_skipped(cluster: Cluster, channel: ClusterChannel) -
 
 
 async def test_node_that_rejects_valid_certificates_is_skipped(cluster: Cluster, channel: ClusterChannel) -> None:
-    """The old leader's clock has jumped, and the other nodes have elected a new leader.
+    """The old leader's clock has jumped, so it rejects valid certificates as expired.
 
-    Connections to the old leader stay open.
+    The other nodes have elected a new leader, but connections to the old leader stay open.
     """
     cluster.elect(1)
     cluster.doubles[0].error = errors.Unauthenticated("the certificate expired")

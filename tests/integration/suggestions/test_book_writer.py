@@ -1,4 +1,4 @@
-"""The writer changes only the rows that differ, and its tables remain usable by the previous release."""
+"""BookWriter updates only the rows that have changed, and the previous release can still use its tables."""
 
 import asyncio
 from typing import Any

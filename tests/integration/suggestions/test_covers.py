@@ -1,4 +1,4 @@
-"""The cover commands and CoverService, with real gRPC, a real PostgreSQL and a real database cluster."""
+"""Tests CoverService and the commands for cover images against real gRPC, PostgreSQL and database nodes."""
 
 import argparse
 import contextlib

@@ -34,7 +34,7 @@ def vectors(*titles: str) -> dict[str, list[float]]:
 
 
 def a_line_of(*titles: str) -> dict[str, list[float]]:
-    """Returns vectors in which each book in `titles` is further from the first title than the book before it.
+    """Returns vectors that place the books in `titles` on a line, at increasing distances from the first one.
 
     All other books are placed far away.
     """

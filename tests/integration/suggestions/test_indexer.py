@@ -1,4 +1,7 @@
-"""PostgreSQL catches up with the catalogue after an outage of either database. Each vector is computed once."""
+"""The indexer brings PostgreSQL up to date with the catalogue after an outage of PostgreSQL or the database cluster.
+
+It never computes the same vector twice.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence

@@ -15,9 +15,9 @@ from suggestions.query_encoder import find_model
 
 
 class Hub(ThreadingHTTPServer):
-    """A fake model hub. Each file contains its own path.
+    """A fake model hub. The content of each file is simply the file's path.
 
-    It fails the first `refusals` requests, and blocks until `may_respond` is set.
+    Requests block until `may_respond` is set, and the first `refusals` requests fail.
     """
 
     daemon_threads = True

@@ -46,7 +46,7 @@ COMMON = """
 
 @pytest.fixture
 async def connection(postgres: PostgresServer) -> AsyncIterator[psycopg.Connection[Any]]:
-    """Connects to a database with the catalogue and a vector for each book."""
+    """Connects to a database that holds the catalogue, with a vector for each book."""
     angles = {book.title: number / len(CATALOGUE) for number, book in enumerate(CATALOGUE)}
     rest = [0.0] * (DIMENSIONS - 2)
     await store_vectors(postgres, {title: [math.cos(angle), math.sin(angle), *rest] for title, angle in angles.items()})

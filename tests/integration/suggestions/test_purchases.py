@@ -1,4 +1,4 @@
-"""The store reads what a customer bought from the records that the order queue writes."""
+"""The book store reads a customer's past purchases from the order records that the order queue writes."""
 
 import msgspec
 import psycopg

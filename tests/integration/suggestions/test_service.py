@@ -1,7 +1,7 @@
 """Tests the suggestions service as a real process.
 
-The service suggests books after the other five verification events, survives PostgreSQL outages, and reports its
-health.
+The service must wait for the other five verification events before it suggests books. It must also survive PostgreSQL
+outages and report its health.
 """
 
 import asyncio

@@ -85,9 +85,9 @@ class Shop:
         await self.ai_server.__aexit__()
 
     def wait_until_gone(self) -> None:
-        """Waits until the services hold no verification run, model call or order data.
+        """Waits until the services have dropped all verification runs, model calls and order data.
 
-        The wait is much shorter than the services' own timeouts, so expiry cannot make the test pass.
+        The wait is much shorter than the services' own timeouts, so the test cannot pass just because a run expired.
         """
         eventually(lambda: not self.runtime.run(self._works()), "no service is processing an order", TIMEOUT_S)
         others = {id(thing) for thing in self._others}

@@ -1,4 +1,7 @@
-"""Notifications alone enforce the order A -> B -> D -> C -> E -> F, even if they are lost, duplicated or late."""
+"""The events run in the order A -> B -> D -> C -> E -> F, with nothing but notifications to coordinate them.
+
+This holds even if notifications are lost, duplicated or late.
+"""
 
 import asyncio
 from collections import Counter
@@ -220,7 +223,8 @@ async def test_forget_with_an_incomplete_final_clock_is_an_error(
     monkeypatch.setattr("utils.verification.peer.log", log)
     start = services.start_message()
     assert_passed(await services.all_three(start))
-    # Fraud detection has two events, and transaction verification has been notified of only one of those events.
+    # This final clock counts only one of fraud detection's two events. Only transaction verification is within it,
+    # because that service was never notified of the second event.
     responses = await forget(services, start, {**FINAL, FD: 1})
     assert [(response.within_final, response.clock.entries[FD]) for response in responses] == [
         (True, 1),
@@ -229,7 +233,7 @@ async def test_forget_with_an_incomplete_final_clock_is_an_error(
     ]
     errors = [call.args for call in log.calls if call.method_name == "error"]
     assert errors == [("the clock exceeds the final clock",)] * 2
-    # The Forget call is idempotent. A service that does not know the run reports `within_final` for any clock.
+    # Repeating the Forget call gives the same result. For an unknown run, `within_final` is true whatever the clock.
     assert not (await forget(services, start, {**FINAL, FD: 1}))[1].within_final
     unknown = (await forget(services, services.start_message(), {}))[0]
     assert unknown.within_final
@@ -315,7 +319,7 @@ async def test_a_flood_of_orphan_notifications_is_bounded_and_blocks_no_order() 
 async def test_a_notification_is_retried_if_the_receiver_is_full(
     services: VerificationServices, history: History
 ) -> None:
-    """Fraud detection gets a notification before it gets the order, and its table of pending runs is full."""
+    """A notification reaches fraud detection before the order does, while the table of pending runs is full."""
     full = replace(RunLimits(), pending_max=0)
     services.verifications[FD].runs._limits = full
     start = services.start_message()

@@ -1,4 +1,4 @@
-"""The first failed verification event prevents all later events, and services stop waiting for those events.
+"""Once a verification event fails, no later event runs, and the services stop waiting for those events.
 
 Every rejection reason found so far is still reported.
 """
