@@ -209,7 +209,7 @@ class Behaviours:
             yield self._moment(), self._order(self._people.person(), [(self._rng.choice(self._catalogue), copies)])
 
     def _card_testers(self) -> Iterator[tuple[float, OrderFacts]]:
-        """Programs try stolen cards with the cheapest books."""
+        """Bots test stolen cards by ordering the cheapest books."""
         cheap = sorted(self._catalogue, key=lambda book: book.price_cents)[:20]
         for _ in range(7):
             person = self._bot()

@@ -43,7 +43,7 @@ def watched(system: RunningSystem) -> Iterator[None]:
         reader = threading.Thread(target=read)
         reader.start()
         yield
-        # The reader thread notices the stop soon, because it wakes for each of the stream's regular events or pings.
+        # The join is quick, because the stream sends regular events or pings, and each one wakes the reader thread.
         is_over.set()
         reader.join()
 

@@ -127,7 +127,7 @@ def _execute(connection: psycopg.Connection[Any], order_id: str, order: Mapping[
 @dataclass(frozen=True)
 class PlainShop:
     port: int
-    # The processes of the shop and of PostgreSQL.
+    # The process ids of the shop and PostgreSQL.
     pids: tuple[int, ...]
 
     def cpu_ms(self) -> float:

@@ -106,9 +106,9 @@ COMMAND: Format[Command] = Format("a command of the database", Command, version=
 
 
 def encode(command: Command) -> bytes:
-    """Only Transact needs format version 5.
+    """Encodes Transact in format version 5, and all other commands in version 4.
 
-    Until the first Transact, nodes of the previous release can follow an upgraded primary.
+    Nodes of the previous release can therefore follow an upgraded primary until the first Transact.
     """
     return COMMAND.encode(command, version=5 if isinstance(command, Transact) else 4)
 
@@ -130,9 +130,10 @@ class _State(msgspec.Struct):
 
 
 SNAPSHOT: Format[_State] = Format("a snapshot of the database", _State, version=5)
-# Version 5 is a sequence of parts: a snapshot of version 4 with the first keys, and then dictionaries of further keys.
+# A version 5 snapshot is a sequence of parts. The first part is a version 4 snapshot that holds only the first batch of
+# keys. Each further part is a dictionary with the next batch.
 _IN_PARTS = bytes((5,))
-# Encoding one part holds the GIL for about two milliseconds.
+# The number of keys per part. Encoding this many holds the GIL for about two milliseconds.
 _PART_KEYS = 1_000
 _PART = msgspec.msgpack.Decoder(dict[str, Stored])
 

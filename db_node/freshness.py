@@ -18,8 +18,8 @@ from utils.rpc.errors import ServiceError
 
 INTERVAL_S = 0.5
 RPC_TIMEOUT_S = 1.0
-# At most this many staleness samples wait for the replica to catch up. Further samples are dropped, because the replica
-# would reach their indexes last.
+# At most this many staleness samples can wait for the replica to catch up. When the queue is full, the newest samples
+# are dropped, because they would be the last to become usable.
 _PENDING_MAX = 16
 _STALE_MS_MAX = 2**32 - 1
 
@@ -53,8 +53,8 @@ class Freshness:
 
     async def measure(self) -> None:
         """Takes one sample of the staleness. Raises RaftError or ServiceError."""
-        # Also process the samples whose index has been applied by now. If nobody read `stale_ms`, the queue would fill
-        # up and drop new samples.
+        # Drain the samples whose index has been applied. Reading `stale_ms` does that too, but without readers the
+        # queue would fill up and drop new samples.
         self._catch_up()
         status = self._node.status
         started_at = asyncio.get_running_loop().time()

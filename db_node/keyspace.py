@@ -15,9 +15,10 @@ from utils.two_phase_commit.participant import HoldResult
 
 # 200,000 books need 600,000 keys.
 KEYS_MAX = 1_000_000
-# Released commands keep their original, lower limit, because a replayed command must give the same result.
+# The commands from earlier releases keep their original, lower limit, because replaying a log must give the same
+# results.
 RELEASED_KEYS_MAX = 100_000
-# The largest stock that fits into the int64 of a read response.
+# The largest stock level that fits into the int64 of a read response.
 COPIES_MAX = 2**63 - 1
 
 Value = int | str
@@ -80,7 +81,7 @@ class Refusal(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
 
 
 class _Titled(msgspec.Struct):
-    """The only field of a book's details that the database reads."""
+    """A book's details, reduced to the title, which is the only field that the database needs."""
 
     title: str = ""
 
@@ -107,7 +108,7 @@ class Keyspace:
         return self._reserved.total()
 
     def free_copies(self) -> Iterator[tuple[int, str]]:
-        """Yields the unreserved copies and the key of each book. The metrics exporter calls this in its own thread."""
+        """Yields (number of unreserved copies, key) for each book. Called from the metrics exporter's thread."""
         for key, stored in self.stored.copy().items():
             if key.startswith(STOCK_PREFIX):
                 yield int(stored.value) - self._reserved[key], key.removeprefix(STOCK_PREFIX)

@@ -74,7 +74,7 @@ class DatabaseNode:
             await self._executors.close()
 
     async def _report_health(self) -> None:
-        """Reports the node as healthy while it knows a primary."""
+        """Reports the node as healthy for as long as it knows which node is the primary."""
         while True:
             leader_id = self.consensus.status.leader_id
             await self._server.set_serving(leader_id is not None)

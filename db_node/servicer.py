@@ -84,7 +84,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             keys, revision = changed
             found = (self._machine.keyspace.get(key) for key in keys if key.startswith(prefixes))
             entries = [entry for entry in found if entry is not None]
-            # A single transaction is never split. Its size is limited when it is written.
+            # Never split one transaction across responses. Its size was already limited when it was written.
             if keys_max == 1 or len(_within_size(entries)) == len(entries):
                 stale_ms = self._freshness.stale_ms
                 return pb.ReadChangesResponse(
@@ -156,14 +156,18 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
 
     @property
     def _applied(self) -> int:
-        # The published status of the node may lag behind the entries that the node has applied.
+        # `status.last_applied` may lag behind the state machine, so take the higher of the two.
         return max(self._node.status.last_applied, self._machine.changes.revision)
 
     def _exceeds_released_limit(self, new_keys: int) -> bool:
         return len(self._machine.keyspace.stored) + new_keys > RELEASED_KEYS_MAX
 
     async def _require_revision(self, revision: int, context: Any) -> None:
-        """Raises unless this node has the revision. Only the primary can tell that a revision does not exist."""
+        """Raises an error unless this node has applied `revision`.
+
+        Only the primary can report that the revision does not exist. A replica may just be lagging, and raises
+        Unavailable.
+        """
         if revision <= self._applied:
             return
         if not self._node.status.ready:

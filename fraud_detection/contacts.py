@@ -16,11 +16,11 @@ _LETTERS: Final = re.compile(r"[a-z]+")
 # The pattern _CONSONANTS counts y as a consonant, while _VOWELLESS counts y as a vowel, as is usual in names.
 _CONSONANTS: Final = re.compile(r"[^aeiou]+")
 _VOWELLESS: Final = re.compile(r"[b-df-hj-np-tv-xz]+")
-# Matches a run of digits that a letter follows. Digits at the end, such as a birth year, are common and do not match.
+# Matches digits followed by a letter. Trailing digits, such as a birth year, are common and do not match.
 _DIGITS_INSIDE: Final = re.compile(r"[0-9]+(?=[a-z])")
 # Matches 2 and 4 used as the words "to" and "for", as in "web4you" and "4kids".
 _TO_AND_FOR: Final = re.compile(r"([a-z]{3}|\b)[24](?=[a-z]{3})")
-# These letter pairs occur neither in English words nor in country names in 20 Latin-script languages.
+# These letter pairs occur in no English word, and in no country's name in any of 20 Latin-script languages.
 _NO_PAIR: Final = re.compile(
     "b[cdfgkpqxz]|c[fgmpqx]|d[fpqx]|f[bcdhjmnpqvwxz]|g[cjpqxz]|h[cgpqxz]|j[bfghjpqxy]|k[bfgjpqxz]|[lrs]x|lq|m[dgkqvwx]"
     "|n[wx]|oq|p[bcdfgknxz]|q[^aru.]|t[fgqx]|u[fq]|v[bcdfghkmpqtvwx]|w[bdfgjmpqtvwxz]|x[bdfghjkmnqrsvwxz]|y[fqwx]|z[fmqx]"
@@ -80,12 +80,18 @@ def odd_name(name: str) -> bool:
 
 
 def random_name(name: str) -> bool:
-    """Returns whether digits precede a letter more than once, as in "7uicll 91vfmuv" but not "John Smith 3rd"."""
+    """Returns whether two or more runs of digits are followed by a letter.
+
+    That is true of "7uicll 91vfmuv", but not of "John Smith 3rd".
+    """
     return len(_DIGITS_INSIDE.findall(_plain(name))) >= 2
 
 
 def _has_word(text: str) -> bool:
-    """Returns whether `text` has a word of four or more letters in which no consonant run exceeds half the word."""
+    """Returns whether `text` contains a pronounceable word.
+
+    Such a word has at least four letters, and its longest run of consonants makes up at most half of them.
+    """
     return any(
         len(letters) >= 4 and _longest(_CONSONANTS, letters) <= len(letters) // 2 for letters in _LETTERS.findall(text)
     )

@@ -31,8 +31,8 @@ class Detector:
         customer = self._fingerprints.of("customer", facts.customer.contact)
         instrument = self._fingerprints.of(facts.instrument.kind, number)
         address = facts.billing_address
-        # The address key ignores the customer's name and punctuation. If there is no postal code, the city
-        # distinguishes streets of the same name.
+        # An address is identified by its street and postal code, ignoring punctuation and the customer's name. If there
+        # is no postal code, the city is used instead.
         place = "".join(filter(str.isalnum, f"{address.street} {address.zip or address.city}"))
         pace = self._customers.observe(customer, now_s)
         address_hash = self._fingerprints.of("address", place)

@@ -1,4 +1,4 @@
-"""Counts the distinct cards that a contact or an address has used recently, in bounded memory, up to `links_max`."""
+"""Counts the distinct cards recently used by each contact or address. Memory is bounded: counts stop at `links_max`."""
 
 from collections import OrderedDict
 
@@ -6,7 +6,7 @@ from collections import OrderedDict
 class LinkWindow:
     """Records which fingerprints occur together.
 
-    Only 64 bits of each fingerprint are kept, because a rare collision only changes a count.
+    Fingerprints are truncated to 64 bits. Collisions are rare, and at worst make a count slightly wrong.
     """
 
     def __init__(self, window_s: float, keys_max: int, links_max: int) -> None:

@@ -71,8 +71,9 @@ class SignalKind(enum.Enum):
     MODEL = 6
 
 
-# Apart from DECISIVE, only LINKS can reach the default threshold alone, when one contact uses seven new cards at one
-# address. The servicer applies a further, configurable cap to MODEL.
+# The most that each kind of signal can add to the score. Apart from DECISIVE, only LINKS can reach the default
+# rejection threshold on its own, which takes seven new cards from one contact at one address. The servicer applies a
+# further, configurable cap to MODEL.
 CAPS: Final = {
     SignalKind.DECISIVE: DECISIVE,
     SignalKind.CONTACT: 75,
@@ -85,8 +86,8 @@ CAPS: Final = {
 
 
 _STRONG_KINDS: Final = frozenset({SignalKind.DECISIVE, SignalKind.MODEL})
-# A signal is strong from the weight given here. An address reaches that weight with seven new cards, which is more than
-# a family uses.
+# The minimum weight at which each of these signals counts as strong. For an address, that takes seven new cards, which
+# is more than a family would use.
 _STRONG_WEIGHTS: Final = {"random_contact": 1, "random_name": 1, "many_cards": 1, "many_cards_at_address": 30}
 
 
@@ -133,8 +134,8 @@ class Suspect(OrderFacts):
     instrument_orders: int
     # The time since the customer's previous order, or None for the customer's first order.
     interval_s: float | None
-    # The number of distinct cards and accounts that the contact and the address each used in the link window. A count
-    # is 0 if that contact or address has already used this order's card or account.
+    # How many distinct cards and accounts the contact has used in the link window, and the same for the address. A
+    # count is 0 if this order's card or account is not new to that contact or address.
     customer_new_instruments: int
     address_new_instruments: int
 
@@ -172,7 +173,7 @@ class Assessment:
 
     @property
     def payment_reasons(self) -> tuple[Reason, ...]:
-        """Returns the reasons for failing the payment check (event E), if any. The user's signals count here too."""
+        """Returns the reasons for failing the payment check (event E), if any. The score includes event D's signals."""
         if not self.payment_signals or self.user_reasons:
             return ()
         return _reasons(self.signals, self.thresholds.reject_score)

@@ -68,7 +68,7 @@ def features(facts: OrderFacts, assessment: Assessment) -> dict[str, Any]:
 
 
 def signal_of(opinion: Opinion, weight_max: int) -> Signal | None:
-    """Returns a signal whose weight is the risk scaled to `weight_max`, or None if that rounds to zero."""
+    """Converts the model's risk to a signal with a weight of up to `weight_max`. Returns None if the weight is zero."""
     weight = round(opinion.risk * weight_max / 100)
     if weight <= 0:
         return None

@@ -11,9 +11,9 @@ GATHER_S: Final = 0.05
 
 
 class Audience:
-    """Counts the viewers inside `with audience:`.
+    """Counts viewers. Each viewer stays inside a `with audience:` block for as long as it is watching.
 
-    The event `some` is set while there are viewers, and `none` is set otherwise.
+    The event `some` is set while there are viewers, and the event `none` is set while there are not.
     """
 
     def __init__(self) -> None:
@@ -36,7 +36,7 @@ class Audience:
 
 class Board:
     def __init__(self) -> None:
-        # The lab polls the bookstore only while at least one page is open.
+        # Counts the open lab pages, so that the lab can stop polling the bookstore when there are none.
         self.pages = Audience()
         self._parts: dict[str, tuple[int, Any]] = {}
         self._version = 0

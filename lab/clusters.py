@@ -64,7 +64,7 @@ class NodeView(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ClusterWatch:
-    """Publishes the board parts "node NAME" for each node, "elections CLUSTER" and "news CLUSTER"."""
+    """Publishes a cluster's state on the board, as "node <name>", "elections <cluster>" and "news <cluster>"."""
 
     def __init__(self, board: Board, cluster: str, nodes: Mapping[str, str]) -> None:
         """`nodes` maps node names to addresses."""
@@ -159,7 +159,7 @@ def _node(response: raft_pb2.WatchNodeResponse, last: raft_pb2.NodeChange) -> No
 
 
 async def watch_queue(board: Board, addresses: Collection[str]) -> None:
-    """Publishes the first pending orders as the board part "queue"."""
+    """Publishes the first few pending orders on the board, as "queue"."""
     async with contextlib.aclosing(ClusterChannel(list(addresses))) as channel:
         stub = order_queue_pb2_grpc.OrderQueueServiceStub(channel)  # type: ignore[arg-type]
         request = order_queue_pb2.ListPendingOrdersRequest(max_orders=QUEUE_SHOWN)

@@ -120,7 +120,7 @@ class Experiments:
         await asyncio.sleep(1)
 
     async def _lose_executor(self, kind: FaultKind, moment: str, step: str) -> tuple[str, str]:
-        """Stops the executors' leader during an order. Returns the names of the old leader and of its successor."""
+        """Kills or pauses the leading executor during an order. Returns the old and the new leader's names."""
         leader = await self._leader("order_executor")
         purchase = await self._order_until(kind, f"log-record-{moment}-executor", leader)
         self._add_step(f"{leader} {step}")
@@ -175,8 +175,8 @@ class Experiments:
 
     async def _order_until(self, kind: FaultKind, point: str, process: str) -> Purchase:
         """Places an order, and returns when `process` has crashed or paused at `point` while handling it."""
-        # The first order writes the title's stock. Place that order before arming the fault, which that write could
-        # trigger.
+        # Place one order before arming the fault. The first order of a title also writes its initial stock, and that
+        # write could trigger the fault too early.
         await self._until_completed(await self._customers.order())
         self._add_step(f"{process} is restarted with a crash point for the next order.")
         self._inject(kind, process, _TIMEOUT_S, point)

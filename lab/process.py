@@ -28,7 +28,10 @@ class Process(Protocol):
         """Does nothing if the process is not running."""
 
     def wrapped(self, module: str, environment: Mapping[str, str]) -> AbstractContextManager[None]:
-        """Inside the block, a restart runs `python -m <module> <the service's module>` with these extra variables."""
+        """Wraps the service in `module` if the process is restarted inside the `with` block.
+
+        The command becomes `python -m <module> <service module>`, and `environment` adds environment variables.
+        """
 
 
 class ProcessView(msgspec.Struct, frozen=True):

@@ -35,7 +35,7 @@ class Promise(msgspec.Struct, frozen=True):
 
 
 class Promises:
-    """Publishes the board parts "promise lost", "promise stock" and "promise charges"."""
+    """Publishes the results of the checks on the board, as "promise lost", "promise stock" and "promise charges"."""
 
     def __init__(self, board: Board, customers: Customers, database: DatabaseClient, payment_address: str) -> None:
         self._board = board
@@ -71,7 +71,8 @@ class Promises:
         customers = self._customers
         if not customers.stocked:
             return Promise("nothing sold yet")
-        # The stock must reflect every order approved before this read. The stock may or may not reflect other orders.
+        # Copy the counts before reading the stock. Orders approved by now must show in the stock, whereas any other
+        # order may or may not.
         approved, stocked = customers.sold.copy(), customers.stocked.copy()
         try:
             entries = await self._database.read_all(STOCK_PREFIX + customers.edition, timeout_s=_TIMEOUT_S)

@@ -86,7 +86,7 @@ async def run(
 
 
 async def _watch_while_open(pages: Audience, watches: Sequence[Watch], leave: Callable[[], None]) -> None:
-    """Runs the watches while a page is open. Calls `leave` when no page has been open for RELOAD_GRACE_S."""
+    """Runs the `watches` tasks while a page is open. Calls `leave` once no page has been open for RELOAD_GRACE_S."""
     while True:
         await pages.some.wait()
         watching = [asyncio.create_task(watch()) for watch in watches]

@@ -50,7 +50,7 @@ def create_app(routes: Routes, *others: Blueprint, cors_origins: Sequence[str]) 
 class _Application(Flask):
     def full_dispatch_request(self) -> Response:
         """Wraps the request, including its error handling, in a tracing span."""
-        # Health checks and requests that the edge refused are not traced, because they would flood the traces.
+        # Do not trace health checks or requests refused by edge.py, because they would flood the traces.
         if request.path in _HEALTH_PATHS or PROBLEM in request.environ:
             return super().full_dispatch_request()
         attributes = _labels()

@@ -61,7 +61,8 @@ class BookFinder:
         loaded = self._follower.loaded
         matches = _with_id_or_title(loaded.catalogue, name) if loaded else []
         if len(matches) > 1 and all(match.key != name for match in matches):
-            # The key `name` may belong to a book that has another title by now.
+            # Raise BookAmbiguous now. Otherwise `name` would be read as a database key below, and that key may belong
+            # to a book that has since been renamed.
             _only(matches, "")
         try:
             stock = self._database.stock(matches[0].key if len(matches) == 1 else name)
@@ -76,7 +77,7 @@ class BookFinder:
         return stock
 
     def keys(self, book_ids: Sequence[str], titles: Sequence[str]) -> list[str]:
-        """Returns a key for each book, from the cache alone. An unknown id or title is returned unchanged."""
+        """Returns each book's database key, using only the cache. An unknown id or title is returned unchanged."""
         if (loaded := self._follower.loaded) is None:
             if book_ids:
                 raise ComponentUnavailable("The catalogue is still loading. Please try again.")
@@ -99,14 +100,17 @@ class BookFinder:
             catalogue = self._catalogue(self._database.details_version())
             return [_exact(catalogue, item) or self._uncached_key(item) or _loose(catalogue, item) for item in items]
         except ServiceError:
-            # The shop accepts orders for cached books while the database has no primary.
+            # Fall back to the cache, so that the shop still accepts orders while the database has no primary.
             cached = [_exact(catalogue, item) or _loose(catalogue, item) for item in items]
             if all(cached):
                 return cached
             raise
 
     def _uncached_key(self, item: RequestedItem) -> list[Entry]:
-        """Reads the key's price from the primary, because a key without details does not update DETAILS_CHANGED."""
+        """Treats the item's name as a database key, and asks the primary for its price.
+
+        The cache may have missed such a book, because adding a key without details does not update DETAILS_CHANGED.
+        """
         price_cents = None if item.book_id else self._database.price_cents(item.name)
         return [] if price_cents is None else [Entry(item.name, price_cents=price_cents)]
 
@@ -128,7 +132,7 @@ def _exact(catalogue: Catalogue, item: RequestedItem) -> list[Entry]:
 
 
 def _is_certain(item: RequestedItem, matches: Sequence[Entry]) -> bool:
-    """A match on a former title is uncertain, because a newly added book may now have that title."""
+    """Returns whether the match can be trusted. A match on a former title cannot: a new book may have that title."""
     return bool(matches) and (bool(item.book_id) or matches[0].title in {item.name, ""})
 
 
@@ -141,7 +145,7 @@ def _with_id_or_title(catalogue: Catalogue, name: str) -> list[Entry]:
 
 
 def _only(matches: Sequence[Entry], field: str) -> Entry | None:
-    """Raises BookAmbiguous for several matches, unless all of them are removed."""
+    """Returns the first match or None. Raises BookAmbiguous if several books match, unless all have been removed."""
     candidates = [entry for entry in matches if not entry.removed]
     if len(matches) > 1 and candidates:
         books = [entry.book() for entry in candidates[:CANDIDATES_MAX]]

@@ -13,7 +13,7 @@ Entry = Mapping[str, Any]
 
 SUMMARY_LENGTH_MAX: Final = 200
 _SCHEMA: Final = "https://schema.org/"
-# Formats are free text. The first pattern that matches gives schema.org's BookFormatType.
+# A book's format is free text. The first pattern that matches it determines the schema.org BookFormatType.
 _FORMATS: Final = (
     (r"audio", "AudiobookFormat"),
     (r"\be-?book|\bepub|\bkindle", "EBook"),

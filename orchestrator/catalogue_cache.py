@@ -22,7 +22,7 @@ class CatalogueCache:
         self._follower = follower
 
     def component(self) -> Component:
-        """The cache is ready once it can serve orders and every sample book on sale has a price and stock."""
+        """Reports the cache as ready once it can serve orders and all sample books on sale have a price and stock."""
         loaded = self._follower.loaded
         if loaded is None or loaded.fresh_at is None:
             return Component(ready=False, detail=_LOADING)

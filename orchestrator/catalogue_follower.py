@@ -17,10 +17,10 @@ from utils.rpc.errors import ServiceError
 log = get_logger()
 
 REFRESH_INTERVAL_S: Final = 1.0
-# The minimum pause between refreshes while requests wait for one.
+# The minimum interval between refreshes when a request is waiting for fresh data.
 _URGENT_INTERVAL_S: Final = 0.02
-# The follower releases the GIL after this many changes, which take about a millisecond. Otherwise each wake-up of a
-# request thread would be delayed by 5 ms, and an order needs dozens of wake-ups.
+# The follower releases the GIL after each batch of this many changes, or about once a millisecond. Otherwise a request
+# thread would wait 5 ms for the GIL every time it wakes up, which happens dozens of times per order.
 _BATCH: Final = 32
 _BATCH_PAUSE_S: Final = 0.0002
 
@@ -63,7 +63,7 @@ class CatalogueFollower:
         """Applies the database's changes. Call it only while the background thread is stopped. Raises ServiceError."""
         self._apply_changes()
         if self.loaded is None and not self._closing.is_set():
-            # Reading a large catalogue takes many seconds, and a book may have been removed meanwhile.
+            # Catch up again, because the first load can take many seconds, during which a book may have been removed.
             self._apply_changes()
         if not self._closing.is_set():
             with self._refreshed:
@@ -71,9 +71,9 @@ class CatalogueFollower:
                 self._refreshed.notify_all()
 
     def wait_for(self, details_version: int, *, timeout_s: float) -> Catalogue | None:
-        """Waits until the catalogue is known to include this version of DETAILS_CHANGED. Returns None on timeout.
+        """Returns the catalogue once DETAILS_CHANGED has reached `details_version` in it, or None on timeout.
 
-        All waiting threads share the same refreshes.
+        One refresh serves all waiting threads.
         """
         deadline = time.monotonic() + timeout_s
         with self._refreshed:

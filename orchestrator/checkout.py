@@ -41,8 +41,8 @@ log = get_logger()
 _CALL_TIMEOUT_S: Final = 3.0
 # The delay before a call to an unavailable service is retried. The service may only be restarting.
 _RETRY_DELAY_S: Final = 0.5
-# The timeout for recording the rejection of a request without an idempotency key. Such a request cannot be retried, so
-# the client gets the rejection even if recording it fails.
+# The timeout for recording a rejection when the request has no idempotency key. Such a request cannot be retried, so
+# recording is best effort: the client gets the rejection either way.
 _BEST_EFFORT_TIMEOUT_S: Final = 1.0
 # How long Enqueue waits for the order to complete. Nearly all orders complete in this time and need no second call.
 _ENQUEUE_WAIT_S: Final = 1.0
@@ -125,8 +125,9 @@ class Checkout:
     def accept(self, ticket: Ticket, body: Mapping[str, Any]) -> OrderRecord:
         """Returns the queue's record of the accepted or rejected order. An earlier request may have created the record.
 
-        Raises RequestInvalid, KeyReused, BookAmbiguous, TotalRaised or QueueFull if nothing was ordered. Raises
-        ComponentUnavailable if this request ordered nothing. Raises OrderUnconfirmed if the outcome is unknown.
+        RequestInvalid, KeyReused, BookAmbiguous, TotalRaised and QueueFull mean that nothing was ordered.
+        ComponentUnavailable means only that this particular request ordered nothing. OrderUnconfirmed means that the
+        outcome is unknown.
         """
         request = parse_checkout(body)
         fingerprint = self._identities.fingerprint(body)

@@ -28,7 +28,7 @@ class Covers:
     def __init__(self, image: Callable[[str], bytes], book: Callable[[str], Mapping[str, Any]]) -> None:
         self._image = image
         self._book = book
-        # The lock protects the shared fonts, and keeps drawing from taking more than one core.
+        # The lock protects the shared fonts, and limits drawing to one CPU core.
         self._drawing = threading.Lock()
 
     def blueprint(self) -> Blueprint:

@@ -1,4 +1,4 @@
-"""Compares shops with large catalogues with the sample shop.
+"""Measures how a large catalogue affects performance, compared with the sample shop.
 
 python -m benchmarks.catalogue [--books N ...] [--rounds N]
 
@@ -28,14 +28,14 @@ ROUND_S: Final = 4.0
 CLIENTS: Final = 4
 # The storefront asks for this many books at first.
 FIRST_PAGE: Final = "/books?offset=0&limit=200"
-# Each round adds another word to the queries, so that no search is served from a cache.
+# Each round adds a different word to these queries, so that no search is served from a cache.
 QUERIES: Final = (
     "a voyage at sea", "war and family", "detective in london", "learning to program", "love story", "leo tolstoi",
     "a journey through the mountains", "history of science", "jane austen", "a boy and his dog",
 )  # fmt: skip
 _WORDS: Final = ("book", "novel", "story", "classic", "new", "old", "good", "short", "long", "best")
-# Maps each measure to its label and its goal. The goal is the highest acceptable ratio of the large shop's value to the
-# sample shop's value.
+# The label and the goal of each metric. A goal of 2.0 means that the large shop's value may be at most twice the sample
+# shop's value.
 GOALS: Final = {
     "idle_cpu": ("idle CPU, % of a core", 1.3),
     "order_p99_ms": (f"order with {CLIENTS} clients, p99 ms", 2.0),

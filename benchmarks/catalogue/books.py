@@ -15,9 +15,9 @@ _COLUMNS: Final = ("Title", "Author", "ISBN", "SKU", "Price", "Copies", "Year", 
 
 
 def write_list(path: Path, books: int) -> None:
-    """Writes books whose words are as frequent as in the samples, so a common word matches many books.
+    """Writes a CSV file of synthetic books, a quarter of which are sold out.
 
-    A quarter of the books are sold out.
+    Words have the same frequencies as in the sample books, so a search for a common word matches many books.
     """
     chance, samples = random.Random(books), load_catalogue()
     words = [word for book in samples for word in re.findall(r"[a-z]+", book.description.lower())]

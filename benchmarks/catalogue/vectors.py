@@ -15,8 +15,8 @@ from suggestions.model import fetch
 
 # The synthetic vectors cluster around the real vectors of this many books, so that real queries find neighbours.
 CLUSTERS: Final = 64
-# Real embeddings vary along only a few of their dimensions. The number of such dimensions determines the cost of an
-# HNSW search.
+# Real embeddings have a low intrinsic dimension, which determines the cost of an HNSW search. To imitate that, the
+# synthetic noise spans only this many dimensions.
 NOISE_DIMENSIONS: Final = 24
 NOISE_LENGTH: Final = 0.7
 # The HNSW graph of 200,000 vectors takes about 450 MB. A build that exceeds this setting is many times slower.
@@ -53,7 +53,10 @@ def fill_vectors(database_url: str) -> None:
 
 
 def _books_without_vector(connection: psycopg.Connection[Any]) -> tuple[dict[str, bytes], list[str]]:
-    """Finds the books that lack a vector. Returns their text digests by book id, and up to CLUSTERS of their texts."""
+    """Finds the books that have no up-to-date vector.
+
+    Returns the digest of each book's text, keyed by book id, and the texts of up to CLUSTERS of these books.
+    """
     digests: dict[str, bytes] = {}
     texts: list[str] = []
     with connection.cursor("books", row_factory=namedtuple_row) as cursor:

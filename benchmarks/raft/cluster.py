@@ -1,4 +1,4 @@
-"""Clusters of three processes that can be loaded and killed."""
+"""Three-process clusters that the benchmark can put under load and kill."""
 
 import asyncio
 import json
@@ -113,9 +113,9 @@ class WorkerCluster:
             await asyncio.gather(*(worker.request("settle") for worker in self._workers.values()))
 
     async def load(self, in_flight: int, **limit: float) -> Figures:
-        """Runs a load on the leader that `first_commit` found. Raises LostLeadershipError.
+        """Puts the leader that `first_commit` found under load. Raises LostLeadershipError.
 
-        `limit` holds the arguments for `Load` that say when the load ends.
+        `limit` is passed to `Load`, and gives either the duration or the number of commands.
         """
         figures = (await self._workers[self._leader].request("load", in_flight, **limit)).figures
         assert figures is not None

@@ -39,7 +39,7 @@ class Load:
         self._latencies_s: list[float] = []
 
     def begin(self) -> tuple[bytes, float] | None:
-        """Returns the next command and the present time, or None at the end."""
+        """Returns the next command and the current time, or None when the load has ended."""
         now = time.perf_counter()
         if now >= self._ends_at or self._begun >= self._count:
             return None

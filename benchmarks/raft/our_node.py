@@ -41,7 +41,7 @@ class OurNode:
         self._node = node
 
     async def propose(self, command: bytes, _context: object = None) -> bytes:
-        """Also serves as the handler of the unary RPC."""
+        """Proposes a command. This method is also the handler of the unary RPC."""
         await self._node.propose(command, timeout_s=_TIMEOUT_S)
         return b""
 

@@ -23,7 +23,7 @@ _PAUSED_FRACTION = 0.25
 
 @dataclass
 class Runner:
-    """Measures clusters, and prints each result."""
+    """Runs the benchmark's phases against a cluster, and prints each result."""
 
     failovers: int
     entries: int

@@ -118,7 +118,7 @@ class Rankings:
 
 
 async def measure(ranking: Ranking, cases: Sequence[tuple[Any, Collection[str]]]) -> tuple[Quality, list[float]]:
-    """Returns the quality, and each case's latency in ms. Runs each case only once, to avoid cache hits."""
+    """Returns the ranking quality and each case's latency in ms. Runs each case only once, to avoid cache hits."""
     lists, took_ms = [], []
     for case, expected in cases:
         started_at = time.perf_counter()

@@ -19,7 +19,7 @@ class Quality:
 
 
 def recall_at_5(books: Sequence[str], expected: Collection[str]) -> float:
-    """Returns how many expected books are in the top five, as a fraction of what a perfect ranking would have there."""
+    """Returns the number of expected books in the top five, divided by the highest possible number."""
     return len({*books[:CUT]} & {*expected}) / min(CUT, len(expected))
 
 

@@ -13,7 +13,7 @@ _MAKE = ("up", "down", "status", "reset")
 
 
 def _checkout() -> Path | None:
-    """Returns the repository checkout that contains the current directory, or None."""
+    """Returns the root of the bookstore's git clone if the current directory is inside one, and otherwise None."""
     here = Path.cwd()
     for folder in (here, *here.parents):
         if (folder / "pyproject.toml").exists() and (folder / "bookstore/__main__.py").exists():

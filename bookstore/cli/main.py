@@ -65,7 +65,7 @@ def _version() -> str:
     try:
         return importlib.metadata.version("bookstore")
     except importlib.metadata.PackageNotFoundError:
-        # The package is not installed in a checkout or a Docker image, so read the version from pyproject.toml.
+        # In a git clone or a Docker image, the package is not installed, so read the version from pyproject.toml.
         project = (Path(__file__).parents[2] / "pyproject.toml").read_text(encoding="utf-8")
         return str(tomllib.loads(project)["project"]["version"])
 

@@ -56,7 +56,7 @@ def addressed_nodes(data_directory: Path, arguments: argparse.Namespace, cluster
 
 
 def error_text(error: ShopError) -> str:
-    """Returns the message, followed by the gRPC status or by the option that can fix the error."""
+    """Returns the error message, with the option that can fix the error, or else the gRPC status, in parentheses."""
     detail = f"--{error.argument.replace('_', '-')}" if error.argument else error.code
     return f"{error} ({detail})" if detail else str(error)
 

@@ -178,7 +178,8 @@ def _show_list(records: list[OrderRecord]) -> None:
 
 def _show_packing(result: packing.PackingResult, if_empty: str) -> None:
     last = f"The packing slips are ready. Open and print {result.page.as_uri()}" if result.page else if_empty
-    # Flush the path now. Once this function returns, the packing list is closed and can no longer be resumed.
+    # Flush now, so that the user is sure to see the path: after this function returns, the packing list is closed and
+    # cannot be resumed.
     print(*result.notes, last, sep="\n", flush=True)
 
 

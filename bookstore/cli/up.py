@@ -70,7 +70,7 @@ def _with_advice(error: CannotStart, data_directory: Path) -> str:
 
 
 def _stop_signals() -> list[signal.Signals]:
-    """Returns the signals that stop the bookstore. A closing terminal's SIGHUP is one, except under `nohup`."""
+    """Returns the signals that stop the bookstore. They include SIGHUP (terminal closed), except under `nohup`."""
     ignores_terminal = signal.getsignal(signal.SIGHUP) is signal.SIG_IGN
     return [signal.SIGINT, signal.SIGTERM, *(() if ignores_terminal else (signal.SIGHUP,))]
 
@@ -106,7 +106,7 @@ async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool) -
 
 
 async def _report(runner: Runner, lab: Lab, started_at: float) -> None:
-    """Prints the progress of the start, restarts and exit reasons, and updates the lab. Raises CannotStart."""
+    """Prints startup progress, process restarts and exit reasons, and updates the lab. Raises CannotStart."""
     processes = runner.supervisor.processes
     shown_healthy, shown_restarts, was_ready = -1, dict.fromkeys(processes, 0), False
     shown_problems: dict[str, str] = {}
@@ -114,7 +114,7 @@ async def _report(runner: Runner, lab: Lab, started_at: float) -> None:
         lab.changed()
         for name, process in processes.items():
             if process.restarts > shown_restarts[name]:
-                # Report restarts 1, 2, 4, 8 and so on, so that a crash loop does not flood the terminal.
+                # Report only the 1st, 2nd, 4th, 8th, ... restart, so that a crash loop does not flood the terminal.
                 shown_restarts[name] = process.restarts * 2 - 1
                 _say(
                     f"[yellow]{name} exited (status {process.exit_status}), {process.restarts} times so far; restarting"

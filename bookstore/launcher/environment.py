@@ -20,10 +20,9 @@ def with_own(environment: Mapping[str, str], own: Mapping[str, str]) -> dict[str
 
 
 def prepare() -> None:
-    """Cleans the environment of this process, which also connects to PostgreSQL, and of its children.
+    """Cleans `os.environ`, both for the child processes and for this process, which also connects to PostgreSQL.
 
-    This function also sets the import path, so that children find our packages and never import a user's own `utils`
-    folder.
+    Also sets the import path, so that child processes find our packages and never import a user's own `utils` folder.
     """
     for name in os.environ.keys() - without_others(os.environ).keys():
         del os.environ[name]

@@ -1,4 +1,4 @@
-"""Prepares a data directory for a start, stops the bookstore that runs in it, and deletes it."""
+"""Prepares a data directory for startup, stops a running bookstore, and deletes a stopped bookstore's data."""
 
 import contextlib
 import os
@@ -25,7 +25,7 @@ Cause = Literal["running", "sample_books", "cluster_size", "disk_space", "file_m
 
 
 class CannotStart(Exception):
-    """The message states the problem. `cause` lets the caller suggest a command that solves it."""
+    """The bookstore cannot start. The caller can use `cause` to suggest a command that fixes the problem."""
 
     def __init__(self, message: str, cause: Cause = "other") -> None:
         super().__init__(message)
@@ -89,7 +89,7 @@ def delete_data(data_directory: Path) -> bool:
 
 
 def _fixed_setting(data_directory: Path, name: str, *, wanted: str, default: str) -> str:
-    """Returns a setting that the first start stores permanently. An empty `wanted` selects the default."""
+    """Returns a setting that is fixed when the bookstore first starts. An empty `wanted` selects the default."""
     file = data_directory / name
     if not file.exists():
         # Existing data that lacks this settings file was written by an older version, which always used the default.
@@ -142,7 +142,8 @@ def _check_machine(data_directory: Path, ports: Mapping[str, int]) -> None:
     if (free_bytes := shutil.disk_usage(data_directory).free) < DISK_BYTES_MIN:
         problem = f"only {free_bytes // 2**20} MB are free in {data_directory}"
         raise CannotStart(f"{problem}, and the bookstore needs {DISK_BYTES_MIN // 2**20} MB", "disk_space")
-    # Test support for file permissions on a new directory, since the data directory may have any permissions.
+    # Check that the file system supports permissions. Use a new directory, because the data directory's own mode could
+    # be anything.
     with tempfile.TemporaryDirectory(dir=data_directory) as probe:
         mode = Path(probe).stat().st_mode & 0o777
     if mode != 0o700:

@@ -19,7 +19,7 @@ RESERVABLE: Final = range(20_000, 32_000)
 
 
 def reserve_ports(count: int) -> list[int]:
-    """Returns free ports that no other caller gets while this process lives. Raises RuntimeError if none is left."""
+    """Reserves free ports until this process exits, and returns them. Raises RuntimeError if too few are free."""
     ports: list[int] = []
     while len(ports) < count:
         port = next(_untried(), None)
@@ -39,7 +39,7 @@ def is_in_use(port: int) -> bool:
 
 @functools.cache
 def _untried() -> Iterator[int]:
-    # A lock does not stop its own process from reserving the same port again, so each port is tried only once.
+    # A process can acquire its own file lock again, so try each port only once to avoid reserving it twice.
     return iter(random.SystemRandom().sample(RESERVABLE, len(RESERVABLE)))
 
 

@@ -35,7 +35,7 @@ def prepare(data_directory: Path, port: int) -> ProcessSpec:
         "-D", str(files),
         "-p", str(port),
         "-c", f"listen_addresses={HOST}",
-        # A socket file would prevent another user from starting a bookstore.
+        # Disable the Unix socket, because its file would prevent another user from starting a bookstore.
         "-c", "unix_socket_directories=",
         "-c", "shared_buffers=32MB",
         "-c", "max_connections=50",
@@ -97,7 +97,7 @@ def _works_in(process: psutil.Process, directory: Path) -> bool:
 
 def _environment() -> dict[str, str]:
     """Returns a minimal environment. The user's variables could select the wrong libraries or a missing locale."""
-    # Without a locale, macOS looks one up in a second thread, and the server refuses to start with threads.
+    # If LC_ALL is unset, macOS starts a thread to look up the locale, and a multithreaded PostgreSQL refuses to start.
     return {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C"}
 
 

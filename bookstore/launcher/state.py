@@ -22,7 +22,7 @@ class ProcessState(msgspec.Struct, frozen=True):
     pid: int | None
     healthy: bool
     restarts: int
-    # This text gives the exit reason and a fix, and is cleared when the process is healthy again.
+    # Why the process exited, and how to fix that. This text is cleared when the process is healthy again.
     problem: str = ""
 
 
@@ -46,7 +46,7 @@ class SystemState(msgspec.Struct, frozen=True):
         return next(process for process in self.processes if process.name == name)
 
     def nodes(self, cluster: str) -> tuple[str, ...]:
-        """Returns the names of the nodes of a cluster, or of a service that is one process."""
+        """Returns the names of a cluster's nodes. For a single-process service, returns just the service's name."""
         if any(process.name == cluster for process in self.processes):
             return (cluster,)
         known = nodes_of(cluster, CLUSTER_NODES_MAX)
@@ -75,7 +75,7 @@ def lock(data_directory: Path) -> IO[bytes] | None:
     for _ in range(_LOCK_TRIES):
         if file := _try_lock(data_directory):
             return file
-        # Retry, because another process may be holding the lock for a moment, only to test it in `is_locked`.
+        # Retry, because `is_locked` in another process holds the lock briefly while it tests it.
         time.sleep(_LOCK_PAUSE_S)
     return None
 

@@ -22,7 +22,7 @@ STEADY_AFTER_S = 20.0
 STOP_TIMEOUT_S = 10.0
 PROBE_INTERVAL_S_STARTING = 0.25
 PROBE_INTERVAL_S_STEADY = 2.0
-# `cut_beginning` requires a multiple of the file system's block size.
+# This size must be a multiple of the file system's block size, as `cut_beginning` requires.
 LOG_BYTES_MAX = 10 * 1024 * 1024
 LOG_INTERVAL_S = 5.0
 
@@ -37,7 +37,7 @@ class Supervised:
     healthy: bool = False
     restarts: int = 0
     exit_status: int | None = None
-    # This text gives the exit reason and a fix, and is cleared when the process is healthy again.
+    # Why the process exited, and how to fix that. This text is cleared when the process is healthy again.
     problem: str = ""
     process: asyncio.subprocess.Process | None = field(default=None, repr=False)
     # While this event is cleared, the supervisor does not restart the process.
@@ -59,7 +59,10 @@ class Supervised:
 
     @contextlib.contextmanager
     def wrapped(self, module: str, environment: Mapping[str, str]) -> Iterator[None]:
-        """Inside the block, a restart runs `python -m <module> <the service's module>` with these extra variables."""
+        """Wraps the service in `module` if the process is restarted inside the `with` block.
+
+        The command becomes `python -m <module> <service module>`, and `environment` adds environment variables.
+        """
         original = self.spec
         command = (*original.command[:-1], module, original.command[-1])
         self.spec = replace(original, command=command, environment=with_own(original.environment, environment))
@@ -163,7 +166,7 @@ class Supervisor:
 
 
 def _rotate(path: Path) -> None:
-    """Rotates the beginning of a long log to <name>.log.1 while its process keeps writing.
+    """Moves the oldest part of an oversized log to <name>.log.1, while the process keeps writing to the log.
 
     No line is lost between the two files, so the last output of a crashing process is kept.
     """

@@ -34,7 +34,8 @@ TRIO: Final = VERIFICATION_SERVICES
 _FIRST_PORTS: Final = {"db_node": 15066, "order_queue": 15071, "order_executor": 15061}
 # A process serves Prometheus metrics on its own port plus this offset.
 METRICS_PORTS_FROM: Final = 10_000
-# The disk counts as full below this much free space, since Raft logs grow in 1 MB steps and fail before it runs out.
+# The disk counts as full when less than this much space is free. Raft logs grow in 1 MB steps, so their writes fail
+# before the free space reaches zero.
 DISK_BYTES_FULL: Final = 20 * 1024 * 1024
 # With the Bully algorithm, the executor with the highest id leads, and takes over again when it recovers.
 BULLY_EXECUTORS: Final = 4
@@ -53,7 +54,7 @@ def usual_ports(cluster_nodes: int = CLUSTER_NODES) -> dict[str, int]:
     is_bully = from_environment(_ElectionSetting).kind.lower() == "bully"
     executors = BULLY_EXECUTORS if is_bully else cluster_nodes
     counts = {"order_executor": executors, "db_node": cluster_nodes, "order_queue": cluster_nodes}
-    # These ports are below 32768, where the kernel's ephemeral range begins.
+    # These ports stay below the kernel's ephemeral port range, which begins at 32768.
     return {
         PAGE: 8080,
         ORCHESTRATOR: 8081,
@@ -82,7 +83,7 @@ class ProcessSpec:
     environment: Mapping[str, str]
     port: int
     probe: Literal["grpc", "http", "postgres"]
-    # A cluster node has the comma-separated addresses of its peers here.
+    # The comma-separated addresses of a cluster node's peers.
     peers: str = ""
 
 

@@ -71,7 +71,7 @@ def list_books(shop: Shop, *, include_removed: bool = False) -> list[ShopBook]:
 
 
 def get_book(shop: Shop, name: str, *, include_removed: bool = False) -> ShopBook:
-    """Finds a book by its name, or by a part of its title if no book has that name."""
+    """Finds a book by id, SKU, ISBN or title. If nothing matches, `name` may also be part of a title."""
     book = _find(shop, name, partial=True)
     return book if include_removed else _on_sale(book)
 
@@ -79,12 +79,13 @@ def get_book(shop: Shop, name: str, *, include_removed: bool = False) -> ShopBoo
 def add_book(shop: Shop, title: str, **fields: Unpack[BookFields]) -> ShopBook:
     """Adds a book, which needs `price` and `copies`. Raises RefusedError if the shop already sells it."""
     row = read_fields({"title": title, **fields})
-    # If no condition is given, the book is a new copy and must not match a used copy.
+    # The condition defaults to "New", so that the book is not mistaken for a used copy that the shop already has.
     stated = replace(row, condition=row.condition or "New")
 
     def add() -> ShopBook:
         inventory = storage.read_inventory(shop)
-        # A new SKU makes a separate item. An import would instead give that SKU to a similar book without one.
+        # If the new book has an SKU, never match it to a book without one. An import would match the two and assign the
+        # SKU to the existing book, but here the user wants a separate item.
         books = [book for book in inventory.books if book.details.sku or not row.sku]
         taken = {*inventory.other_keys, *(book.key for book in inventory.books)}
         compared = Comparison([stated], books, other_keys=taken, again=True, restore=True)
@@ -155,10 +156,10 @@ def set_covers(shop: Shop, covers: Sequence[tuple[ShopBook, str]]) -> None:
 
 
 def change_stock(shop: Shop, name: str, difference: int, *, reference: str = "") -> StockChange:
-    """Adds or takes copies atomically. Raises RefusedError if too few unreserved copies exist.
+    """Adds or removes copies atomically. Raises RefusedError if there are too few unreserved copies to remove.
 
-    A change with a `reference`, such as the number of a delivery note, is applied to the book at most once. Such a call
-    can be repeated after UnavailableError.
+    A change with a `reference`, such as the number of a delivery note, is applied to the book at most once, so it is
+    safe to retry after UnavailableError.
     """
     if not 1 <= abs(difference) <= QUANTITY_MAX:
         raise InvalidInputError(f"the stock can change by 1 to {QUANTITY_MAX:,} copies, not by {difference:,}")
@@ -220,7 +221,7 @@ def _on_sale(book: ShopBook) -> ShopBook:
 
 
 def _set_details(shop: Shop, updates: Sequence[tuple[ShopBook, Mapping[str, object]]]) -> None:
-    """Sets fields of BookDetails. If another writer has changed a book in the meantime, the book is read again."""
+    """Updates the books' details. If another writer has changed a book in the meantime, rereads it and retries."""
     fields = {book.key: values for book, values in updates}
     planned = {book.key: Change(book, book.with_details(**values)) for book, values in updates}
 

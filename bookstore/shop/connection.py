@@ -48,11 +48,12 @@ class _MissingClient:
 
 
 class Shop:
-    """The connection that every operation takes. Create one per process, after any fork. Threads can share it.
+    """A connection to a shop, which every operation needs. Create one per process, after any fork. Thread-safe.
 
     Addresses are host:port. Pass only the services that you use: `database_nodes` for books, `queue_nodes` for orders,
-    and `suggestions_node` for the search index and covers. `credentials` default to those of the process. An operation
-    raises NotConfiguredError if it needs a service, or the keys in `customers`, that you did not pass.
+    and `suggestions_node` for the search index and covers. `credentials` default to the process's TLS credentials. An
+    operation raises NotConfiguredError if it needs a service that you did not pass, or if it needs the secret keys and
+    you did not pass `customers`.
     """
 
     def __init__(
@@ -121,7 +122,7 @@ class Shop:
             self.covers = covers_pb2_grpc.CoverServiceStub(channel)
 
     async def _disconnect(self) -> None:
-        # Calls are still in flight after Ctrl-C, and would otherwise retry on closed channels.
+        # Cancel any calls that are still in flight, as after Ctrl-C. Otherwise they would retry on closed channels.
         calls = asyncio.all_tasks() - {asyncio.current_task()}
         for task in calls:
             task.cancel()

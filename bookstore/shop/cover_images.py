@@ -10,9 +10,9 @@ from PIL import Image, ImageCms, ImageMath, ImageOps, UnidentifiedImageError
 from bookstore.shop.errors import InvalidInputError
 
 FILE_BYTES_MAX: Final = 30_000_000
-# This limit admits the photos of a 50-megapixel camera, and keeps a decoded image near 200 MB.
+# This limit allows photos from a 50-megapixel camera, and caps a decoded image at about 200 MB.
 PIXELS_MAX: Final = 52_000_000
-# At this size, even random noise is encoded in less than COVER_BYTES_MAX.
+# At these dimensions, even an image of random noise compresses to less than COVER_BYTES_MAX.
 SIZE_MAX: Final = (600, 900)
 _QUALITY: Final = 82
 # Pillow's other decoders are never tried. Some of them are rarely tested, and the EPS decoder runs Ghostscript.

@@ -29,7 +29,7 @@ OnProgress = Callable[[int, int], None]
 
 
 class CoverChange(msgspec.Struct, frozen=True):
-    """The image in the file `name` becomes the cover of `book`. `book` shows the state before the change."""
+    """A change of cover. `name` is the image's file name, and `book` is the book before the change."""
 
     name: str
     book: ShopBook
@@ -44,7 +44,7 @@ class FolderReport(msgspec.Struct, frozen=True):
 
 
 def set_cover(shop: Shop, name: str, file: IO[bytes]) -> Change:
-    """Sets the cover of a book from `catalogue.get_book`. Raises InvalidInputError if the image is unusable."""
+    """Sets a book's cover. `name` is as in `catalogue.get_book`. Raises InvalidInputError if the image is unusable."""
     image = encode_cover(file)
     book = catalogue.get_book(shop, name)
     _store(shop, image)
@@ -52,7 +52,7 @@ def set_cover(shop: Shop, name: str, file: IO[bytes]) -> Change:
 
 
 def clear_cover(shop: Shop, name: str) -> Change:
-    """Restores the generated cover of a book from `catalogue.get_book`. The uploaded image is not deleted."""
+    """Reverts to the generated cover, without deleting the uploaded image. `name` is as in `catalogue.get_book`."""
     return _change(shop, catalogue.get_book(shop, name), "")
 
 

@@ -9,7 +9,7 @@ from utils.sealing import CannotOpenError, Sealer
 
 class CustomerData:
     def __init__(self, order_id_key: str, delivery_key: str = "") -> None:
-        """Takes the orchestrator's ORDER_ID_KEY and DELIVERY_KEY."""
+        """The arguments must equal the orchestrator's ORDER_ID_KEY and DELIVERY_KEY."""
         self._identities = Identities(order_id_key)
         self._sealer = Sealer([*delivery_key.split(), order_id_key])
 
@@ -24,7 +24,7 @@ class CustomerData:
         """Returns whether the order belongs to the customer with this email address or phone number."""
         if record.order.customer_hash == self._identities.customer_hash(spelling.code(contact)):
             return True
-        # Different spacing changes a phone number's hash, so also compare the decrypted number.
+        # The same phone number has a different hash if it is spaced differently, so also compare the decrypted number.
         delivery = None if "@" in contact else self.delivery(record)
         return delivery is not None and spelling.key(delivery.customer.contact) == spelling.key(contact)
 

@@ -25,7 +25,7 @@ from utils.db_client.client import Operation
 from utils.observe.counters import BOOKS_WITHOUT_VECTOR
 from utils.pb.introspection_pb2 import GetCountersRequest
 
-# The number is the version of the stored format `_Progress`.
+# The 1 in this prefix is the format version of the stored `_Progress`.
 _PROGRESS_PREFIX: Final = "import:1:"
 _POLL_INTERVAL_S: Final = 1.0
 # The suggestions service detects newly imported books within this time.
@@ -90,7 +90,8 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
     limit.
     """
     is_delivery = any(row.copies_added for row in rows.rows)
-    # A delivery is recognised by its books and quantities alone, so it must also resume in an order based on those.
+    # A delivery is identified only by its books and quantities, whatever the order of its rows. Sort the rows, so that
+    # a reordered file resumes at the right place.
     listed = sorted(rows.rows, key=_delivered) if is_delivery else rows.rows
     key, total = _progress_key(map(_delivered if is_delivery else _cells, listed)), len(listed)
     entry = storage.read_entry(shop, key)
@@ -121,8 +122,8 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
         warnings.append(f"Outdated counts that are not applied: {compared.counts_ignored:,}.")
     writes = compared.writes
     if is_repeat:
-        # Keep a repeated import marked as complete. Otherwise it could be resumed like an interrupted import, and would
-        # then change the stock.
+        # When a completed import is repeated, keep it marked as complete. Otherwise a later run could mistake it for an
+        # interrupted import, resume it, and change the stock.
         progress = msgspec.structs.replace(stored, rows_done=total)
         writes = [_without_count(change) for change in compared.changes]
     version = entry.version if entry else 0
@@ -134,7 +135,7 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
 def apply_import(
     shop: Shop, preview: ImportPreview, *, skip_problems: bool = False, on_progress: OnProgress = lambda _: None
 ) -> None:
-    """Writes the changes, and reports how many books have been changed so far.
+    """Writes the changes, and calls `on_progress` with the number of books changed so far.
 
     To resume after an error, preview and apply the list once more. The error message says whether to omit `again`.
     """
@@ -154,8 +155,8 @@ def apply_import(
     advice = "Nothing is lost: repeat the command to resume"
     try:
         if plan.progress.again and plan.progress.rows_done < plan.rows:
-            # Store the progress first, so that the import can be resumed without `again`. Resuming with `again` could
-            # apply a completed list twice.
+            # Record the progress before the first batch, so that the user can resume without `again`. Resuming with
+            # `again` could apply the list twice if the import had in fact completed.
             write([], plan.progress.rows_done)
             advice += ", but without --again"
         *first, last = list(storage.batches(plan.writes)) or [[]]
@@ -201,7 +202,7 @@ def _changes_stock(compared: Comparison, *, restore: bool) -> bool:
 
 
 def _without_count(change: Change) -> Change:
-    """Keeps the book's last imported stock count, so that repeating an older list does not overwrite that count."""
+    """Returns the change with the book's `counted` unchanged, so that an old list cannot overwrite a newer count."""
     counted = change.before.details.counted if change.before else None
     return Change(change.before, change.after.with_details(counted=counted))
 

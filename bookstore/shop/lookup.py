@@ -22,11 +22,11 @@ def search(books: Sequence[ShopBook], query: str) -> list[ShopBook]:
 
 
 def find_book(books: Sequence[ShopBook], name: str, *, partial: bool = False, prefer_removed: bool = False) -> ShopBook:
-    """Returns the book, even a removed one, with this id, SKU, ISBN or title.
+    """Returns the book with this id, SKU, ISBN or title, even if it has been removed.
 
-    With `partial`, a name that matches no book may instead be a part of the title of one book on sale. An ISBN prefers
-    copies on sale to removed copies, and `prefer_removed` prefers removed books. Raises NotFoundError if no book
-    matches, and InvalidInputError if the name is ambiguous.
+    With `partial`, a name that matches no book may instead be part of the title of one book on sale. If several books
+    share the ISBN, those on sale take precedence. With `prefer_removed`, removed books take precedence in any match.
+    Raises NotFoundError if no book matches, and InvalidInputError if the name is ambiguous.
     """
     name = spelling.line(name)
     if not name:

@@ -1,7 +1,8 @@
 """Marks orders as shipped, and saves their packing slips as an HTML page. File errors are raised as OSError.
 
-Each mark names a packing list, and only an order's first mark counts. Two people who pack concurrently therefore get
-different orders. The page is built from the marks. After a crash, the next call resumes the unfinished packing list.
+Marking an order assigns it to a packing list, and the first assignment wins, so two people who pack concurrently get
+different orders. The page shows the orders that are assigned to the list. After a crash, the next call resumes the
+unfinished packing list.
 """
 
 import contextlib
@@ -26,7 +27,7 @@ from utils.pb.fulfilment_pb2 import MarkSentRequest, TakeBackSentRequest
 
 # Slips contain names and addresses in clear text, so they are deleted after a day. `reprint` recreates a slip.
 _SLIPS_KEPT_S: Final = 86_400.0
-# Threads may reprint and delete the same page concurrently.
+# This lock is needed because one thread may reprint a page while another deletes it.
 _FILES_LOCK: Final = threading.Lock()
 
 
@@ -46,9 +47,9 @@ def pack(
     only: Collection[str] | None = None,
     deliver: Callable[[PackingResult], None] = lambda _: None,
 ) -> PackingResult:
-    """Packs all unshipped orders, or those in `only`. Raises RefusedError while another call uses `folder`.
+    """Packs all unshipped orders, or those in `only`. Raises RefusedError if another call is using `folder`.
 
-    The packing list stays resumable until `deliver` has returned, so a crash cannot hide slips from the packer.
+    The packing list can be resumed until `deliver` has returned, so the packer gets the slips even after a crash.
     """
     customers = shop.require_customers()
     with _open_packing_list(folder) as (name, is_resumed):
@@ -104,11 +105,11 @@ def mark_not_shipped(
     operator: str,
     on_progress: Callable[[OrderOutcome], None] = lambda _: None,
 ) -> list[OrderOutcome]:
-    """Undoes `pack` for these orders and for all orders of `packing_list`. A refused order does not stop the rest."""
+    """Undoes `pack` for `order_ids` and all orders on `packing_list`. If one order is refused, the rest continue."""
     listed = [record.order_id for record in iter_orders(shop, packing_list=packing_list)] if packing_list else []
     outcomes = []
     for order_id in dict.fromkeys((*order_ids, *listed)):
-        # Name the packing list in the request, so that an order now on another list stays marked as sent.
+        # Pass the expected packing list, so that an order that has since moved to another list stays marked as shipped.
         expected = "" if order_id in order_ids else packing_list
         request = TakeBackSentRequest(order_id=order_id, operator=operator, packing_list=expected)
         try:

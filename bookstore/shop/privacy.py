@@ -13,9 +13,10 @@ from utils.pb.fulfilment_pb2 import ErasePersonalDataRequest
 def erase_customer(
     shop: Shop, contact: str, slips_folder: Path, on_progress: Callable[[OrderOutcome], None] = lambda _: None
 ) -> list[OrderOutcome]:
-    """Erases the data in each order of this email address or phone number, and deletes all saved packing slips.
+    """Erases the customer's personal data from all their orders, and deletes all saved packing slips. Idempotent.
 
-    An order that is pending or still to be shipped keeps its data, and its outcome has an error. Idempotent.
+    `contact` is an email address or a phone number. An order that is pending or not yet shipped keeps its data, and is
+    reported with an error.
     """
     customers, outcomes = shop.require_customers(), []
     for order_id in (record.order_id for record in iter_orders(shop) if customers.was_placed_by(record, contact)):

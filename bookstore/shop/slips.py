@@ -49,5 +49,5 @@ def pick_list(orders: Iterable[QueuedOrder]) -> list[PricedItem]:
 
 def _natural(text: str) -> list[str | int]:
     """Returns a sort key that ignores case and compares numbers by value, so that "A2" comes before "A10"."""
-    # The pattern's group puts the numbers at the odd indexes.
+    # The pattern has a capturing group, so `split` returns the numbers too, at the odd indexes.
     return [int(part) if index % 2 else part.casefold() for index, part in enumerate(_NUMBER.split(text))]

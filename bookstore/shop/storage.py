@@ -18,13 +18,13 @@ from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unimplemented
 # A transaction that adds a book or assigns an SKU advances this key by compare-and-set. Two writers therefore cannot
 # both add the same book or assign the same SKU.
 _IDENTITIES_KEY: Final = "books:identities"
-# Older versions of the services reload book details only after this operation. A command must therefore include the
-# operation in its last transaction.
+# Older versions of the services reload book details only when this key is written. Every command must therefore include
+# this operation in its last transaction.
 PUBLISH: Final = Operation(keys.DETAILS_CHANGED, put=1)
 _READ_ALL_TIMEOUT_S: Final = 120.0
 _WRITE_TIMEOUT_S: Final = 30.0
 _BATCH_BOOKS: Final = 250
-# A batch of this size can take one more book and still stay below the database's limit of 1 MiB.
+# This size leaves room for one more book below the database's limit of 1 MiB per transaction.
 _BATCH_BYTES: Final = 750_000
 
 
@@ -33,7 +33,7 @@ class ConflictError(RefusedError):
 
 
 class Inventory(msgspec.Struct, frozen=True):
-    """All books, including removed ones. A new book's key must differ from their keys and from `other_keys`."""
+    """All books, including removed ones. A new book must not reuse the key of one of them, or any of `other_keys`."""
 
     books: Sequence[ShopBook]
     other_keys: frozenset[str]
@@ -59,7 +59,7 @@ def read_inventory(shop: Shop) -> Inventory:
     details, prices, stock = (_read_all(shop, p) for p in (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFIX))
     has_samples = samples().keys() <= prices.keys()
     books = [
-        # Popping frees each JSON text as soon as it is decoded.
+        # Use `pop` to free each JSON string as soon as it is decoded.
         _book(key, details.pop(key, None), price, stock[key], has_samples=has_samples)
         for key, price in prices.items()
         if key in stock and (key in details or not key.startswith(keys.LAB_EDITION))
@@ -85,15 +85,15 @@ def with_current_details(shop: Shop, book: ShopBook) -> ShopBook:
 
 
 def _operations_of(change: Change) -> list[Operation]:
-    """Writes the stock as a difference, so that a sale after the book was read is not undone."""
+    """Returns the operations for a change. Stock is written as a delta, so that a concurrent sale is not undone."""
     before, after = change.before, change.after
     if after.details_version is None:
         raise RefusedError(f"the details of “{after.title}” cannot be read: use the newest version of this program")
     operations = []
     if before is None or before.details != after.details:
         operations.append(Operation(keys.details_key(after.key), encode(after.details), None, after.details_version))
-    # The price's version guards stock changes too, so that two writers cannot apply the same difference. The stock's
-    # own version is unsuitable, because every sale changes it.
+    # A stock change also rewrites the price by compare-and-set, so that two writers cannot both apply the same delta.
+    # Checking the stock's own version would cause needless conflicts, because every sale changes it.
     if before is None or before.price_cents != after.price_cents or change.copies_added:
         operations.append(Operation(keys.price_key(after.key), after.price_cents, None, after.price_version))
     if before is None:
@@ -169,7 +169,8 @@ def _read_all(shop: Shop, prefix: str) -> dict[str, DatabaseEntry]:
 def _book(
     key: str, stored: DatabaseEntry | None, price: DatabaseEntry, stock: DatabaseEntry, *, has_samples: bool
 ) -> ShopBook:
-    # If the shop has no sample books, an earlier version may have given a sample's key to one of the shop's own books.
+    # In a shop without sample books, an older release may have used a sample book's key for one of the shop's own
+    # books.
     sample = samples().get(key) if has_samples or stored is None else None
     details, version = _details(key, stored)
     sample_id = sample.book_id if sample else ""

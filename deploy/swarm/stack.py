@@ -17,13 +17,13 @@ _COPIED: Final = (
     "command", "environment", "networks", "healthcheck", "init", "read_only", "cap_drop", "stop_grace_period",
     "logging", "user",
 )  # fmt: skip
-# A stack expresses these Compose keys differently or does not need them. For security_opt, see README.md.
+# These Compose settings are translated, or dropped because Swarm does not need them. For security_opt, see README.md.
 _TRANSLATED: Final = (
     "image", "tmpfs", "volumes", "ports", "cpus", "mem_limit", "pids_limit", "restart", "build", "depends_on",
     "security_opt",
 )  # fmt: skip
 _NODE: Final = re.compile(r"\D+(\d+)")
-# Compose mounts volumes with secrets here. Swarm mounts its own secrets instead.
+# The paths at which Compose mounts the volumes that hold secrets. The stack uses Swarm secrets instead.
 _GRANTED_AT: Final = "/run/secrets"
 _TLS_AT: Final = "/run/identity"
 # Connections to PostgreSQL are not encrypted, so Swarm has to encrypt these networks.
@@ -146,7 +146,8 @@ def _healthcheck(healthcheck: Spec) -> Spec:
         connects = f"exec 3<>/dev/tcp/127.0.0.1/{found[1]}"
         command, target = ["CMD", "timeout", "--signal=KILL", "8", "bash", "-c"], connects
     target = target.replace("/readyz", "/healthz")
-    # Swarm adds a task to DNS only after a health check passes, so check often and allow more failed checks.
+    # Swarm adds a task to DNS only after a health check passes, so check often. To compensate for the short interval,
+    # allow more retries.
     return {**healthcheck, "test": [*command, target], "interval": "2s", "retries": 30}
 
 

@@ -65,7 +65,7 @@ _ADDRESSES = {"queue": "ORDER_QUEUE", "database": "DB_NODES", "payment": "PAYMEN
 
 
 def points_of(cluster: str) -> list[Point]:
-    """Returns the crash points of a cluster or of payment. The executors' points include the decision log's."""
+    """Returns the crash points of a cluster or the payment service. Decision log calls belong to the executors."""
     if cluster == "order_executor":
         return [point for point in POINTS if point.victim == "executor"]
     return [point for point in POINTS if point.victim == "service" and _SERVICES.get(point.service) == cluster]

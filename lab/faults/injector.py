@@ -30,7 +30,7 @@ DURATION_S_MAX: Final = 60
 # A DIE_AT or PAUSE_AT fault shows this text as its `effect` until an order reaches the crash point.
 WAITS: Final = "waiting for an order to reach the crash point"
 LOST_PACKETS_WHEN_SLOW: Final = 0.25
-# How often a packet-loss fault is extended to the connections that the process has newly opened.
+# How often a packet-loss fault looks for new connections to filter.
 _SPREAD_INTERVAL_S: Final = 0.005
 
 
@@ -55,12 +55,12 @@ class Fault(msgspec.Struct, frozen=True):
     effect: str = ""
     # This Unix time is only for display.
     ends_at_ms: int = 0
-    # A DIE_AT or PAUSE_AT fault has the label of a crash point in lab/faults/in_process.py.
+    # For DIE_AT and PAUSE_AT, the label of the crash point (see lab/faults/in_process.py).
     point: str = ""
 
 
 def unavailable_faults() -> dict[FaultKind, str]:
-    """Returns the faults that this operating system cannot cause, each with the reason."""
+    """Returns the faults that cannot be injected on this operating system, each with the reason."""
     reason = portability.why_no_packet_loss()
     return dict.fromkeys((FaultKind.PARTITION, FaultKind.ONE_WAY_PARTITION, FaultKind.SLOW), reason) if reason else {}
 
@@ -83,7 +83,7 @@ class Faults:
     """
 
     def __init__(self, processes: Mapping[str, Process], on_change: Callable[[], None], *, limits: str = "") -> None:
-        """`limits` explains why fault injection is disabled, and is empty if it is enabled."""
+        """A non-empty `limits` means that fault injection is disabled, and explains why."""
         self.processes = processes
         self.limits = limits
         self._on_change = on_change
@@ -154,7 +154,7 @@ async def _keep_down(process: Process, others: list[Process], show: _Show) -> No
 
 
 async def _end(process: Process, show: _Show) -> None:
-    """Kills the process and keeps it down until `may_run` is set. The end of the fault always sets `may_run`."""
+    """Kills the process and keeps it down until `may_run` is set, which always happens when the fault ends."""
     process.may_run.clear()
     killed = process.pid
     process.send_signal(signal.SIGKILL)

@@ -16,14 +16,14 @@ TIMEOUT_S: Final = 2.0
 
 
 class FoundBooks(msgspec.Struct, frozen=True):
-    """The best book comes first. `ranking` is "semantic" or "full-text"."""
+    """Search results, best match first. `ranking` is "semantic" or "full-text"."""
 
     books: tuple[Book, ...]
     ranking: str
 
 
 class RecommendedBooks(msgspec.Struct, frozen=True):
-    """The best book comes first. `source` is "vectors" or "static"."""
+    """Recommendations, best match first. `source` is "vectors" or "static"."""
 
     books: tuple[Book, ...]
     source: str

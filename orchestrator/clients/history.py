@@ -24,7 +24,7 @@ class HistoryClient:
     def __init__(
         self, runtime: BlockingRuntime, clusters: Mapping[str, Sequence[str]], participants: Mapping[str, str]
     ) -> None:
-        """Both mappings are keyed by the host name used in events. List the database only in `clusters`."""
+        """Both mappings are keyed by the host names in events. The database goes in `clusters`, not `participants`."""
         self._runtime = runtime
         runtime.run(self._open(clusters, participants))
 

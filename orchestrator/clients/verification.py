@@ -64,7 +64,7 @@ class ServiceResult(msgspec.Struct, frozen=True):
 
     clock: VectorClock
     reasons: tuple[Reason, ...] = ()
-    # Whether the service stopped before its last event. If `reasons` is empty, another service stopped the run.
+    # Whether the service stopped before its last event. If it did and `reasons` is empty, another service stopped it.
     stopped: bool = False
     # The events that happened at the service, in order.
     events: tuple[HistoryEvent, ...] = ()
@@ -133,8 +133,8 @@ class VerificationClient:
         """
         clock = convert.clock_to_proto(final_clock.entries)
         for service, unsent in self._unsent.items():
-            # Send the final clock only to services whose results were merged. The clock may lack the other services'
-            # events.
+            # Send the final clock only to the services whose results were merged, because it may not include the events
+            # of the other services.
             unsent.append(
                 verification_pb2.ForgetRequest(run_id=_run_id(run), final_clock=clock if service in services else None)
             )
