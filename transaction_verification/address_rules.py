@@ -25,7 +25,7 @@ class AddressRules:
     needs_postal_code: bool
     # The postal code format is None if the country does not require a postal code, in which case any text is accepted.
     form: re.Pattern[str] | None
-    # Error messages show this valid postal code.
+    # A valid postal code, shown as an example in error messages.
     example: str
 
     def fits(self, postal_code: str) -> bool:

@@ -48,7 +48,7 @@ def check_user(customer: Customer, billing_address: Address, *, terms_accepted: 
 
 
 def is_contact(text: str) -> bool:
-    """Returns whether the text may be an email address or a phone number."""
+    """Returns whether the text looks like an email address or a phone number."""
     if _EMAIL.fullmatch(text):
         return True
     number = _without_extension(text)

@@ -39,9 +39,11 @@ def variable(
 ) -> Any:
     """Makes a dataclass field that is read from the environment variable `name`, or from `alias` if `name` is not set.
 
-    The type of the field is str, int, float, bool ("true", "false", "1" or "0"), tuple[str, ...] (comma-separated) or
-    dict[str, str]. A dict maps the names of nodes to their addresses, and is written as a comma-separated list of
-    `name=host:port`, or `name:port` if the host has the name of the node. Choices ignore case. The repr hides secrets.
+    The field's type must be str, int, float, bool ("true", "false", "1" or "0"), tuple[str, ...] (comma-separated) or
+    dict[str, str]. A dict maps node names to addresses, and is written as a comma-separated list of `name=host:port`.
+    If the host name equals the node name, `name:port` is enough.
+
+    Values are matched against `choices` case-insensitively. A `secret` field is left out of the repr.
     """
     metadata = {"variable": name, "minimum": minimum, "maximum": maximum, "choices": choices, "secret": secret}
     return dataclasses.field(default=default, repr=not secret, metadata={**metadata, "alias": alias})

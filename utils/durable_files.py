@@ -7,7 +7,7 @@ from utils import portability
 
 
 def write_file(path: Path, data: bytes, *, mode: int) -> None:
-    """Replaces the file atomically, even across a power cut. Its permissions never exceed `mode`."""
+    """Replaces the file atomically, even if the power fails. The new file's permissions are at most `mode`."""
     partial = path.with_name(f"{path.name}.partial")
     partial.unlink(missing_ok=True)
     descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)

@@ -25,7 +25,7 @@ _SNAPSHOTS = "tests/unit/raft/io/test_snapshot_files.py::test_"
 
 @mutant(killer=f"{_EVERY_POINT}[vote]")
 def never_syncs_a_record(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a power cut loses a vote or an acknowledged entry, which allows a second vote or loses a commit."""
+    """Mutant: a power cut erases a vote or an acknowledged entry, so a node votes twice or a commit is lost."""
     patch.setattr(SimulatedFile, "sync_data", lambda _: None)
 
 
@@ -51,7 +51,7 @@ def never_syncs_directories(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_CUTS}a_log_recovered_after_a_process_crash_survives_a_later_power_cut")
 def skips_the_directory_sync_at_start(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a rename from before a crash is never synced, so a later power cut loses the file's new records."""
+    """Mutant: recovery does not sync a pre-crash rename, so a later power cut loses the renamed file's new records."""
     original = FileStorage._read
 
     def read(self: FileStorage) -> StoredState:

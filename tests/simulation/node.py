@@ -115,7 +115,7 @@ class SimulatedNode:
 
     @property
     def durable_logs(self) -> tuple[HashChain, HashChain]:
-        """Returns the logs of the node's current disk and its lost disk.
+        """Returns two logs: the one on the node's current disk, and the one on the disk that the node lost.
 
         Entries that the node acknowledged before it lost the disk still count as durable.
         """
@@ -416,7 +416,7 @@ def _read(storage: FileStorage) -> StoredState:
 def _bytes_checked(name: str, contents: dict[str, bytearray]) -> int:
     """Returns how many leading bytes of the file are safe to corrupt.
 
-    Later damage could look like a torn write.
+    Corruption beyond that point could be mistaken for a torn write.
     """
     logs = sorted(other for other in contents if other.startswith("log-") and other.endswith(".raft"))
     if name.endswith(".new") or not name.endswith(".raft"):

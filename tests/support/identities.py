@@ -11,7 +11,7 @@ from utils.rpc.transport import MutualTls
 
 
 class Identities:
-    """Keeps a CA and the certificates that it issues in `directory`."""
+    """A CA and the certificates that it issues, all stored in `directory`."""
 
     def __init__(self, directory: Path, *, overlap: timedelta = timedelta(0)) -> None:
         self.directory = directory

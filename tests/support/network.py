@@ -1,7 +1,7 @@
 """A network that tests can partition: each process connects through its own HTTP proxy.
 
-gRPC reads the proxy's address from `grpc_proxy` and names the target in a CONNECT request (RFC 9110, 9.3.6). The
-product ignores that variable unless tests.inside patches the product.
+gRPC reads the proxy's address from `grpc_proxy` and names the target in a CONNECT request (RFC 9110, 9.3.6). Our
+services normally ignore that variable, so tests/inside/sitecustomize.py patches them to use it.
 
 A partition behaves like packet loss: the proxy accepts bytes but delivers none, and neither refuses nor closes
 connections. After healing, the buffered bytes arrive when TCP would have retransmitted them.
@@ -19,7 +19,7 @@ _FIRST_RETRANSMISSION_S = 0.2
 
 
 class _Direction:
-    """One direction of the connections from one process to one address."""
+    """The traffic in one direction, on all connections between a process and one target address."""
 
     def __init__(self) -> None:
         self._open = asyncio.Event()
@@ -59,7 +59,7 @@ class _Link:
 
 
 class _Proxy:
-    """The proxy of one process. `is_bypassed` is True if the process should use this proxy but has never connected."""
+    """One process's proxy. `is_bypassed` is True if the process is expected to connect through it but never has."""
 
     def __init__(self) -> None:
         self._links: dict[str, _Link] = {}

@@ -10,7 +10,10 @@ NEW_CODE = Path(__file__).parents[2]
 
 
 def released_code(directory: Path, *packages: str) -> Path:
-    """Fills the directory with these packages, and returns it. Skips the test if the history is missing."""
+    """Extracts the released version of `packages` into `directory`, and returns the directory.
+
+    Skips the test if the git history is not available.
+    """
     try:
         archive = subprocess.check_output(["git", "archive", OLD_COMMIT, *packages], cwd=NEW_CODE)
     except (OSError, subprocess.CalledProcessError):

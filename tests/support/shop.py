@@ -30,7 +30,7 @@ def bank_transfer_body(*items: tuple[str, int]) -> dict[str, Any]:
 
 
 def captures(system: RunningSystem) -> dict[str, int]:
-    """Returns the captured cents by order id, including refunded orders."""
+    """Maps each order id to the captured amount in cents. Refunded orders are included."""
     return {capture.order_id: capture.amount_cents for capture in _captures(system)}
 
 

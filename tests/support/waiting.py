@@ -34,8 +34,8 @@ async def eventually_async(
 ) -> T:
     """Like `eventually`, but uses the event loop's clock, which may be virtual. `condition` may be async.
 
-    `is_brief` keeps the polling interval minimal, to catch a transient state. Catching such a state is reliable only in
-    virtual time.
+    Set `is_brief` if the condition holds only briefly. The polling interval then stays at its minimum. Even so, a brief
+    condition is caught reliably only in virtual time.
     """
     pause_s = _pauses(asyncio.get_running_loop().time, what, timeout_s, _PAUSE_S_FIRST if is_brief else _PAUSE_S_MAX)
     while True:

@@ -17,12 +17,13 @@ _Line = Annotated[str, msgspec.Meta(min_length=1, max_length=TITLE_LENGTH_MAX, p
 
 
 class CatalogueBook(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """An item for sale. `price_cents` and `stock` are the initial values of a sample book.
+    """A book for sale. For a sample book, `price_cents` and `stock` are its initial price and stock level.
 
-    `key` and `book_id` never change. Stock, prices and orders refer to the key, and the REST API shows the id.
+    `key` and `book_id` never change. Stock levels, prices and orders identify the book by `key`, while the REST API
+    uses `book_id`.
 
-    The constraints apply only to the data file. For a book that the shopkeeper added, the author, subjects and
-    description may be empty, and the year may be 0 (unknown).
+    The field constraints are enforced only when the data file is loaded. A book that the shopkeeper added may have no
+    author, subjects or description, and its year may be 0 (unknown).
     """
 
     book_id: Annotated[str, msgspec.Meta(max_length=64, pattern=r"^[a-z0-9]+(-[a-z0-9]+)*$")]
@@ -39,7 +40,7 @@ class CatalogueBook(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     isbn: str = ""
     # Defaults to the title. See `utils.db_client.keys`.
     key: str = ""
-    # BookDetails describes the remaining fields.
+    # See BookDetails for the remaining fields.
     sku: str = ""
     format: str = ""
     condition: str = ""

@@ -12,7 +12,8 @@ from utils.observe.logging import get_logger
 log = get_logger()
 
 VERSION: Final = 2
-# Lists a book's attributes other than its title. Imported lists, BookDetails and CatalogueBook all use these names.
+# The names of a book's attributes, except for the title. BookDetails, CatalogueBook and imported book lists all use the
+# same names.
 DETAIL_FIELDS: Final = (
     "author", "year", "subjects", "description", "isbn", "sku", "format", "condition", "publisher", "language",
     "location",
@@ -20,7 +21,7 @@ DETAIL_FIELDS: Final = (
 
 
 class BookDetails(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
-    """A stored format (see docs/formats.md). An empty string, or the year 0, means unknown."""
+    """A book's attributes as stored in the database (see docs/formats.md). An empty string or year 0 means unknown."""
 
     author: str = ""
     year: int = 0
@@ -43,7 +44,8 @@ class BookDetails(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     location: str = ""
     # The digest that identifies the cover image, which is stored outside the replicated database.
     cover: str = ""
-    # The stock count in the book's most recent import. A later import uses this value to recognise an outdated count.
+    # The stock count given for this book by the most recent import. If a later import repeats the same count, that
+    # count is treated as outdated.
     counted: int | None = None
 
 
@@ -51,10 +53,11 @@ _DECODER: Final = msgspec.json.Decoder(BookDetails)
 
 
 def encode(details: BookDetails) -> str:
-    """A reader of version 1 ignores the newer fields, but skips a whole record of version 2.
+    """Encodes the details as JSON, using format version 1 whenever possible.
 
-    Version 2 is therefore written only where that reader would list a book under the wrong title. A removal is always
-    written as version 1, so that an orchestrator that is not upgraded yet stops selling the book.
+    Older readers ignore unknown fields in a version 1 record, but skip a version 2 record entirely. So version 2 is
+    used only if the title differs from the key, where an older reader would show the wrong title. A removed book is
+    always written as version 1, so that orchestrators that have not been upgraded also stop selling it.
     """
     version = VERSION if details.title and not details.removed else 1
     return msgspec.json.encode(msgspec.structs.replace(details, version=version)).decode()
@@ -78,7 +81,7 @@ def details_of(book: CatalogueBook) -> BookDetails:
 
 
 def book_of(key: str, details: BookDetails, sample: CatalogueBook | None = None) -> CatalogueBook:
-    """Builds the book with this key. Pass the sample book that has the same key, if the shop sells one."""
+    """Builds a book from its stored details. If the shop sells a sample book with this key, pass it as `sample`."""
     fields = {name: getattr(details, name) for name in DETAIL_FIELDS}
     fields |= {"key": key, "title": details.title or key, "cover": details.cover}
     if sample is not None:
@@ -87,5 +90,5 @@ def book_of(key: str, details: BookDetails, sample: CatalogueBook | None = None)
 
 
 def own_book_id(key: str) -> str:
-    """Returns the id of a book that is not a sample book."""
+    """Returns the `book_id` for a book that the shopkeeper added. Sample books get their ids from the data file."""
     return f"own-{hashlib.sha256(key.encode()).hexdigest()[:24]}"

@@ -1,8 +1,8 @@
 """An order's event history: its events, each stamped with a vector clock.
 
-Each host stores its own part of the history with its data for the order. A cluster counts as one host, whose events
-happen when it applies its log. An event ticks its host's entry. Messages do not tick; the receiver only merges the
-sender's clock.
+Each host stores its own part of the history alongside its other data about the order. A cluster counts as one host, and
+its events happen when it applies log entries. Each event increments its host's entry in the clock. Sending or receiving
+a message increments nothing; the receiver only merges the sender's clock.
 
 A host's part is a chronological tuple of packed events. Packed events take little disk space, and Python's garbage
 collector does not have to traverse them.
@@ -20,8 +20,8 @@ ORDER_EXECUTOR: Final = "order_executor"
 DATABASE: Final = "database"
 PAYMENT: Final = "payment"
 
-# A host in this tuple is packed as its index, and any other host as its name. Logs store the indexes, so add new hosts
-# only at the end.
+# To save space, the hosts listed here are packed as their index in this tuple, and other hosts are packed by name. The
+# indexes are stored in logs, so add new hosts only at the end.
 _NUMBERED: Final = (
     ORCHESTRATOR,
     "transaction_verification",
@@ -88,7 +88,7 @@ def unpack_clock(data: PackedClock) -> VectorClock:
 
 
 def last_clock(story: EventHistory) -> VectorClock:
-    """Returns the last event's clock, which covers all earlier events if the history is from a single host."""
+    """Returns the last event's clock. In a single host's history, that clock also covers all earlier events."""
     return unpack(story[-1]).clock if story else VectorClock()
 
 

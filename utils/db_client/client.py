@@ -22,11 +22,12 @@ from utils.rpc.transport import Credentials
 
 # A stale read tries the next node if the current node takes longer than this to return a response or a page.
 STALE_TRY_TIMEOUT_S = 1.0
-# A stale read also tries the next node if the response is older than this, because the node may be partitioned.
+# A stale read also tries the next node if the returned data is staler than this, because the node that returned it may
+# be partitioned.
 STALE_MS_ACCEPTED = 5_000
 WRITES_IN_FLIGHT_MAX = 64
 _PAGE = 1_000
-# The largest value of the uint32 field.
+# The request's `quantity` field is a uint32.
 _QUANTITY_MAX = 2**32 - 1
 
 _T = TypeVar("_T")
@@ -49,7 +50,10 @@ class StaleEntries(msgspec.Struct, frozen=True):
 
 
 class Page(StaleEntries, frozen=True):
-    """One page of keys or changes, current up to the log index `revision`. Older node versions report None."""
+    """One page of keys or changes, current up to the log index `revision`.
+
+    `revision` is None if the node runs an older release that does not report it.
+    """
 
     revision: int | None
     more: bool
@@ -87,8 +91,9 @@ class DatabaseClient:
             for address, channel in self._channels.items()
         }
         self._turn = 0
-        # A pool of client ids, each with its sequence counter. The database deduplicates only the last request of an
-        # id, so each in-flight write needs its own. The pool is LIFO, so that a client with few writes uses few ids.
+        # A pool of client ids, each with its own sequence counter. The database deduplicates only the latest request
+        # from each client id, so concurrent writes must use different ids. The pool is LIFO, so that a client with few
+        # concurrent writes uses few ids.
         self._ids: asyncio.LifoQueue[tuple[str, Iterator[int]]] = asyncio.LifoQueue()
         client_id = secrets.token_hex(16)
         for number in reversed(range(WRITES_IN_FLIGHT_MAX)):

@@ -8,23 +8,24 @@ customer.
 STOCK_PREFIX = "stock:"
 PRICE_PREFIX = "price:"
 DETAILS_PREFIX = "book:"
-# Any change to book details must also write this key, in the same transaction or a later one. Before the orchestrator
-# rejects an unknown book, it reads this key's version to check that its cache is current.
+# Whoever changes a book's details must also write this key, in the same transaction or a later one. The orchestrator
+# relies on this: before it rejects a book as unknown, it checks this key's version to confirm that its cache is
+# current.
 DETAILS_CHANGED = "books:changed"
 # The title prefix of the books that the lab's simulated customers buy. They are not part of the shop's catalogue.
 LAB_EDITION = "Lab Edition"
 
 
 def stock_key(title: str) -> str:
-    """Names the entry for a book's copies, including reserved ones. `title` is the book's key."""
+    """Returns the database key for a book's stock level, including reserved copies. `title` is the book's `key`."""
     return STOCK_PREFIX + title
 
 
 def price_key(title: str) -> str:
-    """Names the entry for a book's price in cents. `title` is the book's key."""
+    """Returns the database key for a book's price in cents. `title` is the book's `key`."""
     return PRICE_PREFIX + title
 
 
 def details_key(title: str) -> str:
-    """Names the entry for a book's details, such as its author. `title` is the book's key."""
+    """Returns the database key for a book's details, such as its author. `title` is the book's `key`."""
     return DETAILS_PREFIX + title

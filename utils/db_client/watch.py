@@ -23,26 +23,30 @@ PAGE_TIMEOUT_S: Final = 5.0
 
 
 class Changes(msgspec.Struct, frozen=True):
-    """The current entries of some keys. The reader may receive the same entry more than once."""
+    """One page of entries for the reader to apply. The reader may receive the same entry more than once."""
 
     entries: Sequence[DatabaseEntry]
-    # True if the reader must first discard all its entries. This flag is the only way in which keys are deleted.
+    # True if the reader must first discard all its entries. Deletions of single keys are never reported.
     starts_over: bool = False
 
 
 class _FullRead(msgspec.Struct):
-    """The progress of reading all keys. The pages may come from different nodes."""
+    """Tracks the progress of a scan of all watched keys. Its pages may come from different nodes."""
 
     prefixes: list[str]
     after_key: str = ""
-    # The revision and freshness of the first page. No later page is older, so the read misses only later changes.
+    # The revision and freshness of the first page. Later pages are at least as recent, so the scan includes every
+    # change up to this revision.
     revision: int | None = None
     fresh_at: float | None = None
     has_begun: bool = False
 
 
 class Watcher:
-    """Use a watcher from one task. A full read takes the prefixes in the given order."""
+    """Watches the keys that begin with one of `prefixes`. Use it from a single task.
+
+    When it reads all keys, it scans the prefixes in the given order.
+    """
 
     def __init__(self, database: DatabaseClient, prefixes: Sequence[str]) -> None:
         self._database = database

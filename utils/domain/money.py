@@ -6,7 +6,7 @@ from typing import Final
 CURRENCY_CODE: Final = "EUR"
 SHIPPING_CENTS: Final = {"Standard": 0, "Express": 499, "Next-Day": 999}
 
-# The largest amount of one order is far below the largest signed 64-bit integer.
+# The maximum amount of one order. It is far below 2**63, so amounts fit safely in signed 64-bit integers.
 AMOUNT_CENTS_MAX: Final = 10**12
 
 

@@ -34,7 +34,7 @@ class PaymentMethod(enum.StrEnum):
 
 
 class OrderItem(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`title` carries the book's key, or the name that the customer gave if the shop has no such book."""
+    """An item of an order. `title` holds the book's key or, if the shop has no such book, what the customer entered."""
 
     title: str
     quantity: int
@@ -55,8 +55,7 @@ class PricedItem(msgspec.Struct, frozen=True, omit_defaults=True):
     title: str
     quantity: int
     unit_price_cents: int
-    # The label is the book's title, with its format and condition if they are set. The label is empty if it would equal
-    # the key.
+    # The book's title, with its format and condition if they are set. Empty if that text is the same as the key.
     label: str = ""
     sku: str = ""
     # Customers must never see the shelf location.
@@ -101,8 +100,8 @@ class BankAccount(Confidential, frozen=True):
     iban: str
 
 
-# These brands mark the published test cards, which the simulated gateway always approves or always declines. The
-# payment service never sees card numbers, so it recognizes these cards by brand.
+# The published test card numbers are given these special brands, which the simulated gateway always approves or always
+# declines. A brand is needed because the payment service never sees card numbers.
 BRAND_TEST_APPROVED: Final = "test-approved"
 BRAND_TEST_DECLINED: Final = "test-declined"
 
@@ -146,5 +145,5 @@ class QueuedOrder(msgspec.Struct, frozen=True):
 
     @property
     def quantity(self) -> int:
-        """The number of books, which is also the priority of the order."""
+        """The total number of copies ordered. The queue uses it as the order's priority."""
         return sum(item.quantity for item in self.items)

@@ -22,20 +22,20 @@ class Refund(msgspec.Struct, frozen=True, omit_defaults=True):
 
     operator: str
     reason: str
-    # This flag says whether the copies are returned to the inventory.
+    # True if the copies are returned to the inventory.
     restock: bool
     # This wall-clock time is only for display.
     requested_at_ms: int
-    # The log index of the request.
+    # The log index at which the refund was requested.
     requested_index: int = 0
-    # The payment service's code for the refund is empty until the refund is complete.
+    # The payment service's code for this refund. Empty until the refund is complete.
     refund_code: str = ""
     # The log index at which the refund was completed, or 0.
     done_index: int = 0
 
 
 class Sent(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Records that an operator has marked the order as shipped. Only the first mark takes effect."""
+    """Records that an operator has marked the order as shipped. Marking it a second time has no effect."""
 
     operator: str
     # The id of the packing list that includes this order.
@@ -44,13 +44,15 @@ class Sent(msgspec.Struct, frozen=True, omit_defaults=True):
     sent_at_ms: int
     # The log index at which the order was marked as shipped, or unmarked.
     sent_index: int = 0
-    # The flag is True if an operator undid the mark. Only the queue keeps an undone mark, because the queue needs
-    # `sent_index`.
+    # True if an operator has since marked the order as not shipped. Only the queue then keeps this struct, because
+    # `OrderRecord.changed_index` needs `sent_index`.
     taken_back: bool = False
 
 
 class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
-    """An order is completed exactly once. A completed order may be refunded, shipped, or have its personal data erased.
+    """The queue's record of an order.
+
+    An order is completed exactly once. After that, it can be refunded or shipped, and its personal data can be erased.
 
     `position` is the log index at which the order arrived. `ended_index` is the index at which it was completed, or 0.
     An order that verification rejected was never enqueued, so its `order` is None and both indexes are equal.
@@ -65,18 +67,18 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     reasons: tuple[Reason, ...] = ()
     confirmation_code: str = ""
     ended_index: int = 0
-    # The events from verification and the queue. Completing the order adds the events of the other services.
+    # The event history. It starts with the events of verification and of the queue. The other services' events are
+    # added when the order is completed.
     story: EventHistory = ()
     refund: Refund | None = None
-    # This field holds a `utils.domain.delivery.Delivery`, encrypted and bound to the order id. The field is empty if
-    # the order was rejected, was accepted by an orchestrator version that stored no addresses, or had its personal data
-    # erased.
+    # A `utils.domain.delivery.Delivery`, encrypted and bound to the order id. Empty if the order was rejected, if its
+    # personal data was erased, or if it was accepted by an older orchestrator that did not store addresses.
     delivery: bytes = b""
     sent: Sent | None = None
     # The log index at which the customer's data was erased, or 0.
     erased_index: int = 0
-    # This field counts the orders that will run before a pending order. The count appears only in responses, and is
-    # never stored.
+    # For a pending order, the number of orders that will run before it. This is set only in responses, and never
+    # stored.
     orders_ahead: int | None = None
 
     @property

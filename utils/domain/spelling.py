@@ -12,7 +12,7 @@ from typing import Final
 # scripts need them.
 _INVISIBLE: Final = re.compile("[\u00ad\u061c\u180e\u200b\u200e\u200f\u202a-\u202e\u2060-\u206f\ufeff]")
 _JOINERS: Final = re.compile("[\u200c\u200d]")
-# These characters look like ASCII characters, but their Unicode category does not identify them.
+# Lookalikes of ASCII punctuation. They are listed explicitly because they cannot be recognized by Unicode category.
 _SIGNS: Final = str.maketrans({"−": "-", "ー": "-", "⁄": "/", "∕": "/", "‘": "'", "’": "'", "ʼ": "'"})
 # Maps letters that Unicode does not decompose to their usual ASCII spellings.
 _PLAIN: Final = str.maketrans({
@@ -51,7 +51,7 @@ def without_accents(text: str) -> str:
 
 
 def key(text: str) -> str:
-    """Returns only the letters and digits of a name, in lower case without accents, to compare spellings."""
+    """Normalizes a name for comparison: keeps only letters and digits, in lower case and without accents."""
     return "".join(filter(str.isalnum, without_accents(text).casefold()))
 
 

@@ -22,7 +22,10 @@ def author_key(author: str) -> str:
 
 
 def names_of_work(title: str, author: str, isbn: str) -> list[str]:
-    """Two books are copies or editions of one work if they share a name: the ISBN, or the title with the author."""
+    """Returns the identifiers of the book's work: one from the ISBN, and one from the author and title, where known.
+
+    Two books that share an identifier are copies or editions of the same work.
+    """
     # An earlier release told editions apart by appending the ISBN to the title.
     title = title.removesuffix(f" ({isbn})")
     names = [f"isbn {isbn}"] if isbn else []

@@ -12,8 +12,8 @@ from utils.raft.config import RaftConfig
 class EtcdConfig(RaftConfig):
     # The host:port of each member of etcd.
     etcd_endpoints: tuple[str, ...] = variable("ETCD_ENDPOINTS", default=())
-    # An unresponsive leader stays the leader for this long. etcd enforces a minimum of 1.5 times its own election
-    # timeout.
+    # The TTL of the leader's lease, which is how long it takes to replace an unresponsive leader. etcd raises the TTL
+    # to at least 1.5 times its own election timeout.
     etcd_lease_s: int = variable("ETCD_LEASE_S", default=2, minimum=1, maximum=60)
     # These settings hold PEM data for an etcd that uses a different CA than our services. Operators usually set them
     # through ETCD_CA_FILE and so on.

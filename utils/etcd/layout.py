@@ -54,7 +54,7 @@ class View(msgspec.Struct, frozen=True):
     leader: EtcdLeader | None
     head: int
     snapshot: SnapshotPointer | None
-    # These are the next batches in the log, each with the index of its first command. The log may have more batches.
+    # The next batches in the log, each paired with the index of its first command. More batches may follow them.
     entries: tuple[tuple[int, CommandBatch], ...]
 
 
@@ -74,7 +74,10 @@ class Layout:
         self._snapshot, self._chunks = root + b"snapshot", root + b"snapshots/"
 
     def look(self, after: int) -> pb.TxnRequest:
-        """Reads the leader, head, snapshot pointer and commands after index `after`. `view` decodes the response."""
+        """Reads the leader, the head, the snapshot pointer, and the commands that follow index `after`.
+
+        Decode the response with `view`.
+        """
         key, end = self._log_key(after + 1), self._log_end
         log = pb.RequestOp(request_range=pb.RangeRequest(key=key, range_end=end, limit=APPENDS_PER_READ))
         reads = [_get(self._leader), _get(self._head), _get(self._snapshot), log]
@@ -96,7 +99,7 @@ class Layout:
         )
 
     def campaign(self, leader: EtcdLeader, lease_id: int) -> pb.TxnRequest:
-        """Makes `leader` the leader if there is none. `term_won` decodes the response."""
+        """Creates the leader key for `leader`, unless the key already exists. Decode the response with `term_won`."""
         return pb.TxnRequest(
             compare=[_is_absent(self._leader)],
             success=[_put(self._leader, _encode(leader), lease_id)],
@@ -104,7 +107,10 @@ class Layout:
         )
 
     def term_won(self, response: pb.TxnResponse, lease_id: int) -> int | None:
-        """Decodes the response to `campaign`, even a retried one. Returns the term won, or None if another leads."""
+        """Decodes the response to `campaign`. Returns the new term, or None if another node is the leader.
+
+        If the request was retried, a win by an earlier try also counts.
+        """
         if response.succeeded:
             return response.header.revision
         found = response.responses[0].response_range.kvs
@@ -115,7 +121,10 @@ class Layout:
         return pb.TxnRequest(compare=[self._leads(term)], success=[_delete(self._leader, b"")])
 
     def append(self, term: int, index: int, commands: tuple[bytes, ...]) -> pb.TxnRequest:
-        """Appends the commands if `term` is current and `index` is the next index. Otherwise acts like `look`."""
+        """Appends the commands if `term` is current and the log ends just before `index`.
+
+        Otherwise, the transaction performs the same reads as `look`.
+        """
         head = index - 1
         is_end = _is_absent(self._head) if head == 0 else _has_value(self._head, str(head).encode())
         last = str(index + len(commands) - 1).encode()
@@ -126,7 +135,7 @@ class Layout:
         )
 
     def confirm(self, term: int) -> pb.TxnRequest:
-        """Reads the last log index if `term` is still current. `confirmed` decodes the response."""
+        """Reads the last log index if `term` is still current. Decode the response with `confirmed`."""
         return pb.TxnRequest(compare=[self._leads(term)], success=[_get(self._head)])
 
     def confirmed(self, response: pb.TxnResponse) -> int | None:
@@ -140,7 +149,10 @@ class Layout:
         return pb.TxnRequest(compare=[self._leads(term)], success=[_put(self._chunk_key(index, number), chunk)])
 
     def adopt_snapshot(self, term: int, pointer: SnapshotPointer, keep_after: int) -> pb.TxnRequest:
-        """Publishes the written chunks as the latest snapshot. Deletes older chunks and the log up to `keep_after`."""
+        """Publishes the chunks already written as the latest snapshot.
+
+        Also deletes the chunks of older snapshots, and the log entries up to index `keep_after`.
+        """
         return pb.TxnRequest(
             compare=[self._leads(term)],
             success=[
@@ -178,7 +190,8 @@ def _get(key: bytes) -> pb.RequestOp:
 
 
 def _first_of_a_later_version() -> pb.RequestOp:
-    # This range covers later format versions. Keys sort as v1/, v10/, v2/, v: because "/" < digits < ":".
+    # The range covers the keys of all later format versions. In ASCII, "/" sorts before the digits and ":" after them,
+    # so the keys of v1 ("v1/...") come before the range from "v10" to "v:", which includes "v2/...".
     key, end = b"%b%d0" % (_ROOT, VERSION), _ROOT + b":"
     return pb.RequestOp(request_range=pb.RangeRequest(key=key, range_end=end, limit=1))
 

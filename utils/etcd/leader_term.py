@@ -1,8 +1,9 @@
 """One term of this node's leadership: appends commands to the log in etcd, and confirms reads.
 
-Appends are sequential, and each one batches the commands proposed since the last. If the response is lost, the append
-is retried. The retry finds its own entry, a free slot, or that the term is over. Every append is conditional on this
-term's leader key, so a command that is not in the log when the term ends can never be appended later.
+Appends run one at a time, and each one batches the commands proposed since the previous append. If the response is
+lost, the append is retried. The retry has three possible outcomes: the batch is already in the log, it is appended now,
+or the term is over. Every append is conditional on this term's leader key, so a command that is not in the log when the
+term ends can never be appended later.
 """
 
 import asyncio
@@ -22,7 +23,7 @@ from utils.rpc.transport import backoff_s
 
 log = get_logger()
 
-# The size limit of one batch, unless a single command is larger. etcd accepts requests of up to 1.5 MiB.
+# The maximum size of a batch. A larger command is sent in a batch of its own. etcd accepts requests of up to 1.5 MiB.
 APPEND_BYTES_MAX = 256 * 1024
 CHUNK_BYTES = 512 * 1024
 
@@ -32,7 +33,10 @@ class TermOverError(Exception):
 
 
 class LeaderTerm:
-    """A term that lasts while `lease` is held. Create it only after all entries of earlier terms are applied."""
+    """A leadership term, which lasts as long as `lease` is held.
+
+    Create it only after all entries of earlier terms have been applied.
+    """
 
     def __init__(self, client: EtcdClient, layout: Layout, replica: Replica, lease: Lease, term: int) -> None:
         self._client = client
@@ -114,7 +118,8 @@ class LeaderTerm:
         if not response.succeeded:
             view = self._layout.view(response)
             found = dict(view.entries).get(first_index)
-            # Only this node appends in this term. So if the entry has this term, an earlier try already wrote it.
+            # Only this node can append in this term, so an entry with this term must have been written by an earlier
+            # try.
             if found is None or found.term != self.term:
                 assert view.term != self.term, f"the log ends at {view.head}, but {first_index} was to be appended"
                 if found is not None or view.head < first_index:
@@ -133,7 +138,7 @@ class LeaderTerm:
             head = self._layout.confirmed(await self._txn(self._layout.confirm(self.term)))
             if head is None:
                 raise TermOverError
-            # The log is ahead of the replica while the response to an append is in flight.
+            # Wait for the replica, which lags behind the log while the response to an append is in flight.
             await self._replica.applied(head)
             del self._readers[: len(readers)]
             for reader in readers:

@@ -17,7 +17,7 @@ _REVOKE_TIMEOUT_S = 1.0
 
 
 class Lease:
-    """A lease that this process treats as expired before etcd does. An expired lease is never held again."""
+    """An etcd lease. To be safe, it expires locally before it expires in etcd. Once expired, it cannot be renewed."""
 
     def __init__(self, client: EtcdClient, lease_id: int, granted_s: int, requested_at: float) -> None:
         self._client = client
@@ -62,7 +62,10 @@ class Lease:
             await asyncio.sleep(interval_s)
 
     async def revoke(self) -> None:
-        """Releases the lease, so that other nodes need not wait for it to expire. Only logs if etcd is unavailable."""
+        """Releases the lease, so that other nodes need not wait for it to expire.
+
+        If etcd is unavailable, the error is logged instead of raised.
+        """
         self.ends_at = min(self.ends_at, self._loop.time())
         try:
             await self._client.revoke_lease(self.id, timeout_s=_REVOKE_TIMEOUT_S)

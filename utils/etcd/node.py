@@ -1,8 +1,9 @@
 """A node of a replicated state machine whose log is in etcd, as an alternative to RaftNode.
 
-All nodes follow the log. If there is no leader, each node tries to create the leader key under its own lease. The key's
-create revision is the term. A new leader first reads the log to its end, which is final because earlier terms can no
-longer append. A node stores nothing on its own disk.
+All nodes follow the log. If there is no leader, each node tries to create the leader key under its own lease. The
+revision at which that key was created (etcd's `create_revision`) serves as the term. A new leader first reads the whole
+log, which cannot grow meanwhile because the leaders of earlier terms can no longer append. A node stores nothing on its
+own disk.
 """
 
 import asyncio
@@ -55,7 +56,8 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         self._self = EtcdLeader(config.node_id, config.peers[config.node_id])
         # This node's current term as leader, or None if it is not the leader.
         self._leading: LeaderTerm | None = None
-        # The highest term that this node has seen, its leader, and the time of the last successful read from etcd.
+        # The highest term that this node has seen, that term's leader, and when this node last read from etcd
+        # successfully.
         self._term = 0
         self._leader: EtcdLeader | None = None
         self._last_read_at = float("-inf")

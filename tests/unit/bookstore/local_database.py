@@ -22,7 +22,7 @@ from utils.db_client.keys import price_key, stock_key
 from utils.rpc.errors import Unavailable
 from utils.two_phase_commit.messages import Attempt, Decision, VoteKind
 
-# A fault replaces one transaction. The fault's argument is a function that applies the original transaction.
+# A fault runs in place of one transaction. It is passed a function that applies the real transaction.
 Fault = Callable[[Callable[[], Awaitable[Any]]], Awaitable[Any]]
 
 
@@ -63,7 +63,7 @@ class LocalDatabase:
         return self.consensus.apply(encode(command))
 
     def seed(self, key: str, *, price_cents: int = 1_250, copies: int = 5) -> None:
-        """Adds a price and a stock without details, as the database does for a sample book."""
+        """Sets a book's price and stock level but stores no BookDetails, as the database does for a sample book."""
         self.apply(Seed({price_key(key): price_cents, stock_key(key): copies}))
 
     def value(self, key: str) -> int | str | None:

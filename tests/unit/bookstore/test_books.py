@@ -27,7 +27,7 @@ def add(shop: Shop, title: str = "Kelp", **fields: str) -> str:
 
 
 def after(action: Callable[[], object]) -> Fault:
-    """Runs the action between a command's read and its write."""
+    """Returns a fault that runs `action` after a command has read the database, but before the command writes."""
 
     async def fault(apply: Callable[[], Awaitable[Any]]) -> Any:
         action()

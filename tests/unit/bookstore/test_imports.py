@@ -1,4 +1,4 @@
-"""Imports are applied exactly once, and `bookstore books import` shows each import's changes."""
+"""An import is applied exactly once, and `bookstore books import` prints what it changes."""
 
 from collections.abc import Awaitable, Callable
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""`up` checks the machine before it starts, and survives a full disk or an unavailable node."""
+"""`bookstore up` checks the host before starting the shop, and tolerates a full disk or an unavailable node."""
 
 import asyncio
 import errno

@@ -59,7 +59,7 @@ def test_a_follower_answers_an_election_and_starts_its_own() -> None:
         Message(THREE, ONE, Kind.ANSWER),
         Message(THREE, FOUR, Kind.ELECTION),
     ]
-    # A second ELECTION during the node's own election does not start another election.
+    # The node is already holding an election, so it answers a second ELECTION message without starting a new one.
     assert node.step(Message(TWO, THREE, Kind.ELECTION)) == [Message(THREE, TWO, Kind.ANSWER)]
 
 

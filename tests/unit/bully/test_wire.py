@@ -1,4 +1,4 @@
-"""A Bully message's sender must match the caller's certificate, and a stopping node sends no messages."""
+"""The sender named in a Bully message must match the caller's certificate. A node that is stopping sends nothing."""
 
 import asyncio
 

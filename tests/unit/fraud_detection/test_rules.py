@@ -81,7 +81,7 @@ def test_known_domains_are_fraud(address: str) -> None:
 )
 def test_other_contacts_raise_no_signal(address: str) -> None:
     assessment = assessed(customer=contact(address))
-    # The order may raise only one fraud signal, namely the mismatch between the email address and the customer's name.
+    # The only signal allowed here is that the email address does not resemble the customer's name.
     assert {signal.reason.code for signal in assessment.signals} <= {"unlike_name"}
     assert not assessment.user_reasons
 

@@ -1,4 +1,4 @@
-"""Tests how keys are counted in a sliding window, and the fingerprints that serve as keys."""
+"""Tests VelocityWindow, which counts how often a fingerprint occurs in a sliding window, and the fingerprints."""
 
 from hypothesis import given, strategies as st
 

@@ -149,7 +149,7 @@ def test_recommendations_follow_the_basket_and_exclude_its_books(page: Page, sho
     expect(titles).to_have_text(["Dune", "Foundation", "Jane Eyre"])
     recommended(page).get_by_role("button", name="Add Foundation to the basket").click()
     expect(titles).to_have_text(["Dune", "Jane Eyre", "1984"])
-    # The focus stays among the recommendations.
+    # The clicked button is gone, so the keyboard focus moves to another recommendation.
     expect(recommended(page).get_by_role("button").first).to_be_focused()
     expect(page.locator(".line-title")).to_have_text(["Book B", "Foundation"])
     # Changing a quantity does not change the books, so no new recommendations are requested.

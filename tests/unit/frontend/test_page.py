@@ -53,7 +53,7 @@ def test_defaults_and_one_click_make_an_approved_order(page: Page, shop: FakeOrc
         expect(suggested).to_contain_text(text)
     expect(page.locator("#basket-count")).to_have_text("0")
     expect(hook(page, "alert-error")).to_have_count(0)
-    # An empty basket has nothing to order, and no total.
+    # The basket is now empty, so the submit button and the total are hidden.
     expect(button).to_be_hidden()
     expect(page.locator("#total")).to_be_hidden()
 

@@ -1,4 +1,4 @@
-"""Tests the parsing of model responses, and the quoting that keeps data between its markers in a prompt."""
+"""Tests how model responses are parsed, and how data in a prompt is quoted so that it cannot escape its markers."""
 
 from typing import Annotated, Literal
 

@@ -81,7 +81,7 @@ def test_the_clock_of_an_order_carries_its_trace_context(exporter: InMemorySpanE
     with tracing.request("POST /checkout", "", {}):
         request = tracing.here()
         [name] = clock = tracing.clock_entry()
-    # The clock key must match the pattern for process names in utils/verification/wire.py.
+    # The name of this clock entry must be a valid process name, as defined in utils/verification/wire.py.
     assert re.fullmatch(r"[a-z][a-z0-9_-]{0,63}", name)
     with tracing.of_clock({"orchestrator": 1, **clock}):
         assert tracing.here() == request

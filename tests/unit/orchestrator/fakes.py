@@ -31,7 +31,7 @@ from utils.sealing import Sealer
 
 SEALER = Sealer(["a key of the shop"])
 CARD_NUMBER = "4111111111111111"
-# Tests search logs for this value, so it must not occur by chance in a logged id, clock or duration.
+# Some tests check that this value is never logged, so it must not occur by chance in an id, a clock or a duration.
 CVV = "cvv-737"
 BOOK = Book("book-c", "Book C", "C. Author")
 INSTRUMENT = PaymentInstrument(PaymentMethod.CARD, "visa", "1111")
@@ -85,7 +85,7 @@ class Script:
 class FakeServices(VerificationClient):
     """Records its calls. By default, every order passes.
 
-    A call with a scripted response completes only after `hanging_first` other calls are hanging.
+    Scripted responses are held back until `hanging_first` other calls have started to hang.
     """
 
     def __init__(self, *, hanging_first: int = 0, **scripts: Script) -> None:
@@ -148,7 +148,8 @@ class FakeQueue(BlockingOrderQueue):
         self.calls: list[str] = []
         # If True, stale reads find no order.
         self.is_behind = False
-        # Hooks that get the method's name and its call count, and may raise to fail the call.
+        # These hooks run before and after each call. They are passed the method's name and how many times it has been
+        # called, and can raise an exception to make the call fail.
         self.before: Callable[[str, int], None] = lambda _method, _number: None
         self.after: Callable[[str, int], None] = lambda _method, _number: None
 

@@ -36,7 +36,7 @@ class Shop:
         return price_items([RequestedItem(item, 1) if isinstance(item, str) else item for item in items], self.finder)
 
     def sells(self, item: str | RequestedItem) -> str | None:
-        """Returns the key of the book that an order for this item delivers."""
+        """Orders the item, and returns the key of the book that it resolves to, or None if there is no such book."""
         priced = self.order(item)
         return None if priced.unknown_titles else priced.items[0].title
 

@@ -1,4 +1,4 @@
-"""Tests that the listing, single books and readiness reflect changes in the database."""
+"""Tests how the catalogue cache follows the database: its book listing, its lookups by id, and its readiness."""
 
 import json
 from typing import Any

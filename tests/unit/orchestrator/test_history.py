@@ -1,4 +1,4 @@
-"""Tests the responses about an order's event history, at each stage and with services unavailable."""
+"""Tests the API for an order's event history, at each stage of the order and while services are unavailable."""
 
 from typing import Any
 
@@ -22,7 +22,7 @@ EXECUTOR_COUNTS = 3 << 20
 
 
 def event(host: str, name: str, number: int = 0, **counts: int) -> HistoryEvent:
-    """An event with a `number` belongs to an attempt, and happens after the order was enqueued."""
+    """Builds an event. A nonzero `number` places it in that commit attempt, after the order was enqueued."""
     known = {"orchestrator": 1, "transaction_verification": 1, "order_queue": 1} if number else {}
     return HistoryEvent(host, name, VectorClock(known | counts), epoch=3 if number else 0, number=number)
 

@@ -1,4 +1,4 @@
-"""Tests what a link preview or a search engine reads: book pages, the sitemap and robots.txt."""
+"""Tests what is served to search engines and link preview bots: book pages, the sitemap and robots.txt."""
 
 import html
 import json

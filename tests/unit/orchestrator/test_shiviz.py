@@ -1,4 +1,4 @@
-"""The log of any event history is valid for ShiViz and preserves the happened-before relation."""
+"""Every event history is exported as a valid ShiViz log that preserves the happened-before relation."""
 
 from dataclasses import dataclass, field
 from random import Random

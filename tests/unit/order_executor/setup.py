@@ -78,7 +78,7 @@ class MemoryNode:
         """Returns immediately, because a single node is always up to date."""
 
     async def transfer_leadership(self, to: str | None = None, *, timeout_s: float) -> None:
-        """Waits until the test ends the term or makes the transfer fail."""
+        """Blocks until the test either ends the term or sets `transfer_fails`."""
         term = self.term
         self.become(term=term, ready=False, leads=True)
         self.transfers += 1

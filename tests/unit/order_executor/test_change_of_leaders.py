@@ -21,7 +21,7 @@ async def test_a_new_leader_delivers_earlier_decisions_while_it_takes_new_orders
     setup = Setup(world, term=7)
     old = [queued_order(number) for number in range(3)]
     world.queue.put(*old)
-    # An earlier leader prepared two orders, rejected a third, and crashed with its decisions in the log.
+    # An earlier leader prepared orders 0 and 1, logged a commit for order 0 and a rejection for order 1, and crashed.
     for number in (0, 1):
         attempt = Attempt(order_id(number), 6, 2)
         transaction = Transaction(attempt, number, old[number].items, old[number].amount_cents, old[number].instrument)

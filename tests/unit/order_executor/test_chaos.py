@@ -73,8 +73,8 @@ def assert_histories_are_causal(results: Mapping[str, OrderResult]) -> None:
             event for event in attempt if event.name == "declined" or (result.approved and event.name == "prepared")
         ]
         received = [event for event in votes if event.clock.happened_before(decided.clock)]
-        # The leader may miss a vote in only one case: a participant responded "busy", and then declined a duplicate of
-        # the same Prepare.
+        # The leader receives every vote before it decides, with one exception: a participant may respond "busy" to a
+        # Prepare, and then decline a duplicate of that Prepare.
         was_busy = {event.host for event in attempt if event.name == "busy"}
         assert all(event.name == "declined" and event.host in was_busy for event in votes if event not in received)
         assert received or not votes

@@ -83,7 +83,7 @@ async def test_only_the_leader_resolves_an_inquiry_and_never_too_early() -> None
         assert await ask(a, first) is ResolutionKind.UNDECIDED
         with pytest.raises(NotLeader):
             await ask(b, first)
-        # Executor b now leads, but executor a has not noticed. Nothing that executor a sends may decide an order.
+        # Executor b is now the leader, but executor a has not noticed. No message from executor a may decide an order.
         b.node.become(term=2, ready=True)
         await eventually_async(lambda: world.database.memory.in_doubt == (second,), "it has voted for the new leader")
         for own_and_later in (first, second):

@@ -179,7 +179,7 @@ class ParticipantDouble:
 
 
 class QueueDouble:
-    """A fake queue that hands out orders by quantity, then by arrival.
+    """A fake queue that returns the orders with the most books first, and breaks ties by arrival.
 
     Each poll replaces the set of claimed orders. The first result reported for an order is final.
     """

@@ -89,7 +89,7 @@ class Harness:
         executor_id: str = "order_executor_1",
         timeout_s: float = 30.0,
     ) -> list[int]:
-        """Returns the numbers of the orders that were handed out."""
+        """Calls Dequeue, and returns the numbers of the dequeued orders."""
         request = pb.DequeueRequest(
             executor_id=executor_id,
             epoch=epoch,

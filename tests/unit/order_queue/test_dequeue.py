@@ -1,4 +1,4 @@
-"""How orders are handed out: long polls, claims, and the confirmation of leadership."""
+"""Tests Dequeue: long polling, how executors claim orders, and how the queue confirms that it is still the leader."""
 
 import asyncio
 

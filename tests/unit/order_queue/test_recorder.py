@@ -1,6 +1,6 @@
-"""Tests when the recorder writes, marks and evicts completed orders.
+"""Tests when the recorder writes completed orders to PostgreSQL, marks them as recorded, and evicts them.
 
-tests/integration/order_queue uses a real PostgreSQL.
+These tests use a fake store. The tests in tests/integration/order_queue use a real PostgreSQL.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Builds orders, results and commands from the few values that matter to a test."""
+"""Builders for orders, results and commands, with defaults for the fields that a test does not care about."""
 
 from msgspec.structs import replace
 

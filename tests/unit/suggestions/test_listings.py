@@ -1,4 +1,4 @@
-"""Without vectors, the service suggests books on the same subjects. The cost does not grow with the catalogue."""
+"""Without embeddings, the service suggests books on the same subjects, at a cost independent of catalogue size."""
 
 from collections.abc import Container
 

@@ -1,4 +1,4 @@
-"""Each work in stock is suggested once, and books by different authors come first."""
+"""Ranking drops sold-out books, suggests only one edition of each work, and prefers a variety of authors."""
 
 from collections import Counter
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Suggestions need few queries for each order, and no order fails or waits because of PostgreSQL."""
+"""The recommender makes few queries per order, and a PostgreSQL outage never fails or delays an order."""
 
 import asyncio
 from collections.abc import Collection, Sequence
@@ -22,7 +22,7 @@ CUSTOMER = "0123456789abcdef" * 2
 
 
 class FakeStore(BookStore):
-    """Blocks until the test releases it, and can simulate an outage."""
+    """A fake store. Queries block while `may_respond` is cleared, and fail while `unavailable` is True."""
 
     def __init__(self, books: tuple[Book, ...] = NEAREST, bought: Collection[str] = ()) -> None:
         self.books = books

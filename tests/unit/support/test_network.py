@@ -127,8 +127,8 @@ async def test_held_bytes_arrive_when_tcp_would_retransmit_them(pair: Pair) -> N
     pair.network.cut(["caller"], ["server"])
     sent_at = loop.time()
     caller.send(b"late")
-    # The proxy starts its timer when it reads the bytes. The arrival of the barrier proves that the proxy has read
-    # those bytes.
+    # The retransmission timer starts only when the proxy reads b"late". Once a later message has crossed the proxy in
+    # the other direction, we know that the timer is running.
     server.send(b"barrier")
     await caller.receives(b"barrier")
     partition_s = 0.8

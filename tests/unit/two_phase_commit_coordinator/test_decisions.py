@@ -50,8 +50,8 @@ def test_the_recorded_decision_wins_whichever_leader_proposed_it(driver: Driver)
     driver.vote(DB, VoteKind.COMMIT)
     driver.vote(PAYMENT, VoteKind.COMMIT)
     earlier = rejected(1, EPOCH - 1)
-    # The abort names the highest attempt number. The abort therefore also aborts every attempt that was prepared after
-    # the rejection.
+    # The abort carries the latest attempt, so it also aborts any attempt that was prepared after the earlier leader
+    # rejected the order.
     decision_message = Decision(attempt(), commit=False)
     assert driver.coordinator.recorded(earlier) == [
         SendDecision(DB, decision_message),
@@ -170,7 +170,7 @@ def test_a_commit_that_the_log_does_not_know_is_an_alarm_unless_a_later_leader_m
 
 
 def test_a_claim_that_an_order_is_fully_acknowledged_is_checked_with_the_log(driver: Driver) -> None:
-    """A deposed leader never gets a response from the decision log, so that leader cannot raise a false alarm."""
+    """Checking first prevents false alarms from a deposed leader, because the decision log never responds to one."""
     asks = ConfirmFinished(attempt().order_id)
     assert driver.refuse(DB, None) == [asks]
     assert driver.coordinator.failed(asks) == [ConfirmFinished(attempt().order_id, 1)]

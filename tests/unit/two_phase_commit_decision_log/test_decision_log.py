@@ -66,7 +66,7 @@ def test_finishing_again_or_without_a_decision_changes_nothing(log: DecisionLog)
 
 
 def test_decisions_below_the_watermark_are_evicted_and_cannot_be_recorded_again(log: DecisionLog) -> None:
-    # Order n is at position n.
+    # Each order's queue position equals its number.
     for number in (1, 2, 3):
         apply(log, RecordDecision(commit(number)))
     apply(log, RecordFinished(order_id(1)), RecordFinished(order_id(3)))

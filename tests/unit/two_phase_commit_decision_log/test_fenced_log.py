@@ -13,9 +13,9 @@ def log() -> FencedLog:
 
 
 def test_a_repeated_raise_changes_nothing(log: FencedLog) -> None:
-    """The log stores which incarnation of a node raised the epoch.
+    """The log records which incarnation (process run) of a node raised the epoch.
 
-    The incarnation identifies the epoch's holder even after a lost response or a late request.
+    A node can therefore tell whether it holds the epoch, even if a response was lost or a request arrived late.
     """
     first = log.raise_epoch(0, "a", "a1", above=0)
     assert log.raise_epoch(0, "a", "a1", above=0) == first

@@ -1,4 +1,4 @@
-"""A journalled participant responds only with durable state, and disk faults never cause a false response."""
+"""A participant responds only once its journal write is durable, and never responds wrongly after a disk fault."""
 
 import asyncio
 import contextlib

@@ -1,4 +1,4 @@
-"""The rules of the causal protocol."""
+"""Tests the rules that make the events of a verification run happen in causal order."""
 
 from itertools import pairwise
 

@@ -42,7 +42,7 @@ def test_compacting_again_changes_nothing() -> None:
 
 
 def test_a_compaction_holds_only_entries_that_were_already_written_7() -> None:
-    """A Ready lists unwritten entries apart from its compaction, so that the entries are written afterwards."""
+    """Unwritten entries go in `Ready.entries`, not in `Ready.compaction`, so they are written after the compaction."""
     bench = leader()
     bench.commit_commands(3)
     bench.core.propose([b"new"])

@@ -1,4 +1,7 @@
-"""Leader election. Test names end with a section of the Raft paper, or with "d" and a section of the dissertation."""
+"""Leader election.
+
+A suffix on a test name cites the Raft paper (`_5_2` is section 5.2) or the dissertation (`_d_9_6` is section 9.6).
+"""
 
 import pytest
 

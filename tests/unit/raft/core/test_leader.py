@@ -1,4 +1,7 @@
-"""Log replication on a leader. Test names end with a section of the Raft paper, or with "d" for the dissertation."""
+"""Log replication on a leader.
+
+A suffix on a test name cites the Raft paper (`_5_3` is section 5.3) or the dissertation (`_d_10_2_1`).
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -159,7 +162,7 @@ def test_the_leader_probes_for_the_match_index_with_one_empty_request_at_a_time(
         ((1, 2, 2, 4, 4), (1, 2), 3),
         # The leader has no entry of the conflicting term, so it skips that whole term.
         ((1, 1, 2, 4, 4), (3, 3), 2),
-        # The hint in a follower's rejection never increases the leader's next index for that follower.
+        # A follower's conflict hint can move its `next_index` backwards, but never forwards.
         ((1, 2, 2, 4, 4), (9, 0), 4),
     ],
 )
@@ -184,7 +187,7 @@ def test_a_late_rejection_changes_nothing() -> None:
 
 
 def test_writes_of_an_earlier_term_do_not_count_for_this_one() -> None:
-    """The leader ignores an outdated notice that a disk write has finished.
+    """The leader ignores the completion of a disk write that began in an earlier term.
 
     The written entry may have been replaced while the write was in progress.
     """

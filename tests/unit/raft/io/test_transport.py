@@ -131,9 +131,9 @@ class Counted(RaftServicer):
 
 @pytest.mark.parametrize("responds", [True, False])
 async def test_only_an_unresponsive_peer_gets_a_new_connection(monkeypatch: pytest.MonkeyPatch, responds: bool) -> None:
-    """The test advances the clock in steps that are each shorter than the silence timeout.
+    """Every pause but one is shorter than the silence timeout.
 
-    The test also includes one long idle period.
+    The long pause checks that a peer is not considered unresponsive just because the stream was idle.
     """
     monkeypatch.setattr(module, "_SILENCE_S_MAX", 60.0)
     loop = asyncio.get_running_loop()
