@@ -29,7 +29,7 @@ class FormatTooNewError(Exception):
         self.known = known
 
     def at(self, where: str) -> "FormatTooNewError":
-        """Returns the same error with the name of the file."""
+        """Returns a copy of this error that also says where the data is stored."""
         return FormatTooNewError(self.what, self.version, self.known, where)
 
 
@@ -38,7 +38,7 @@ class _Version(msgspec.Struct):
 
 
 def decode_header(payload: bytes, kind: type[T], *, what: str, known: int, path: str) -> T:
-    """Decodes a file's header, which has a field `version`. Raises FormatTooNewError and msgspec.DecodeError."""
+    """Decodes a file header, which must have a `version` field. Raises FormatTooNewError or msgspec.DecodeError."""
     version = msgspec.msgpack.decode(payload, type=_Version).version
     if version > known:
         raise FormatTooNewError(what, version, known, path)
@@ -47,7 +47,7 @@ def decode_header(payload: bytes, kind: type[T], *, what: str, known: int, path:
 
 class Format(Generic[T]):
     def __init__(self, what: str, kind: Any, *, version: int) -> None:
-        """`what` names the value in errors, `kind` is its type, and `version` is the version that `encode` writes."""
+        """`what` describes the value in error messages, and `kind` is the value's type. `encode` writes `version`."""
         assert VERSION_WITHOUT_BYTE < version < _WITHOUT_VERSION_MIN
         self.what = what
         self.version = version
@@ -57,8 +57,8 @@ class Format(Generic[T]):
     def encode(self, value: T, *, version: int | None = None) -> bytes:
         """The encoding is deterministic: equal values give equal bytes.
 
-        Pass an earlier `version` if the value uses nothing newer. Nodes that are not upgraded yet can then read the
-        data.
+        If the value uses no newer features, pass an earlier `version` so that nodes that have not been upgraded yet can
+        still read the data.
         """
         return bytes((version or self.version,)) + self._encoder.encode(value)
 

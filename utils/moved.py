@@ -1,4 +1,4 @@
-"""Keeps the released import paths and `python -m` entry points of modules that have moved."""
+"""Redirects the old import paths and `python -m` entry points of modules that have moved since a release."""
 
 import importlib.abc
 import sys
@@ -22,7 +22,7 @@ MOVED: Final = {
     "utils.pb.convert": "utils.rpc.convert",
 }
 
-# Importing an old path returns the new module object, so both paths share classes and state.
+# Importing an old path returns the module at the new path, so both paths share the same classes and state.
 _ALIAS: Final = """
 import importlib, runpy, sys
 if __name__ == "__main__":
@@ -40,5 +40,6 @@ class _Aliases(importlib.abc.InspectLoader):
         return _ALIAS.format(MOVED[fullname])
 
 
-# This finder must come first. The path finder would load a second copy of each submodule of a moved package.
+# This finder must come first. Otherwise Python's path finder would load a second copy of each submodule of a moved
+# package.
 sys.meta_path.insert(0, _Aliases())

@@ -85,7 +85,7 @@ def allow_open_files(count: int = OPEN_FILES) -> None:
 
 
 def set_send_timeout(port: int, timeout_s: float) -> bool:
-    """Makes the kernel close connections to this process's `port` whose peer accepts no data for `timeout_s`.
+    """Makes the kernel close a connection to this process's `port` if the peer accepts no data for `timeout_s`.
 
     Connections inherit the timeout from the listening socket. Returns False if that socket does not exist yet.
 
@@ -116,7 +116,7 @@ def _listening(port: int) -> socket.socket | None:
 
 
 def why_no_packet_loss() -> str:
-    """Returns why lab/faults/packet_loss.py cannot work here, or "" if it can."""
+    """Returns the reason why lab/faults/packet_loss.py cannot work on this system, or "" if it can."""
     return "" if is_linux() and hasattr(os, "pidfd_open") else "only Linux can drop the packets of a process"
 
 
@@ -160,10 +160,10 @@ def set_session_niceness(niceness: int) -> None:
 
 
 def not_as_root() -> tuple[str, ...]:
-    """Returns a prefix that lets root run a command that refuses root. Raises PermissionError for root on macOS.
+    """Returns a command prefix for programs that refuse to run as root.
 
     The command runs in a user namespace that maps root to an unprivileged user. Entering the namespace resets the
-    parent-death signal, so `setpriv` sets it again.
+    parent-death signal, so `setpriv` sets it again. Raises PermissionError if called as root on macOS.
     """
     if os.geteuid() != 0:
         return ()

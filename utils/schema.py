@@ -1,7 +1,7 @@
 """Migrates a component's PostgreSQL tables to the current version.
 
 Never edit a released migration step; add a new one. If the schema is newer than the program, callers log the error and
-treat PostgreSQL as unavailable, which does not stop checkout.
+treat PostgreSQL as unavailable. Customers can still place orders in that case.
 """
 
 from collections.abc import Sequence

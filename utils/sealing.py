@@ -1,4 +1,4 @@
-"""Encrypts personal data with keys of the shop (AES-256-GCM). Logs, snapshots and tables hold only the ciphertext."""
+"""Encrypts personal data with the shop's keys (AES-256-GCM). Logs, snapshots and tables hold only the ciphertext."""
 
 import hashlib
 import hmac

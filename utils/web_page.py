@@ -35,7 +35,7 @@ class PageHeaders:
 
 
 def security_headers(connect_to: str) -> Mapping[str, str]:
-    """Lets the page load only its own files, and connect only to `connect_to`, which is a CSP source list."""
+    """Returns headers that let the page load only its own files and connect only to `connect_to`, a CSP source list."""
     policy = (
         "default-src 'none'",
         "script-src 'self'",

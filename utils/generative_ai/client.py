@@ -30,14 +30,18 @@ log = get_logger()
 # After FAILURES_MAX failures in a row, calls are skipped for COOLDOWN_S. Each further failure restarts that pause.
 FAILURES_MAX: Final = 5
 COOLDOWN_S: Final = 30.0
-# A call whose timeout is below this value is skipped, because no response could arrive in time.
+# If less time than this is available, the call is skipped, because no response could arrive in time.
 TIMEOUT_S_MIN: Final = 0.02
-# These failures mean that no request was sent. The model is not at fault, so these failures are logged at DEBUG.
+# With these failures no request was sent, so the model is not at fault and they are only logged at DEBUG.
 _NOT_SENT: Final = frozenset({Failure.LOADING, Failure.BUSY, Failure.CIRCUIT_OPEN, Failure.NO_TIME})
 
 
 class GenerativeAi:
-    """Counts `generative_ai.<prompt>.<answered | abandoned | a Failure>`. Use the client from one event loop."""
+    """A client for the model. Use it from one event loop only.
+
+    Each call increments the counter `generative_ai.<prompt>.<outcome>`, where the outcome is "answered", "abandoned"
+    (the caller cancelled) or a Failure.
+    """
 
     def __init__(self, config: GenerativeAiConfig) -> None:
         self._config = config
@@ -65,9 +69,10 @@ class GenerativeAi:
         timeout_s: float,
         valid: Callable[[ResponseT], bool] = lambda _: True,
     ) -> ResponseT:
-        """Returns a response that passes `valid`, within both `timeout_s` and the configured timeout.
+        """Returns a response that `valid` accepts.
 
-        Raises GenerativeAiError, after counting and logging it.
+        Waits at most `timeout_s` or the configured timeout, whichever is shorter. Any failure is counted, logged and
+        then raised as GenerativeAiError.
         """
         try:
             response = await self._ask(prompt, data, min(timeout_s, self._config.ai_timeout_s), valid)
@@ -123,7 +128,10 @@ class GenerativeAi:
 
 
 def open_generative_ai(config: GenerativeAiConfig) -> GenerativeAi | None:
-    """Returns a client, or None if no API key is set. Run the client's slow `load` method in the background."""
+    """Returns a client, or None if no API key is set.
+
+    The caller must then call the client's `load` method, which is slow and should run in the background.
+    """
     if not config.google_api_key:
         log.info("generative AI is off: GOOGLE_API_KEY is not set")
         return None

@@ -9,7 +9,7 @@ from utils.config import variable
 class GenerativeAiConfig:
     # Generative AI is disabled without a key.
     google_api_key: str = variable("GOOGLE_API_KEY", default="", secret=True)
-    # Calls go to this URL of a proxy or a fake server, or to Google if the URL is empty.
+    # Set this URL to send calls to a proxy or a fake server. If it is empty, calls go to Google.
     google_api_base_url: str = variable("GOOGLE_API_BASE_URL", default="")
     # The default is Google's alias for its newest small, fast model.
     google_model: str = variable("GOOGLE_MODEL", default="gemini-flash-lite-latest")

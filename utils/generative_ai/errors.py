@@ -1,4 +1,4 @@
-"""The failures of a call to the model, none of which may fail an order."""
+"""The ways in which a call to the model can fail. An order must go ahead despite any of them."""
 
 import enum
 

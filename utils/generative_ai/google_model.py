@@ -1,4 +1,7 @@
-"""Calls Google's generative AI through google-genai. The import costs seconds and 65 MB, so skip it without a key."""
+"""Calls Google's generative AI through google-genai.
+
+Import this module only if an API key is set, because the import takes seconds and uses 65 MB of memory.
+"""
 
 from collections.abc import AsyncIterator
 from typing import Any, Final
@@ -55,7 +58,7 @@ class GoogleModel:
         )
         self._client = genai.Client(
             api_key=config.google_api_key,
-            # This option is explicit, so that no environment variable can switch the client to Vertex AI.
+            # Set explicitly, so that no environment variable can switch the client to Vertex AI.
             vertexai=False,
             http_options=types.HttpOptions(
                 base_url=config.google_api_base_url or GOOGLE_URL,

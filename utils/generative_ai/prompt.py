@@ -19,7 +19,7 @@ _DATA_ONLY: Final = (
 
 @dataclass(frozen=True)
 class Prompt(Generic[ResponseT]):
-    """A prompt template. `name` labels counters and logs. `instructions` must never contain customer input.
+    """A prompt template. `name` identifies it in counters and logs. Never put customer input in `instructions`.
 
     `response_type` is a flat msgspec Struct whose Literals are strings. The JSON Schema of that type is sent to the
     model, and is used to validate each response.

@@ -55,7 +55,10 @@ def _issue(authorities: Authorities, config: AuthorityConfig) -> None:
 
 
 def _keep(authorities: Authorities, config: AuthorityConfig) -> None:
-    """Renews certificates until a stop signal, and checks each several times in the second half of its life."""
+    """Renews certificates until SIGTERM or SIGINT arrives.
+
+    The interval is short enough that each certificate is checked several times in the second half of its lifetime.
+    """
     stopping = threading.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: stopping.set())

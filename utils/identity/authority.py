@@ -1,8 +1,8 @@
 """The certificate authority (CA) of a deployment, stored in a directory that no service can read.
 
-The CA rotates without downtime. Processes trust a new CA from the next distribution on, but it starts signing only
-`overlap` later. The old CA stays trusted until the last certificate it signed has expired. The state of a rotation is
-derived from the CA certificates alone, so an interrupted run leaves no inconsistent state.
+The CA rotates without downtime. A new CA is trusted as soon as the TLS files are next distributed, but it does not sign
+anything until `overlap` has passed. The old CA stays trusted until the last certificate it signed has expired. The
+state of a rotation is derived from the CA certificates alone, so an interrupted run leaves no inconsistent state.
 """
 
 import fcntl

@@ -34,8 +34,8 @@ class CertificateOwner:
 def distribute(authorities: Authorities, owners: Iterable[CertificateOwner], to: Path) -> list[Identity]:
     """Writes missing or outdated TLS files to `to`/<node>, and returns the identities that got a new certificate.
 
-    The function is idempotent. A certificate is renewed after half its lifetime, or when the signing CA or its hosts
-    change.
+    The function is idempotent. A certificate is renewed after half its lifetime, when the signing CA changes, or when
+    the owner's hosts change.
     """
     renewed = []
     with authorities.held():

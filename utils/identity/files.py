@@ -51,7 +51,7 @@ class TlsFiles:
         return self._material
 
     def expiry_error(self) -> str | None:
-        """Returns why peers would reject the certificate from the last call of `current`, or None if it is fine."""
+        """Returns an error message if the certificate that `current` last returned has expired, otherwise None."""
         return self._material.certificate.expiry_error(datetime.now(UTC), f" in {self._directory}")
 
     def _read_again(self, stamp: tuple[tuple[int, int], ...]) -> None:
@@ -66,7 +66,10 @@ class TlsFiles:
             log.info("the certificate was renewed", identity=certificate.identity.uri, until=until)
 
     def _stamp_now(self) -> tuple[tuple[int, int], ...]:
-        """Detects changed files before every RPC. The key is skipped, because it is written before its certificate."""
+        """Returns a value that changes whenever the files do. It is checked before every RPC.
+
+        The key file is left out, because a renewal writes the key first and is complete only with the new certificate.
+        """
         return _stamp(self._trusted), _stamp(self._certificate)
 
     def _read(self) -> TlsMaterial:

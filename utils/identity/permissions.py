@@ -17,7 +17,7 @@ ORDER_QUEUE: Final = "order_queue"
 ORDER_EXECUTOR: Final = "order_executor"
 DB_NODE: Final = "db_node"
 PAYMENT: Final = "payment"
-# These single-process services take part in two-phase commit, besides the database. Add new participants here.
+# The two-phase commit participants other than the database. Each is a single process. Add new participants here.
 PARTICIPANTS: Final = (PAYMENT,)
 # The identity of people who run `python -m bookstore`.
 OPERATOR: Final = "operator"
@@ -31,7 +31,7 @@ SAME: Final = "the same service"
 
 _VERIFICATION_SERVICES = (TRANSACTION_VERIFICATION, FRAUD_DETECTION, SUGGESTIONS)
 
-# The table maps each gRPC service and method to the services that may call the method.
+# For each method of each gRPC service, this table lists the allowed callers.
 TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     # Verification of an order.
     "bookstore.v1.TransactionVerificationService": {"VerifyTransaction": (ORCHESTRATOR,)},
@@ -44,7 +44,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     },
     "bookstore.v1.DiscoveryService": {"RecommendBooks": (ORCHESTRATOR,), "SearchBooks": (ORCHESTRATOR,)},
     "bookstore.v1.CoverService": {"PutCover": (OPERATOR,), "GetCover": (ORCHESTRATOR,)},
-    # Queue and execution of an order.
+    # Queueing and executing an order.
     "bookstore.v1.OrderQueueService": {
         "Enqueue": (ORCHESTRATOR,),
         "RecordRejection": (ORCHESTRATOR,),

@@ -1,6 +1,6 @@
 """Passes log lines to OpenTelemetry once sdk.py has called `use`.
 
-Log lines of libraries are not exported, because exporting a line could make the exporter's library log another one.
+Library logs are not exported. That could cause a loop, because the exporter's own library may log while it exports.
 """
 
 from collections.abc import Callable, Mapping

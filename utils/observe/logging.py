@@ -35,7 +35,7 @@ def _measure(_logger: Any, _method: str, event: Any) -> Any:
 
 
 class _StandardError:
-    """Drops a line that cannot be written, so that a node with a full disk can still transfer its leadership."""
+    """Writes to stderr and ignores errors, so that a node with a full disk can still transfer its leadership."""
 
     def write(self, text: str) -> None:
         with suppress(OSError):
@@ -48,7 +48,7 @@ class _StandardError:
 
 @dataclass(frozen=True)
 class LogConfig:
-    # Libraries log messages below WARNING only if the level is DEBUG.
+    # DEBUG and INFO messages from libraries are shown only if this level is DEBUG.
     level: str = variable(
         "LOG_LEVEL", default="INFO", choices=("DEBUG", "INFO", "WARNING", "WARN", "ERROR", "CRITICAL")
     )
@@ -97,7 +97,7 @@ def configure_logging(service: str, node_id: str) -> None:
     try:
         start_telemetry(service, node_id)
     except ConfigError as error:
-        # Only warn, because the invalid OTEL_* variables may be meant for another program.
+        # Warn instead of failing, because the invalid OTEL_* variables may be meant for another program.
         get_logger().warning("telemetry stays off", why=str(error))
 
 

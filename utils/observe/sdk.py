@@ -53,9 +53,10 @@ _SEVERITIES: Final = {
 _CLIENTS_CONTEXT: Final = TraceContextTextMapPropagator()
 # OpenTelemetry's log records have dedicated fields for these keys, so the keys are not repeated as attributes.
 _RECORD_FIELDS: Final = frozenset({"event", "level", "timestamp", "trace_id", "span_id", "service", "node_id"})
-# The histogram buckets range from 1 ms (a fast call) to the time that an order waits for a service to restart.
+# The histogram buckets range from 1 ms, for a fast call, to 30 s, for an order that waits for a service to restart.
 _BUCKETS_S: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
-# Each metric buffers this many values per set of labels. Flushing a larger buffer would stall the event loop.
+# The maximum number of buffered values per metric and label set. A larger buffer would take so long to flush that it
+# would stall the event loop.
 _WAITING_VALUES_MAX: Final = 100
 
 
@@ -68,7 +69,7 @@ def start(config: TelemetryConfig, service: str, node_id: str) -> Callable[[], N
     # The variables OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES override these defaults.
     process = Resource.create(own | dict(OTELResourceDetector().detect().attributes))
     ending = ExitStack()
-    # The readers are created first, because this step fails if the Prometheus port is in use.
+    # Create the metric readers before starting anything else, because this step fails if the Prometheus port is in use.
     readers = [_metric_reader(exporter, config) for exporter in config.metrics]
     if config.traces:
         spans = TracerProvider(resource=process, shutdown_on_exit=False)
@@ -188,7 +189,7 @@ class _LogLines:
 class SdkMeter:
     """Buffers recorded values and passes them to the SDK in batches.
 
-    The SDK's overhead per value is several times lower in a tight loop than between the steps of an order.
+    Passing values in a tight loop costs several times less than passing each one while an order is being processed.
     """
 
     def __init__(self, provider: MeterProvider) -> None:

@@ -15,7 +15,7 @@ from typing import Any, Final, Protocol
 Traceparents = tuple[str, ...]
 
 _SAMPLED = re.compile(r"00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-01")
-# This limit on parent spans is high enough for one span per order in the largest batched call.
+# The maximum number of parent spans. It allows one span per order, even in the largest batched call.
 _PARENTS_MAX: Final = 256
 _CLOCK_ENTRY: Final = "trace-"
 _NOTHING: Final = nullcontext()
@@ -35,7 +35,8 @@ class Tracer(Protocol):
 
 
 _tracer: Tracer | None = None
-# Background tasks inherit this list. The list is mutable, so that a span that ends stops being their parent.
+# Background tasks inherit this list. It is mutable so that a span can be removed when it ends, and is then no longer
+# the parent span in those tasks.
 _parents: ContextVar[list[str] | None] = ContextVar("traceparents", default=None)
 
 
@@ -83,8 +84,8 @@ def received(traceparents: Iterable[str], method: str) -> AbstractContextManager
 def span(name: str, *, is_parent: bool = True) -> AbstractContextManager[None]:
     """Records a span for the block. If `is_parent` is False, nested spans attach to the enclosing span instead.
 
-    Pass False for work that other processes continue: a killed process loses its spans, which would orphan their
-    children.
+    Pass False for work that other processes continue: if this process is killed, the span is lost and its children
+    would be orphaned.
     """
     return _NOTHING if _tracer is None or not here() else _tracer.span(name, is_call=False, is_parent=is_parent)
 
@@ -110,7 +111,7 @@ def without_entry(clock: Mapping[str, int]) -> dict[str, int]:
 
 
 def of_clock(entries: Iterable[str]) -> AbstractContextManager[object]:
-    """Runs the block in the trace whose context is stored in an order's clock."""
+    """Runs the block as part of an order's trace. The trace context is read from the order's vector clock entries."""
     if _tracer is None:
         return _NOTHING
     return apart(tuple(f"00-{name[len(_CLOCK_ENTRY) :]}-01" for name in entries if name.startswith(_CLOCK_ENTRY)))

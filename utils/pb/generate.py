@@ -36,7 +36,7 @@ def generate(output: Path) -> None:
 
 
 def stale_files(fresh: Path) -> list[str]:
-    """Returns the names of the generated files that differ from, or exist in only one of, this tree and `fresh`."""
+    """Compares the generated files here with those in `fresh`. Returns the names of changed, missing or extra files."""
 
     def generated(root: Path) -> dict[str, bytes]:
         directory = root / PROTO_DIRECTORY

@@ -8,7 +8,7 @@ from utils.raft.core.configuration import is_address
 
 @dataclass(frozen=True, kw_only=True)
 class RaftConfig:
-    """A service may redefine a field to read it from another variable.
+    """A service may override a field so that it is read from a different environment variable.
 
     With the default timeouts, an unresponsive leader is replaced in about half a second. The defaults suit machines
     whose event loops lag by up to 35 ms and whose fsyncs take up to 20 ms.
@@ -17,9 +17,9 @@ class RaftConfig:
     node_id: str = variable("NODE_ID")
     bind_host: str = variable("BIND_HOST", default="0.0.0.0")
     port: int = variable("PORT", minimum=1, maximum=65535)
-    # This map gives the host:port of each initial member, and must be the same on all of those members. After the first
-    # membership change, the log defines the members instead. This node advertises its own address from this map to
-    # peers and clients.
+    # The host:port of each initial member. All initial members must be given the same map. After the first membership
+    # change, the log defines the members instead. This node's own entry is the address that it advertises to peers and
+    # clients.
     peers: dict[str, str] = variable("RAFT_PEERS")
     # A node with an empty disk joins an existing cluster through the members at these host:port addresses.
     join: tuple[str, ...] = variable("RAFT_JOIN", default=())

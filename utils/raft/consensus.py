@@ -42,7 +42,7 @@ class TermConsensus(Consensus, Protocol):
 
 
 class ConsensusNode(TermConsensus, Protocol):
-    """Adds the lifecycle methods, for the process that runs the node."""
+    """TermConsensus plus the lifecycle methods, which only the process that runs the node needs."""
 
     def add_to(self, server: RpcServer) -> None: ...
     async def start(self) -> None: ...

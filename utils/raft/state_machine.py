@@ -5,12 +5,13 @@ from typing import Any, Protocol, runtime_checkable
 
 
 class StateMachine(Protocol):
-    """Must be deterministic: no clock, no randomness, no I/O. One task calls it, in the order of the log."""
+    """Must be deterministic: no clock, no randomness, no I/O. A single task applies the commands, in log order."""
 
     def apply(self, index: int, command: bytes) -> Any:
         """Applies a committed command. The result is returned to the caller that proposed it on this node.
 
-        Report a command that cannot be executed in the result. Raise only FormatTooNewError.
+        If a command cannot be executed, say so in the result instead of raising. The only exception that this method
+        may raise is FormatTooNewError.
         """
 
     def snapshot(self) -> bytes:
@@ -22,7 +23,7 @@ class StateMachine(Protocol):
 
 @runtime_checkable
 class Capturing(Protocol):
-    """An optional extension for a large state, whose `snapshot` would block heartbeats and cause an election."""
+    """An optional extension for state machines so large that `snapshot` would delay heartbeats and cause elections."""
 
     def capture(self) -> Callable[[], bytes]:
         """Quickly copies the state, and returns a function that encodes the copy as `snapshot` would.

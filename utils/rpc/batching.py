@@ -23,11 +23,11 @@ _PEER_ERRORS = (Unavailable, DeadlineExceeded, ResourceExhausted)
 class Batcher(Generic[_Item, _Result]):
     """Sends batches of items with `send`, which must return one result per item, in order.
 
-    A call in flight delays the next by up to `hold_s` seconds. At most `calls_max` calls run concurrently. `start`
-    creates each call's task; pass a TaskGroup's `create_task` to cancel the calls with the group.
+    While a call is in flight, the next batch is held back for up to `hold_s` seconds. At most `calls_max` calls run
+    concurrently. `start` creates each call's task; pass a TaskGroup's `create_task` to cancel the calls with the group.
 
-    If a batch fails, its items are retried one by one, so that a bad item fails alone. If the peer is unavailable,
-    overloaded or times out, all items fail without a retry.
+    If a batch fails, its items are retried one by one, so that one bad item does not fail the others. But if the peer
+    is unavailable or overloaded, or the call times out, all items fail without a retry.
     """
 
     def __init__(

@@ -123,7 +123,7 @@ class _Stream:
         self._pending: dict[int, asyncio.Future[bytes]] = {}
         self._outbox: Outbox[multiplex_pb2.CallBatch] = Outbox()
         self._last_response_at = asyncio.get_running_loop().time()
-        # The flag becomes True when the peer first responds, and stays True after the stream closes.
+        # True once the peer has responded and the stream has been counted as an open connection. Not reset on closing.
         self._is_open = False
         self.closed = False
         self.fell_silent = False

@@ -1,4 +1,4 @@
-"""A channel to a replicated service, which finds the leader, follows redirects, and retries until the timeout."""
+"""A channel to a replicated service. It finds the leader, follows redirects, and retries until the timeout."""
 
 import asyncio
 from collections.abc import Sequence

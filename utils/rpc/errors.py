@@ -14,7 +14,7 @@ _MESSAGE_LENGTH_MAX = 1_000
 
 
 class ServiceError(Exception):
-    """Base class of RPC failures. Programs read `metadata` and people read the message. Neither may hold card data."""
+    """Base class of RPC failures. `metadata` is for programs, the message for people. Keep card data out of both."""
 
     grpc_code: ClassVar[int] = code_pb2.INTERNAL
 
@@ -56,7 +56,7 @@ class FailedPrecondition(ServiceError):
 
 
 class ResourceExhausted(ServiceError):
-    """A limit is reached. A later retry may succeed."""
+    """A limit has been reached. A later retry may succeed."""
 
     grpc_code = code_pb2.RESOURCE_EXHAUSTED
 

@@ -5,7 +5,8 @@ from typing import Generic, TypeVar
 
 _T = TypeVar("_T")
 
-# The size limit of a batch is far below gRPC's message limit. A larger message is sent in a batch of its own.
+# The maximum size of a batch, chosen to be far below gRPC's message limit. A message above this size is sent in a batch
+# of its own.
 BATCH_BYTES_MAX = 1024 * 1024
 
 

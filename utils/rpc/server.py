@@ -24,11 +24,11 @@ from utils.rpc.transport import SERVER_OPTIONS, Credentials, bind, own_credentia
 
 log = get_logger()
 
-# The timeout of a call that has no deadline.
+# The timeout that applies if the caller sets no deadline.
 TIMEOUT_S_DEFAULT = 30.0
-# The limit on concurrent calls per multiplexed stream is far above what any service needs.
+# The maximum number of concurrent calls per multiplexed stream. No service needs nearly this many.
 CALLS_RUNNING_MAX = 4_096
-# The attributes of a gRPC method handler that hold a streaming method.
+# A gRPC method handler stores a streaming method in one of these attributes.
 _STREAMS = ("unary_stream", "stream_unary", "stream_stream")
 
 
@@ -69,7 +69,8 @@ class RpcServer:
             method = f"/{service}/{name}"
             if handler.unary_unary is not None:
                 self._handlers[method] = handler
-                # Pass raw bytes: gRPC's decoding would fail a malformed request with UNKNOWN and log a traceback.
+                # Have gRPC pass the request as raw bytes. If gRPC decoded it, a malformed request would fail with
+                # UNKNOWN and log a traceback.
                 wrapped[name] = grpc.unary_unary_rpc_method_handler(self._unary(method))
             else:
                 kind = next(kind for kind in _STREAMS if getattr(handler, kind) is not None)
@@ -86,9 +87,9 @@ class RpcServer:
         log.info("serving", address=self._bind_address, port=self.port)
 
     async def set_serving(self, serving: bool, part: str = "") -> None:
-        """Sets the grpc.health.v1 status of `part`.
+        """Sets the health status (grpc.health.v1) that is reported under the service name `part`.
 
-        Without `part`, sets the status of the process and all its services.
+        If `part` is omitted, sets the status of the process and all its services.
         """
         status = health_pb2.HealthCheckResponse.SERVING if serving else health_pb2.HealthCheckResponse.NOT_SERVING
         for name in [part] if part else ["", *self._services]:
@@ -204,7 +205,7 @@ class _StreamCalls:
         self._stopping = stopping
         self._caller = caller
         self._running: dict[int, asyncio.Task[None]] = {}
-        # The outbox holds the outcomes of calls, and the numbers of the pings that still need a pong.
+        # The outbox holds call results, and the sequence numbers of pings that have not been answered yet.
         self.outbox: Outbox[multiplex_pb2.Outcome | int] = Outbox()
 
     async def read(self, batches: AsyncIterator[multiplex_pb2.CallBatch]) -> None:
@@ -247,7 +248,7 @@ class _StreamCalls:
         except ServiceError as error:
             outcome.status = to_status(error).SerializeToString()
         except asyncio.CancelledError:
-            # The caller cancelled the call. Do not re-raise: the traceback would keep the request in memory until the
-            # next cancellation.
+            # The caller cancelled the call. Do not re-raise, because the exception's traceback would keep the request
+            # in memory until another call is cancelled.
             return
         self.outbox.put(outcome, len(outcome.response))

@@ -40,7 +40,7 @@ PROXY_OPTIONS = [("grpc.enable_http_proxy", 0)]
 
 
 class Credentials:
-    """The credentials of this process. This base class means no TLS and no authentication."""
+    """The credentials of this process. This base class provides neither TLS nor authentication."""
 
     identity: Identity | None = None
     # These channel options apply in addition to CHANNEL_OPTIONS.

@@ -10,13 +10,14 @@ from utils.two_phase_commit.messages import Attempt, Decision
 
 
 class OrderDecision(msgspec.Struct, frozen=True):
-    """An order's only decision, as stored in the decision log. A rejection has at least one reason.
+    """The final decision on an order, as stored in the decision log. A rejection has at least one reason.
 
     A commit applies to exactly `attempt`; a rejection applies to all attempts up to `attempt`. `position` is the
     order's index in the queue's log. `story` is the executors' event history, which ends with this decision.
 
-    The decision goes only to `participants`, which were asked to prepare: a participant added later has no record of
-    the order. The default of `participants` is for decisions that were stored before the field existed.
+    `participants` lists those that were asked to prepare. Only they are sent the decision, because a participant that
+    was added later has no record of the order. The field's default applies to decisions that were stored before the
+    field existed.
     """
 
     attempt: Attempt

@@ -54,7 +54,8 @@ class AttemptState(enum.Enum):
     # COMMIT is proposed or recorded, but not every participant has acknowledged it.
     COMMITTING = enum.auto()
     COMMITTED = enum.auto()
-    # Either the attempt is abandoned, or REJECT is proposed or recorded but not yet acknowledged by all.
+    # Either the attempt has been abandoned, or REJECT is proposed or recorded but not every participant has
+    # acknowledged it.
     ABORTING = enum.auto()
     ABORTED = enum.auto()
 
@@ -72,8 +73,8 @@ class Coordinator:
         """`recorded_decision` looks up an order's decision among the log entries that this leader has applied."""
         self.attempt = Attempt(order_id, epoch, 1)
         self.state = AttemptState.STARTED
-        # This attribute holds the proposed decision, and later the recorded decision. The value is None while the
-        # attempt can still be abandoned.
+        # The proposed decision, which is later replaced by the recorded one. None while the attempt can still be
+        # abandoned.
         self.decision: OrderDecision | None = None
         self.is_recorded = False
         self.is_finished = False
@@ -104,8 +105,8 @@ class Coordinator:
             return []
         actions: list[Action] = []
         if vote.kind is VoteKind.ALREADY_COMMITTED or (vote.kind is VoteKind.REFUSED and vote.other_attempt is None):
-            # The participant says that the order is decided. This leader's decision log has that decision, unless a
-            # later leader made it.
+            # The participant says that the order has already been decided. The decision should be in this leader's log,
+            # unless it was made by a newer leader.
             if (known := self._recorded_decision(self.order_id)) is not None:
                 if vote.kind is VoteKind.ALREADY_COMMITTED and not known.commit:
                     actions.append(self._alarm(f"{participant} has committed a rejected order"))
@@ -231,8 +232,8 @@ class Coordinator:
             f"{participant}: {kind.value if kind else 'no response'}"
             for participant, kind in zip(self._participants, kinds, strict=True)
         )
-        # These aborts only let the participants release their holds early. If an abort is lost, the next attempt or the
-        # participant's in-doubt inquiry releases the hold.
+        # These aborts are only an optimization that lets the participants release their holds early. If one is lost,
+        # the hold is released by the next attempt, or when the participant asks for the decision.
         aborts = [SendDecision(participant, Decision(self.attempt, commit=False)) for participant in self._participants]
         return [*aborts, TryAgain(self.attempt, self._abandoned, why)]
 
@@ -247,7 +248,8 @@ class Coordinator:
         assert self.decision is not None
         if self.decision.commit:
             return Decision(self.decision.attempt, commit=True)
-        # The rejection may belong to an earlier attempt. Abort up to the current attempt, which may be prepared.
+        # The rejection may have been recorded for an earlier attempt. Participants may have prepared the current
+        # attempt since then, so the abort must cover that one too.
         return Decision(max(self.decision.attempt, self.attempt), commit=False)
 
     def _send_decisions(self, tries: int) -> list[Action]:

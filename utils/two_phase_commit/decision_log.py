@@ -5,7 +5,7 @@ without a decision was not committed (presumed abort).
 
 The queue reports a position in its log below which all orders are completed. Once those orders are also fully
 acknowledged, the log garbage-collects their decisions and keeps only the position. Such an order cannot be decided
-again, because the queue no longer hands it out and participants refuse it.
+again, because it can no longer be dequeued and participants refuse to prepare it.
 """
 
 import itertools
@@ -127,11 +127,14 @@ class DecisionLog:
 
 
 def resolve(attempt: Attempt, *, epoch: int, log: DecisionLog, was_abandoned: bool) -> Resolution:
-    """Returns the response of the leader of `epoch` to a participant that is in doubt about `attempt`.
+    """Answers a participant that is in doubt about `attempt`, on behalf of the leader of `epoch`.
 
-    The leader must have applied its own no-op. `was_abandoned` means that it abandoned the attempt before proposing a
-    decision. Every response except "undecided" is final, even if the leader is deposed meanwhile: a COMMIT of an
-    earlier epoch is proposed only in that term, so it either precedes the leader's no-op or is never recorded.
+    The leader must have applied its own no-op entry. `was_abandoned` means that the leader abandoned the attempt before
+    proposing a decision.
+
+    Every response except "undecided" is final, even if the leader has been deposed in the meantime. This is safe
+    because a COMMIT is proposed only in the term of its own epoch. A COMMIT from an earlier epoch therefore either
+    precedes this leader's no-op in the log, or is never recorded.
     """
     decision = log.decision(attempt.order_id)
     clock = pack_clock(last_clock(decision.story)) if decision is not None else b""

@@ -1,8 +1,8 @@
 """A decision log with fencing: only the node that holds the current epoch can record decisions.
 
-Under Bully, two nodes may both believe that they are the leader. A new leader therefore first raises the epoch by
-compare-and-set, and every write checks the writer's epoch atomically. After a raise, no decision from an older epoch
-can be recorded, so the new leader can read all earlier decisions.
+With the Bully algorithm, two nodes may both believe that they are the leader. A new leader therefore first increases
+the epoch with a compare-and-set, and every write checks the writer's epoch atomically. From then on, no decision from
+an older epoch can be recorded, so the new leader is sure to see all earlier decisions.
 """
 
 from collections.abc import Sequence
@@ -14,7 +14,11 @@ from utils.two_phase_commit.decision_log import Command, DecisionLog
 
 
 class Epoch(msgspec.Struct, frozen=True):
-    """A fencing token. `incarnation` is unique per election win, so a node never mistakes an old epoch for its own."""
+    """A fencing token.
+
+    A node picks a new `incarnation` each time it wins an election, so it never mistakes an old epoch for the one it
+    currently holds.
+    """
 
     number: int
     node_id: str
@@ -35,9 +39,10 @@ class FencedLog:
             self.decisions.restore(decisions)
 
     def raise_epoch(self, expected_number: int, node_id: str, incarnation: str, *, above: int) -> Epoch:
-        """Raises the epoch past both `expected_number` and `above`, if the epoch still has `expected_number`.
+        """Starts a new epoch if the current epoch's number is still `expected_number` (compare-and-set).
 
-        Returns the current epoch. The caller holds that epoch if it carries the caller's incarnation.
+        The new number is greater than both `expected_number` and `above`. Returns the current epoch either way. The
+        caller has succeeded if the returned epoch has the caller's `incarnation`.
         """
         if self.epoch.number == expected_number:
             self.epoch = Epoch(max(self.epoch.number, above) + 1, node_id, incarnation)

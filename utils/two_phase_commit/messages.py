@@ -61,8 +61,8 @@ class Vote(msgspec.Struct, frozen=True):
     kind: VoteKind
     # An ABORT vote has at least one reason; other kinds have none.
     reasons: tuple[Reason, ...] = ()
-    # For REFUSED, this field is the highest attempt that the participant has seen, or None if the order is fully
-    # acknowledged. For ALREADY_COMMITTED, the field is the committed attempt.
+    # In a REFUSED vote, this is the highest attempt that the participant has seen, or None if the order is already
+    # fully acknowledged. In an ALREADY_COMMITTED vote, it is the committed attempt.
     other_attempt: Attempt | None = None
     clock: PackedClock = b""
 
@@ -89,7 +89,7 @@ class Acknowledgement(msgspec.Struct, frozen=True):
 
     attempt: Attempt
     done: bool
-    # The code is set only after a commit. The customer gets the code that the payment service returns.
+    # Set only after a commit. The customer is shown the code from the payment service.
     confirmation_code: str = ""
     finished: bool = False
     story: EventHistory = ()

@@ -62,7 +62,7 @@ class ResourceManager(Protocol[Work_contra]):
         """Releases the resources that `hold` reserved."""
 
 
-# This alias keeps the released name of ResourceManager working.
+# The former name of ResourceManager, kept for backward compatibility.
 Business = ResourceManager
 
 
@@ -179,7 +179,7 @@ class ParticipantCore(Generic[Work]):
             self._resource_manager.release(record.attempt, record.work)
 
     def _store(self, before: Record[Work] | None, record: Record[Work] | None, received: PackedClock) -> EventHistory:
-        """If the message changed the record, stores the record with a new event. Returns the order's event history."""
+        """Adds an event to `record` and stores it, unless it is unchanged. Returns the order's event history."""
         if record is None:
             return ()
         history = before.story if before is not None else ()
@@ -214,10 +214,10 @@ class MemoryRecords(Generic[Work]):
         self.by_order_id[record.attempt.order_id] = record
 
     def finish_below(self, position: int) -> None:
-        """Evicts the records below this position of the queue's log, whose orders are fully acknowledged.
+        """Evicts the records of orders below `position` in the queue's log. Those orders are fully acknowledged.
 
-        A prepared record below the position contradicts the coordinator. Such a record is kept, so that the participant
-        asks for its decision.
+        None of those records should still be prepared. If one is, it is kept, so that the participant asks the
+        coordinator for the decision.
         """
         if position > self.finished_below:
             self.finished_below = position

@@ -87,8 +87,8 @@ class _Sender:
         return self._batcher.idle
 
     def submit(self, run: LocalRun) -> None:
-        # Notifications are not traced. Their spans would add no information, yet would make up a third of an order's
-        # spans.
+        # Notifications are not traced, because they would account for a third of an order's spans without adding any
+        # information.
         with tracing.apart():
             self._batcher.submit(run)
 
@@ -123,7 +123,7 @@ class _Sender:
 
 
 def _needs_notification(run: LocalRun) -> bool:
-    """Returns False if the run was evicted or timed out, or if a peer stopped it and so notifies the others."""
+    """Returns False if the run was evicted, timed out, or was stopped by a peer, which notifies the others itself."""
     assert run.deadline is not None
     is_stopped_elsewhere = run.stopped.is_set() and not run.has_failed
     return not run.evicted and not is_stopped_elsewhere and asyncio.get_running_loop().time() < run.deadline

@@ -29,10 +29,10 @@ log = get_logger()
 
 @dataclass(frozen=True)
 class Check:
-    """The checks and the work behind one event.
+    """The check results and the work for one event.
 
-    If `reasons` to reject the order are given, the event fails and no later event happens. `work` starts after the
-    prerequisite event, and the event happens when `work` returns. Stopping the run cancels `work`.
+    `reasons` are reasons to reject the order. If there are any, the event fails and no later event happens. `work`
+    starts after the prerequisite event, and the event happens when `work` returns. Stopping the run cancels `work`.
     """
 
     event: Event
@@ -127,7 +127,10 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
                 self._stop(run_id, cause)
 
     def _stop(self, run_id: RunId, cause: str) -> None:
-        """Stops the run unless it was evicted. Raises ResourceExhausted if there is no room for a new run."""
+        """Stops the run unless it was evicted.
+
+        An unknown run is created first, which raises ResourceExhausted if too many runs are pending.
+        """
         if (run := self.runs.get_or_create(run_id)) is not None and run.stop(cause):
             log.info("verification stopped", **run_id._asdict(), cause=cause)
 

@@ -23,13 +23,14 @@ class ImpossibleNotificationError(Exception):
 class RunOutcome:
     """The result of one service's part of a run.
 
-    `stopped` is True if some of its events did not happen. If `reasons` is also empty, another service stopped the run.
+    `stopped` is True if some of this service's events did not happen. If `stopped` is True and `reasons` is empty, the
+    run was stopped by another service.
     """
 
     clock: VectorClock
     # The events that happened, in order, each with its vector clock.
     events: dict[Event, VectorClock]
-    # Every reason that this service found to reject the order, even from checks whose event never happened.
+    # All of this service's reasons to reject the order, including those from checks whose event never happened.
     reasons: tuple[Reason, ...]
     stopped: bool
 

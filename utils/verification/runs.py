@@ -53,7 +53,7 @@ class LocalRun(RunState):
         self.peers: Mapping[str, str] = {}
         self.active = False
         self.stopped = asyncio.Event()
-        # The flag is True if this service stopped the run, and False if a peer or the orchestrator stopped the run.
+        # True if this service stopped the run itself, as opposed to a peer or the orchestrator.
         self.has_failed = False
         self.evicted = False
         self._changed = asyncio.Event()
@@ -115,7 +115,10 @@ class RunTable:
             run.active = False
 
     def get_or_create(self, run_id: RunId) -> LocalRun | None:
-        """Returns the run, or None if it was evicted. An unknown run is added as pending. Raises ResourceExhausted."""
+        """Returns the run, or None if it was evicted.
+
+        Adds an unknown run as pending, or raises ResourceExhausted if too many runs are already pending.
+        """
         if run_id in self._tombstones:
             return None
         if run := self._started.get(run_id) or self._pending.get(run_id):

@@ -129,7 +129,7 @@ class Configurations:
         return self._history[-1][0]
 
     def appended(self, entries: Iterable[LogEntry], commit_index: int) -> None:
-        """Records the configurations among `entries`, and drops old ones that no truncation can restore."""
+        """Records any configurations in `entries`. Drops old ones that a log truncation can no longer bring back."""
         for entry in entries:
             if entry.kind is not _CONFIGURATION:
                 continue

@@ -56,10 +56,10 @@ class RaftCore:
     ) -> None:
         """Starts as a follower, from the state that was read from disk.
 
-        `voters` maps the initial voters to their addresses. `voters` applies until the log or snapshot has a
-        configuration, and is empty for a joining node. `snapshot` covers `base`, and the state machine has already
-        restored the snapshot. `entries` follow `base`. `random_ticks(low, high)` returns a random integer in that
-        inclusive range. Election timeouts range from `election_ticks` to twice that.
+        `voters` maps the initial voters to their addresses, and is empty for a joining node. It is used only until the
+        log or snapshot provides a configuration. `entries` start right after `base`. `snapshot` must reach at least as
+        far as `base`, and the state machine must already have been restored from it. `random_ticks(low, high)` returns
+        a random integer in that inclusive range. Election timeouts range from `election_ticks` to twice that.
         """
         log = RaftLog(snapshot, base, entries, Configuration(dict(voters)))
         self._state = NodeState(node_id, hard_state, log, ElectionTimer(election_ticks, random_ticks))
@@ -144,7 +144,8 @@ class RaftCore:
     def is_known_non_member(self, sender: str) -> bool:
         """Returns True if `sender` is not a member and this node has recently heard from a different leader.
 
-        Without a leader, a node accepts any sender, because its configuration may be stale (dissertation, section 4.1).
+        A node without a leader accepts any sender, because the node's own configuration may be stale (dissertation,
+        section 4.1).
         """
         state = self._state
         return state.hears_leader and sender != state.leader_id and sender not in self.configuration.members
@@ -188,9 +189,10 @@ class RaftCore:
         self._step_in_its_term(sender, body)
 
     def suspect(self, peer: str) -> None:
-        """Hints that `peer` is down. If `peer` leads, this node grants pre-votes and shortens its election timeout.
+        """Gives this node a hint that `peer` is down.
 
-        A wrong hint is harmless: other nodes refuse the pre-vote, and the leader's next heartbeat resets the timer.
+        If `peer` is the leader, this node starts granting pre-votes and shortens its election timeout. A wrong hint is
+        harmless: other nodes refuse the pre-vote, and the leader's next heartbeat resets the timer.
         """
         if self.role is RaftRole.FOLLOWER and peer == self.leader_id:
             self._state.timer.expire_soon()
@@ -331,7 +333,10 @@ class RaftCore:
                 state.become_follower(state.current_term, None, "a majority did not respond")
 
     def _step_down_if_removed(self, leader_state: LeaderState) -> None:
-        """Steps down once this leader's removal is committed, and tells a voter to campaign (dissertation, 4.2.2)."""
+        """Steps down once this leader's own removal is committed (dissertation, section 4.2.2).
+
+        Also tells the most up-to-date voter to start an election.
+        """
         state = self._state
         if not leader_state.is_removing_itself or self.configuration_index > self.commit_index:
             return

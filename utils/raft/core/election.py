@@ -49,7 +49,7 @@ class VoteTally:
 
 
 class Campaign:
-    """Runs this node's elections and casts its votes. A method that returns True reports that this node has won."""
+    """Runs this node's elections and casts its votes. A True result means that this node has won the election."""
 
     def __init__(self, state: NodeState) -> None:
         self._state = state

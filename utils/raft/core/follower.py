@@ -105,7 +105,8 @@ class Follower:
                 probe_id=request.probe_id,
             )
         self._merge(entries)
-        # Commit only up to `last_index`: this node's later entries may be another leader's (paper, figure 2, rule 5).
+        # Commit only up to `last_index`, because any later entries in this log may have come from a different leader
+        # (paper, figure 2, rule 5).
         log.commit_to(min(request.leader_commit, last_index))
         return AppendEntriesResponse(
             term=request.term,

@@ -41,7 +41,7 @@ class LeaderState:
     def __init__(
         self, node_id: str, *, term: int, log: RaftLog, heartbeat_ticks: int, election_ticks: int, limits: CoreLimits
     ) -> None:
-        """This state must be created before the leader appends the first entry of its term."""
+        """Create the LeaderState before the leader appends the first entry of its term."""
         self.term = term
         self._node_id = node_id
         self._log = log
@@ -52,7 +52,7 @@ class LeaderState:
         self._transfer: Transfer | None = None
 
     def tick(self) -> str | None:
-        """Returns the target of a leadership transfer that has just timed out, otherwise None."""
+        """Advances time by one tick. If a leadership transfer times out on this tick, returns its target."""
         self.replication.tick()
         self._ticks_since_heartbeat += 1
         if self._ticks_since_heartbeat >= self._heartbeat_ticks:
@@ -86,7 +86,10 @@ class LeaderState:
 
     @property
     def is_removing_itself(self) -> bool:
-        """True if the log removes this leader, which then does not count towards majorities (dissertation, 4.2.2)."""
+        """True if the latest configuration no longer includes this leader as a voter.
+
+        The leader then does not count towards majorities (dissertation, section 4.2.2).
+        """
         return self._node_id not in self._log.configuration.voters
 
     def append(self, kind: EntryKind, data: Sequence[bytes]) -> range:

@@ -24,7 +24,7 @@ class RaftLog:
         self._check_consecutive(base.index, self._entries)
         assert self.term_at(self.commit_index) == snapshot.last_included_term, "the log does not match the snapshot"
         self._unwritten_index = self.last_index + 1
-        # The index of the last entry that was handed out, in a Ready, for the state machine to apply.
+        # The index of the last entry that a Ready has passed on to the state machine.
         self.applied_index = self.commit_index
         self._is_base_new = False
         self._bootstrap = bootstrap
@@ -170,8 +170,8 @@ def continues_from(snapshot: RaftSnapshot, base: LogBase, entries: Sequence[LogE
     """Returns True if the stored log is consistent with the stored snapshot. Otherwise the log must be discarded.
 
     A snapshot becomes durable before the old log is deleted, so a crash can leave both. The old log may conflict with a
-    snapshot from the leader. The old log may also end before the snapshot, because a node can apply and snapshot
-    committed entries before it has written them.
+    snapshot from the leader. The old log may also end before the snapshot, because a node can apply committed entries
+    and take a snapshot before it has written those entries to disk.
     """
     index, term = snapshot.last_included_index, snapshot.last_included_term
     assert base.index <= index, f"a snapshot up to {base.index} is missing: the newest one ends at {index}"

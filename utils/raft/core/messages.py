@@ -36,8 +36,8 @@ class LogBase(msgspec.Struct, frozen=True):
 class RaftSnapshot(msgspec.Struct, frozen=True):
     """Replaces the entries up to and including `last_included_index`. The default is the snapshot of an empty log.
 
-    `configuration` is the encoded configuration as of that index. `configuration` is empty if the log had no
-    configuration by then.
+    `configuration` is the encoded cluster membership as of that index, or empty if the log had no CONFIGURATION entry
+    by then.
     """
 
     last_included_index: int = 0
@@ -82,7 +82,7 @@ class AppendEntriesRequest(msgspec.Struct, frozen=True, tag=True):
     leader_commit: int
     # By responding, a follower confirms the sender's leadership for reads up to this id (dissertation, 6.4).
     read_id: int = 0
-    # The leader numbers each peer's requests without entries, so that it can recognize stale responses.
+    # A per-peer sequence number for empty requests (probes), which lets the leader recognize stale responses.
     probe_id: int = 0
 
 

@@ -26,7 +26,8 @@ class Progress:
         self.match_index = 0
         self.next_index = next_index
         self.state = ProgressState.PROBE
-        # The two flags say whether the follower responded in the current and the previous `take_activity` interval.
+        # These two flags record whether the follower has responded since the last call of `take_activity`, and whether
+        # it responded in the interval before that.
         self.is_active = True
         self._was_active = True
         self.newest_read_sent = 0
@@ -113,7 +114,10 @@ class Progress:
             self._in_flight.popleft()
 
     def has_lost_entries(self, response: AppendEntriesResponse) -> bool:
-        """Detects a lost disk: returns True if the follower rejects entries it acknowledged before the last probe."""
+        """Returns True if the follower's response to the latest probe shows that it has lost its disk.
+
+        That is the case if it rejects an entry that it had already acknowledged when the probe was sent.
+        """
         return response.probe_id == self._probe_id > 0 and response.rejected_index <= self._match_when_probed
 
     def reset(self, rejected_index: int) -> None:

@@ -83,7 +83,7 @@ class PeerLostLog(msgspec.Struct, frozen=True, tag=True):
 
 
 class ConfigurationChanged(msgspec.Struct, frozen=True, tag=True):
-    """The configuration at `index` took effect: either its entry was appended, or a newer one was truncated."""
+    """The configuration at `index` took effect, because it was appended or a newer configuration was truncated."""
 
     configuration: Configuration
     index: int
@@ -95,7 +95,8 @@ CoreEvent = ConfigurationChanged | RoleChanged | LogTruncated | SnapshotInstalle
 class Ready(msgspec.Struct, frozen=True):
     # The term and vote to persist, or None if both are unchanged.
     hard_state: HardState | None = None
-    # The owner must restore the state machine from this snapshot from the leader. `compaction` is then set too.
+    # A snapshot received from the leader. If it is set, `compaction` is set too, and the owner must restore the state
+    # machine from the snapshot.
     snapshot: RaftSnapshot | None = None
     compaction: Compaction | None = None
     entries: tuple[LogEntry, ...] = ()

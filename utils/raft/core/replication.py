@@ -147,10 +147,10 @@ class Replication:
         return max(active, key=lambda peer: self._peers[peer].match_index, default=None)
 
     def compactable_index(self, index: int) -> int:
-        """Returns how far the log may be compacted, at most up to `index`.
+        """Returns the highest index, no greater than `index`, up to which the log may be compacted.
 
-        The entries after a snapshot are kept while an active follower receives it. Otherwise a follower that is slower
-        than compaction would need one snapshot after another.
+        While an active follower is receiving a snapshot, the entries after that snapshot are kept. Otherwise a slow
+        follower might never catch up: by the time it had installed one snapshot, it would need the next.
         """
         is_needed = any(
             progress.state is ProgressState.SNAPSHOT and progress.was_recently_active
@@ -159,7 +159,7 @@ class Replication:
         return min(index, self._snapshot.last_included_index) if self._snapshot is not None and is_needed else index
 
     def needs_snapshot(self) -> bool:
-        """Returns True if the owner must call `provide_snapshot`. Each need for a snapshot is reported only once."""
+        """Returns True if the owner must call `provide_snapshot`. Does not ask again until the owner has done so."""
         has_one = self._snapshot is not None and self._snapshot.last_included_index >= self._log.base.index
         if has_one or self._is_snapshot_requested or not self._is_sending_snapshot():
             return False

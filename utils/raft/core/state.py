@@ -26,7 +26,7 @@ class ElectionTimer:
         self._timeout = self._random_ticks(self._election_ticks, 2 * self._election_ticks)
 
     def expire_soon(self) -> None:
-        """Makes the timer expire after a short random delay. The minimum election timeout counts as elapsed."""
+        """Makes the timer expire after a short random delay, as if the minimum election timeout had already elapsed."""
         self._timeout = self._election_ticks + self._random_ticks(1, max(1, self._election_ticks // 2))
         self._elapsed = max(self._elapsed, self._election_ticks)
 
@@ -35,7 +35,7 @@ class ElectionTimer:
 
     @property
     def ticks_left(self) -> int:
-        """The ticks left until the timeout. The minimum is 1, because a non-voter's timer runs on after expiry."""
+        """The number of ticks until the timeout. At least 1, because a non-voter's timer is not reset on expiry."""
         return max(1, self._timeout - self._elapsed)
 
     @property
@@ -74,7 +74,7 @@ class NodeState:
 
     @property
     def hears_leader(self) -> bool:
-        """True if a leader was heard within the minimum election timeout. This node then refuses pre-votes."""
+        """True if this node heard from a leader within the minimum election timeout. If so, it refuses pre-votes."""
         return self.leader_id is not None and not self.timer.is_minimum_over
 
     def become(self, role: RaftRole, leader_id: str | None, why: str) -> None:

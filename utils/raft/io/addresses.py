@@ -10,7 +10,7 @@ class Addresses:
     """Maps node ids to host:port. An address that a node advertises may be newer than the configured address."""
 
     def __init__(self, node_id: str, environment: Mapping[str, str]) -> None:
-        """`environment` has the addresses that this node was started with, including its own."""
+        """`environment` maps node ids to the addresses that were configured at startup, including this node's own."""
         self.own = environment[node_id]
         self._node_id = node_id
         self._environment = environment

@@ -24,7 +24,7 @@ _T = TypeVar("_T")
 
 
 class Applier:
-    """Encodes, writes and reads snapshots in a thread, so that replication continues. Saves one at a time."""
+    """Encodes, writes and reads snapshots in a thread, so as not to block replication. Saves never overlap."""
 
     def __init__(
         self,

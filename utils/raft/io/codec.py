@@ -25,7 +25,7 @@ from utils.raft.core.messages import (
 
 # Terms, indexes and offsets have this limit because other components store them as signed 64-bit integers.
 NUMBER_MAX = 2**63 - 1
-# A larger snapshot chunk is rejected. Leaders send much smaller chunks (core/replication.py).
+# Snapshot chunks above this size are rejected. Leaders send much smaller chunks (core/replication.py).
 CHUNK_BYTES_MAX = 4 * 1024 * 1024
 # This limit is twice the maximum command size, so that a later version can raise that maximum.
 ENTRY_BYTES_MAX = 2 * 1024 * 1024

@@ -14,8 +14,9 @@ _Call = tuple[asyncio.Future[Any], Callable[..., Any], tuple[Any, ...]]
 class DiskThread(Executor):
     """Runs blocking calls for an event loop, one at a time.
 
-    This class replaces a one-worker ThreadPoolExecutor in `run_in_executor`, and needs a third of the CPU time because
-    a call uses one future instead of two, and no locks. Every commit waits for such a call on a follower.
+    Pass it to `run_in_executor` in place of a one-worker ThreadPoolExecutor. It needs a third of the CPU time, because
+    each call uses one future instead of two and takes no locks. This matters because every commit waits for a
+    follower's disk write, which runs in this thread.
     """
 
     def __init__(self, name: str) -> None:

@@ -3,8 +3,8 @@
     magic "RAFT" | length u32 | sequence u64 | CRC-32 of the payload u32 | CRC-32 of this header u32 | payload
 
 All numbers are little-endian. Sequence numbers have no gaps. A frame is written only after the one before it is synced,
-so a power cut can tear only the last frame. A broken frame that is followed by an intact one was corrupted later. Such
-a frame may hold a vote or acknowledged entries, so the node must refuse to start.
+so a power cut can tear only the last frame. If a broken frame is followed by an intact one, it must have been corrupted
+after it was synced. Such a frame may hold a vote or acknowledged entries, so the node must refuse to start.
 """
 
 import re
@@ -38,7 +38,7 @@ class Frame:
 
 @dataclass(frozen=True)
 class Scan:
-    """Holds a file's intact frames, the offset where they end, and the size of any torn frame after them."""
+    """The result of reading a file: its intact frames, their end offset, and the size of any torn frame after them."""
 
     frames: tuple[Frame, ...]
     end: int

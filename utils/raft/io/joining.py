@@ -1,9 +1,11 @@
 """Joins a cluster: a node with an empty disk calls Join until the leader has added it as a learner.
 
 Until then the node ignores all messages, because it may be a former voter that lost its vote and its log. The leader
-adds such a node only after its removal is committed, when no majority depends on the lost state. An earlier election
-may still be in progress. So the node grants no vote while it has no configuration (core/election.py), and once it knows
-the leader of a term, it votes for no other node in that term (core/follower.py).
+re-adds a former member only after its removal is committed, because from then on no majority depends on the lost state.
+
+The node may also have voted in an election that is still in progress. Two rules prevent it from voting twice: it grants
+no vote while it has no configuration (core/election.py), and once it knows the leader of a term, it votes for no other
+node in that term (core/follower.py).
 """
 
 import asyncio

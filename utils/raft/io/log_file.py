@@ -28,7 +28,7 @@ class StorageFullError(Exception):
 
 
 class FileHeader(msgspec.Struct, frozen=True):
-    """The first frame of every log file. The ids prevent a node from reading another node's log."""
+    """The first frame of every log file. It names the cluster and node, so that no node uses another node's log."""
 
     version: int
     cluster_id: str

@@ -103,10 +103,11 @@ class RaftNode:
         await asyncio.to_thread(self._storage.close)
 
     async def propose(self, command: bytes, *, term: int | None = None, timeout_s: float) -> Any:
-        """Returns what `StateMachine.apply` returned for the command on this node, once it is committed.
+        """Proposes a command, waits until it is committed, and returns this node's result of `StateMachine.apply`.
 
-        With `term`, the command is proposed in that term or not at all. Raises NotLeaderError, ProposalRefusedError,
-        ProposalDroppedError, or OutcomeUnknownError (also after `timeout_s`). The README says what callers may do then.
+        If `term` is given, the command is proposed in that term or not at all. Raises NotLeaderError,
+        ProposalRefusedError, ProposalDroppedError or OutcomeUnknownError, which includes exceeding `timeout_s`. The
+        README explains how to handle each error.
         """
         self._owner.leading_core()
         proposal = self._owner.proposals.add(command, term)
@@ -154,7 +155,7 @@ class RaftNode:
 
     @property
     def members(self) -> tuple[MemberStatus, ...]:
-        """The members of the newest configuration that this node has, voters first. Empty before the node starts."""
+        """The members in this node's latest configuration, voters first. Empty until the node has started."""
         core = self._owner.core
         if core is None:
             return ()
@@ -183,7 +184,7 @@ class RaftNode:
     def changed(self) -> Coroutine[Any, Any, None]:
         """Waits until the role, the term, the leader, the readiness or the configuration changes.
 
-        The wait ends on any change after this call, even if the coroutine starts later, for example as a task.
+        Any change after this call ends the wait, even one that happens before the returned coroutine starts running.
         """
         return self._owner.watch.changed()
 

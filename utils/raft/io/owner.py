@@ -78,7 +78,7 @@ class Owner:
         self.applier = Applier(machine, self.proposals, storage, schedule, self.tell)
         self.watch = StatusWatch()
         self.core: RaftCore | None = None
-        # Reads that wait for the core to confirm its leadership, by read id.
+        # Maps read ids to the reads that are waiting for the core to confirm that this node is still the leader.
         self.reads: dict[int, asyncio.Future[None]] = {}
         self._inbox: list[RaftMessage] = []
         self._calls: list[Callable[[RaftCore], None]] = []
@@ -145,7 +145,7 @@ class Owner:
 
     @property
     def leads(self) -> bool:
-        """False if the node does not run, or its disk is full."""
+        """True if this node is the leader. Always False while the node is not running or its disk is full."""
         return self.core is not None and not self._is_inactive and self.core.role is RaftRole.LEADER
 
     def leading_core(self) -> RaftCore:
@@ -184,7 +184,8 @@ class Owner:
             if (ready := core.ready()) is not None:
                 self._handle(ready)
             self._publish()
-            # Sleep less than an election timeout: the ticker counts the whole sleep, even if the process was paused.
+            # Sleep for less than an election timeout. The ticker counts the whole sleep even if the process was paused
+            # meanwhile, so a longer sleep could start a needless election.
             self._ticker.wait(min(core.quiet_ticks, self._election_ticks // 2))
             if core.has_more_committed:
                 self.wake()
@@ -242,7 +243,7 @@ class Owner:
         match event:
             case RoleChanged(role, term, leader_id, why):
                 log.info("the role of this node changed", role=role.value, term=term, leader_id=leader_id, why=why)
-                # Checking for the follower role is enough, because a leader always steps down to that role.
+                # A leader that steps down always becomes a follower, so no other role needs checking.
                 if role is RaftRole.FOLLOWER:
                     self._stop_leading(term)
             case ConfigurationChanged(configuration, index):
@@ -260,7 +261,11 @@ class Owner:
                 log.error("a follower has lost entries that it had acknowledged, so the leader resends them", peer=peer)
 
     def _stop_leading(self, term: int) -> None:
-        """Fails pending reads now. Proposals that the next leader does not resolve fail after an election timeout."""
+        """Fails pending reads immediately.
+
+        Proposals already in the log may still be resolved by the next leader, so they fail only after the maximum
+        election timeout.
+        """
         self._fail_reads()
         if self.proposals.is_any_in_log:
             longest_election_s = 2 * self._config.election_timeout_ms / 1_000
@@ -296,7 +301,7 @@ class Owner:
 
     def _on_written(self, group: Sequence[Ready]) -> None:
         self._transport.send([message for ready in group for message in ready.messages])
-        # Reporting the last entry as durable implies that all earlier entries are, too.
+        # It is enough to report the last entry, because if it is durable, so are all earlier ones.
         if last := next((ready.entries[-1] for ready in reversed(group) if ready.entries), None):
             self.tell(lambda core: core.persisted(last.index, last.term))
 

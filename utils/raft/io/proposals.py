@@ -104,7 +104,11 @@ class Proposals:
         self._by_index[index] = proposal
 
     def committed(self, index: int, term: int, result: Any) -> None:
-        """Gives `result` to the proposal at `index`, or fails it with ProposalDroppedError if the terms differ."""
+        """Resolves the proposal at `index` with `result`.
+
+        If the committed entry's `term` is not the proposal's term, fails the proposal with ProposalDroppedError
+        instead.
+        """
         proposal = self._by_index.pop(index, None)
         if proposal is None:
             return

@@ -85,8 +85,8 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
     def _validate(self, batch: raft_pb2.MessageBatch, peer: Certificate | None) -> list[RaftMessage]:
         """Returns the batch's messages.
 
-        Raises ValueError if one is malformed or is not for this node. Raises PermissionDenied if the certificate `peer`
-        has expired or is not the sender's.
+        Raises ValueError if a message is malformed or is not addressed to this node. Raises PermissionDenied if the
+        caller's certificate, `peer`, has expired or does not belong to the message's sender.
         """
         if peer is not None and (expired := peer.expiry_error(datetime.now(UTC))):
             raise PermissionDenied(expired)

@@ -14,7 +14,7 @@ VERSION = 1
 
 
 class SnapshotHeader(msgspec.Struct, frozen=True):
-    """A snapshot file's header, whose ids prevent a node from reading another node's snapshot."""
+    """A snapshot file's header. It names the cluster and node, so that no node uses another node's snapshot."""
 
     version: int
     cluster_id: str

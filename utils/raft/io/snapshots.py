@@ -2,15 +2,16 @@
 
 from collections import deque
 
-# A tenth of the snapshot threshold stays in the log after compaction, so slightly lagging followers need no snapshot.
+# Compaction keeps the newest entries, up to a tenth of the snapshot threshold, so that a follower that lags slightly
+# can catch up without a snapshot.
 _KEPT_DIVISOR = 10
 
 
 class SnapshotSchedule:
-    """A snapshot is due after `entries` entries or `log_bytes` bytes of commands since the last one.
+    """Decides when a snapshot is due.
 
-    The log must also have grown by the size of the last snapshot, so that the cost of snapshots stays proportional to
-    the work done.
+    Since the last snapshot, the log must have grown by `entries` entries or by `log_bytes` bytes of commands. It must
+    also have grown by the size of that snapshot, so that the cost of snapshots stays proportional to the work done.
     """
 
     def __init__(self, *, entries: int, log_bytes: int) -> None:
@@ -48,11 +49,11 @@ class SnapshotSchedule:
         self._entries = self._log_bytes = 0
 
     def encoded(self, size_bytes: int) -> None:
-        """Records the size of the snapshot that was started last."""
+        """Records the size of the latest snapshot, once it has been encoded."""
         self._snapshot_bytes = size_bytes
 
     def restored(self, size_bytes: int) -> None:
-        """Records that the state machine was restored from a snapshot of this size. The log now begins after it."""
+        """Records that the state machine was restored from a snapshot of this size, which replaces the log so far."""
         self.started()
         self.encoded(size_bytes)
         self._sizes.clear()

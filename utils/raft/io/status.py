@@ -67,11 +67,14 @@ class StatusWatch:
         self._changes: deque[StatusChange] = deque(maxlen=CHANGES_KEPT)
 
     def changed(self) -> Coroutine[Any, Any, None]:
-        """Waits for the next change after this call, even if the coroutine starts later."""
+        """Waits for the next change after this call, even one that happens before the returned coroutine is awaited."""
         return _wait(self._change)
 
     def changes_after(self, number: int) -> list[StatusChange]:
-        """Returns the stored changes after `number`. If `number` is too high, as after a restart, returns them all."""
+        """Returns the stored changes whose numbers are greater than `number`.
+
+        If `number` is ahead of the newest change, which happens after this node restarts, returns all stored changes.
+        """
         newest = self._changes[-1].number if self._changes else 0
         return [change for change in self._changes if change.number > number or number > newest]
 

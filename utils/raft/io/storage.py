@@ -1,8 +1,9 @@
 """A node's persistent state: its term, its vote, its log and its newest snapshot.
 
 The log is a sequence of records in files (log_file.py). Each synced write appends one record, which holds the hard
-state and some entries. An entry overrides all earlier entries from its index on, so records are never modified.
-Compaction starts a new file, whose header names the last discarded entry, and then removes the older files.
+state and some entries. Records never need to be modified, because a new entry supersedes any stored entries with the
+same or a higher index. Compaction starts a new file, whose header names the last discarded entry, and then removes the
+older files.
 
 The snapshot is a separate file (snapshot_file.py). The snapshot is durable before the entries that it covers are
 removed.
@@ -34,7 +35,7 @@ FILE_BYTES_MAX = 64 * 1024 * 1024
 
 @dataclass(frozen=True)
 class StoredState:
-    """`entries` follow `base` without gaps, and `snapshot` covers `base`."""
+    """`entries` are consecutive and start right after `base`. `snapshot` reaches at least as far as `base`."""
 
     hard_state: HardState
     snapshot: RaftSnapshot
@@ -57,7 +58,8 @@ class Storage(Protocol):
     def open(self) -> StoredState:
         """Locks the directory and reads it.
 
-        Raises LogDamagedError, FormatTooNewError, and ConfigError if it is in use or belongs to another node.
+        Raises ConfigError if the directory is in use or belongs to another node. May also raise LogDamagedError or
+        FormatTooNewError.
         """
 
     def append(self, hard_state: HardState | None, entries: Sequence[LogEntry]) -> None:
@@ -212,7 +214,7 @@ class FileStorage:
         return base, entries
 
     def _current_paths(self) -> tuple[list[Path], LogBase]:
-        """Returns the files of the newest log and its base. Removes the files of earlier logs."""
+        """Returns the current log's files and base. Removes any files left over from earlier logs."""
         paths = self._paths()
         if not paths:
             if self._snapshot_index:
@@ -259,7 +261,7 @@ class FileStorage:
         return self._files.glob(self._directory, "snapshot-*.raft")
 
     def _unlink(self, paths: Iterable[Path]) -> None:
-        """Removes the files without a sync. The next start removes any file that reappears after a power cut."""
+        """Removes the files. No sync is needed: if one reappears after a power cut, it is removed again at startup."""
         for path in paths:
             self._files.remove(path)
 

@@ -19,10 +19,11 @@ from utils.rpc.transport import Credentials, backoff_s, open_channel, own_creden
 
 log = get_logger()
 
-# This limit applies to the queue of an unavailable peer. For a responsive peer, the core's flow control limits the
-# queue.
+# The maximum number of queued messages per peer. Only an unavailable peer reaches it, because the core's flow control
+# keeps the queue of a responsive peer short.
 MESSAGES_WAITING_MAX = 128
-# Reconnect after this long without a response, because writes to a paused or partitioned peer succeed for a long time.
+# Reconnect if a peer is silent for this long. Waiting for a write error would take much longer, because writes to a
+# paused or partitioned peer keep succeeding.
 _SILENCE_S_MAX = 1.5
 # This limit on outgoing streams leaves room for responses to nodes that are not members.
 LINKS_MAX = 64
@@ -135,8 +136,8 @@ class _PeerLink:
                         raise ConnectionError(await stream.details() or "the peer closed the stream")
                     await self._write(stream, await self._outbox.take())
                     self._has_written = True
-                    # Wait for the next message before the loop checks the credentials again. A stream between two
-                    # followers can be idle for so long that its credentials expire.
+                    # Wait for the next message here, so that the loop checks the credentials just before it writes. A
+                    # stream between two followers can be idle for so long that its credentials expire.
                     await self._outbox.filled()
             except Exception as error:  # noqa: BLE001 gRPC raises many error types, and each needs a new stream
                 attempts, self._failures, self._has_written = attempts + 1, self._failures + 1, False

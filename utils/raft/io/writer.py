@@ -1,8 +1,8 @@
 """Group commit: Readies queue up during one write and its fsync, and the next write takes them all.
 
-The fsync runs in a thread. On an idle disk, the fsync would be cheaper on the event loop, because switching threads
-costs as much as the fsync (0.3 ms). But when three nodes share a disk an fsync takes up to 16 ms, which would delay
-heartbeats.
+The fsync runs in a thread. With an idle disk it would be cheaper to run it on the event loop, because the thread switch
+costs as much as the fsync itself (0.3 ms). But when three nodes share a disk, an fsync takes up to 16 ms, and blocking
+the loop for that long would delay heartbeats.
 """
 
 import asyncio
@@ -27,9 +27,9 @@ class LogWriter:
     def __init__(
         self, storage: Storage, written: Callable[[Sequence[Ready]], None], full: Callable[[bool], None]
     ) -> None:
-        """Calls `written(group)` with the Readies of each write, in order, once they are durable.
+        """Once a write is durable, the writer passes its Readies to `written`. Writes are reported in order.
 
-        Calls `full(True)` when the disk is full, and `full(False)` when it has space again.
+        The writer calls `full(True)` when the disk fills up, and `full(False)` when there is space again.
         """
         self._storage = storage
         self._written = written

@@ -32,7 +32,7 @@ _T = TypeVar("_T")
 # An SQL function that a schema migration can call.
 Function = Callable[[bytes], bytes | int | None]
 
-# This first migration creates the participant's tables. Do not edit the migration, which released versions have run.
+# The first migration, which creates the participant's tables. Do not edit it: released versions have already run it.
 RECORDS = """
 CREATE TABLE records (order_id TEXT PRIMARY KEY, record BLOB NOT NULL, prepared INTEGER NOT NULL) WITHOUT ROWID;
 CREATE INDEX prepared_records ON records (order_id) WHERE prepared;
@@ -148,7 +148,7 @@ class StoredResourceManager(ResourceManager[Work], Protocol[Work]):
         """Undoes the order's commit, idempotently. Raises FailedPrecondition, and writes nothing, if it cannot."""
 
 
-# This alias keeps the released name of StoredResourceManager working.
+# The former name of StoredResourceManager, kept for backward compatibility.
 StoredBusiness = StoredResourceManager
 
 
@@ -158,7 +158,10 @@ class JournalledParticipant(Generic[Work]):
     def __init__(
         self, journal: Journal, business: StoredResourceManager[Work], record: type[Record[Work]], *, host: str
     ) -> None:
-        """`business` is the resource manager, `record` is `Record[Work]`, and `host` is the name in event histories."""
+        """`business` is the resource manager, and `record` is the concrete `Record[Work]` type.
+
+        `host` is the participant's name in an order's event history.
+        """
         self._journal = journal
         self._resource_manager = business
         self._records = StoredRecords(journal.database, record)
@@ -190,7 +193,7 @@ class JournalledParticipant(Generic[Work]):
         return record.story if record is not None else ()
 
     async def ask(self, question: Callable[[], _T]) -> _T:
-        """Runs `question` in a journal transaction, and returns its result once that transaction is durable."""
+        """Calls the function `question` inside a journal transaction, and returns its result after the commit."""
         result: _T | ServiceError = await self._requests.submit(question)
         if isinstance(result, ServiceError):
             raise result

@@ -26,7 +26,7 @@ log = get_logger()
 
 _Response = TypeVar("_Response", Vote, Acknowledgement)
 
-# The batch limit is far above what an executor sends, and small enough for a batch to fit in one log entry.
+# The maximum number of orders per batch. Executors send far fewer, and a full batch still fits in one log entry.
 ORDERS_MAX = 1_024
 
 
@@ -57,7 +57,7 @@ class LocalParticipant(Participant, Protocol):
 
 
 class ParticipantClient:
-    """A remote Participant. A call without a response fails only after the full `timeout_s` seconds."""
+    """A remote Participant. If it does not respond, a call waits for the full `timeout_s` before it fails."""
 
     def __init__(self, channel: ClusterChannel, *, timeout_s: float) -> None:
         self._stub = two_phase_commit_pb2_grpc.ParticipantServiceStub(channel)  # type: ignore[arg-type]
