@@ -1,20 +1,20 @@
 """Decides which columns of a table provide each field, and refuses the table if the choice would be a guess."""
 
+import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
-from bookstore.shop.book_lists.cells import FileTable, Row, is_empty
+from bookstore.shop.book_lists.cells import FileTable, Row
 from bookstore.shop.book_lists.columns import Column, Header, find_heading, layout_columns, meaning_of_column, values_of
 from bookstore.shop.book_lists.currencies import SHOP_CURRENCY, foreign_currency
-from bookstore.shop.book_lists.headings import Fit, Meaning, currency_of, has_phrase, meaning_of, words_of
+from bookstore.shop.book_lists.headings import Fit, Meaning, currency_of, meaning_of
 from bookstore.shop.book_lists.layouts import (
     DATA,
     FIELDS,
     Layout,
     field_of,
     find_layout,
-    listed,
-    name_key,
+    is_listed,
 )
 from bookstore.shop.errors import InvalidInputError
 
@@ -24,6 +24,7 @@ _COMBINED: Final = frozenset({"author", "isbn", "subjects", "status", "currency"
 # common heading wins.
 _UNIQUE: Final = frozenset({"title", "price", "copies", "received"})
 _QUANTITIES: Final = frozenset({"copies", "received"})
+_NOTHING: Final = re.compile(r"[-0.,%€ ]+")
 
 
 def assign_columns(
@@ -53,10 +54,11 @@ def assign_columns(
             columns[role] = sorted([*columns.get(role, ()), *clear], key=lambda column: column.index)
         elif role not in columns:
             columns[role] = _best(role, found, body)
+    if "price" in columns and "price" not in chosen and "currency" not in columns:
+        columns["currency"] = _unnamed_currency(columns["price"][0], headings, body)
     header = Header(row, headings, {role: each for role, each in (columns | explicit).items() if each}, layout)
     for column in (*header.columns.get("price", ()), *header.columns.get("sale_price", ())):
         _check_currency(column)
-    _check_text_above(table, header, settled)
     return header
 
 
@@ -64,11 +66,10 @@ def _candidates(
     headings: Sequence[str], body: Sequence[Row], layout: Layout, taken: Collection[Column]
 ) -> dict[str, list[tuple[Meaning, Column]]]:
     """Groups the unassigned columns by the role that each column could have."""
-    ignored = set(map(name_key, listed(layout.ignored)))
     candidates: dict[str, list[tuple[Meaning, Column]]] = {}
     for index, name in enumerate(headings):
         column = Column(index, name)
-        if column not in taken and name_key(name) not in ignored and (meaning := meaning_of_column(column, body)):
+        if column not in taken and not is_listed(name, layout.ignored) and (meaning := meaning_of_column(column, body)):
             candidates.setdefault(meaning.role, []).append((meaning, column))
     return candidates
 
@@ -112,9 +113,9 @@ def _check_doubts(
     Also refuses a column with a related value, such as "Net price", if a required field has no better column.
     """
     clear = [column.name for meaning, column in found if meaning.fit < Fit.UNCLEAR]
-    for meaning, column in found:
+    for meaning, column in sorted(found, key=lambda each: each[0].fit):
         is_doubtful = meaning.fit == Fit.UNCLEAR or (meaning.fit == Fit.OTHER and not clear and not is_optional)
-        if not is_doubtful or not values_of(column, body) - {"0"}:
+        if not is_doubtful or all(map(_NOTHING.fullmatch, values_of(column, body))):
             continue
         if role == "price" and not clear:
             _check_currency(column)
@@ -137,6 +138,8 @@ def _best(role: str, found: Sequence[tuple[Meaning, Column]], body: Sequence[Row
         return [column for _, column in usable[:1]]
     filled = [(meaning, column) for meaning, column in usable if values_of(column, body)] or usable[:1]
     best = [column for meaning, column in filled if meaning.fit == filled[0][0].fit]
+    if (words := DATA.qualifiers.get(role)) and any(is_listed(column.name, words.preferred) for column in best):
+        best = [column for column in best if not is_listed(column.name, words.superseded)]
     if len(best) > 1:
         names = [column.name for column in best]
         example = names[0] if names.count(names[0]) == 1 else f"#{best[0].index + 1}"
@@ -146,6 +149,16 @@ def _best(role: str, found: Sequence[tuple[Meaning, Column]], body: Sequence[Row
     return best
 
 
+def _unnamed_currency(price: Column, headings: Sequence[str], body: Sequence[Row]) -> list[Column]:
+    """Returns the column after the price if that column holds a foreign currency under a heading such as "Unit"."""
+    index = price.index + 1
+    if index < len(headings) and is_listed(headings[index] or "unit", "unit, einheit, unite"):
+        column = Column(index, headings[index] or f"#{index + 1}")
+        if any(foreign_currency(value) == value for value in values_of(column, body)):
+            return [column]
+    return []
+
+
 def _check_currency(column: Column) -> None:
     if currency := currency_of(column.name):
         raise InvalidInputError(
@@ -153,30 +166,6 @@ def _check_currency(column: Column) -> None:
             'choose price="" to import the file without them',
             argument="column",
         )
-
-
-def _check_text_above(table: FileTable, header: Header, settled: Collection[str]) -> None:
-    """Refuses a table if the sheet's name or the text above the header raises a doubt, such as "Prices in USD"."""
-    lines = [
-        table.name,
-        *(" ".join(map(str, row)).strip() for row in table.rows[: header.row - 1] if not is_empty(row)),
-    ]
-    for role in ("price", "copies"):
-        if role in settled or role not in header.columns:
-            continue
-        name = header.columns[role][0].name
-        may_be_foreign = role == "price" and "currency" not in header.columns and not SHOP_CURRENCY.pattern.search(name)
-        for line in lines:
-            # A lower-case match is more likely to be a word, such as "pen", than a currency.
-            currency = foreign_currency(line) if may_be_foreign else ""
-            is_foreign = currency and (currency == currency.upper() or "price" in line.casefold())
-            if is_foreign or has_phrase(words_of(line), DATA.qualifiers[role].above):
-                choices = (
-                    f'choose price="{name}" if the column holds your selling prices in {SHOP_CURRENCY.name}'
-                    if role == "price"
-                    else f'choose received="{name}" to add the copies, or copies="{name}" to replace the stock'
-                )
-                raise InvalidInputError(f"the table is headed “{line[:80]}”: {choices}", argument="column")
 
 
 def _question(text: str, field: str, example: str) -> InvalidInputError:

@@ -15,6 +15,9 @@ def title(record: Record, *, may_shorten: bool) -> str:
 
 
 def author(record: Record) -> str:
+    if "author" not in record.cells and "last_name" in record.cells:
+        parts = (record.first(role, texts.line, is_optional=True) or "" for role in ("first_name", "last_name"))
+        record.cells["author"] = [(record.cells["last_name"][0][0], " ".join(parts))]
     return _limited(record, "author", ", ".join(dict.fromkeys(filter(None, record.each("author", texts.authors)))))
 
 

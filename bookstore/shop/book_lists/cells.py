@@ -49,6 +49,8 @@ class FileTables(msgspec.Struct, frozen=True):
     layout: str = ""
     # The import preview shows these remarks about the file.
     notes: Sequence[str] = ()
+    # The file's name, if known. A name such as "delivery.csv" tells what the quantities mean.
+    file_name: str = ""
 
 
 def is_empty(row: Iterable[Cell]) -> bool:

@@ -13,6 +13,7 @@ from bookstore.shop.book_lists.layouts import (
     DATA,
     Layout,
     has_name,
+    is_listed,
     listed,
     name_key,
     status_of,
@@ -67,6 +68,10 @@ def values_of(column: Column, body: Sequence[Row]) -> set[str]:
 def meaning_of_column(column: Column, body: Sequence[Row]) -> Meaning | None:
     """Returns the meaning of the column's heading. If the heading is ambiguous, the column's values decide."""
     meaning = meaning_of(column.name)
+    if meaning and meaning.role == "remarks":
+        return meaning if any(is_listed(value, DATA.withdrawing_remarks) for value in values_of(column, body)) else None
+    if meaning and (meaning.role, meaning.fit) == ("status", Fit.FALLBACK):
+        return meaning if any(map(status_of, values_of(column, body))) else None
     if meaning is None or meaning.role not in ("year", "copies", "received", "withdrawn", "in_stock", "id"):
         return meaning
     if meaning.fit >= Fit.UNCLEAR or not (values := values_of(column, body)):
@@ -78,6 +83,9 @@ def meaning_of_column(column: Column, body: Sequence[Row]) -> Meaning | None:
             return Meaning("status")
         case "copies" if is_status and not has_numbers:
             return Meaning("in_stock")
+        case "copies" if name_key(column.name) == "units" and not re.search(r"\d", "".join(values)):
+            # The column names a unit, such as "pcs".
+            return None
         case "received" if not has_numbers and len(column.name.split()) == 1:
             # The column holds the dates of deliveries, or the kinds of delivery.
             return None

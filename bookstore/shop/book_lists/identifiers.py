@@ -18,8 +18,10 @@ _EXPONENT: Final = re.compile(r"(\d)(?:[.,](\d+))?e\+?(\d{1,2})", re.IGNORECASE)
 # rounded value 9781610000000.
 _ROUNDED: Final = re.compile(r"97[89]\d{4}0{6}(?:[.,]0+)?")
 _ROUNDED_SKU: Final = re.compile(r"\d[.,]\d+E\+\d\d")
-# Matches the extra characters in an ISBN cell: an "ISBN" label, brackets, apostrophes, commas and a final ".0".
-_DECORATION: Final = re.compile(r"isbn(-?1[03](?!\d))?:?|\.0+$|[,'\[\]]", re.IGNORECASE)
+# Matches the extra characters in an ISBN cell: an "ISBN" label, brackets, apostrophes, commas, and a final ".0" or
+# "(pbk.)".
+_DECORATION: Final = re.compile(r"isbn(-?1[03](?!\d))?:?|\.0+$|\([a-z. ]+\)$|[,'\[\]]", re.IGNORECASE)
+_NO_ISBN: Final = re.compile(r"none|n\.?a\.?|(?:no|pre|ohne|keine|sans)[ -]?isbn", re.IGNORECASE)
 _LOST_DIGITS: Final = "has lost its last digits in a spreadsheet: format the column as text, and enter the number again"
 
 
@@ -29,6 +31,8 @@ class NoIsbnError(CellError):
 
 def read_isbn(cell: Cell) -> str:
     """Returns the ISBN, or another EAN, as 13 digits."""
+    if _NO_ISBN.fullmatch(texts.line(cell)):
+        raise NoIsbnError("is not an ISBN")
     digits = _digits(cell)
     # Spreadsheets drop the leading zeros of an ISBN-10.
     return _validated(digits.zfill(10) if len(digits) >= 7 else digits)

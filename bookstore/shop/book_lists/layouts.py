@@ -21,7 +21,8 @@ FIELDS: Final = (
 )  # fmt: skip
 _FIELD_OF_ROLE: Final = {
     "barcode": "isbn", "barcode_kind": "isbn", "sale_price": "price", "sale_starts": "price", "sale_ends": "price",
-    "tracker": "copies", "withdrawn": "status", "in_stock": "status", "sold_on": "status",
+    "tracker": "copies", "withdrawn": "status", "in_stock": "status", "sold_on": "status", "remarks": "status",
+    "first_name": "author", "last_name": "author",
 }  # fmt: skip
 
 
@@ -61,9 +62,20 @@ class Qualifiers(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     unrelated: str = ""
     above: str = ""
     received: str = ""
+    preferred: str = ""
+    superseded: str = ""
+    billed: str = ""
+
+
+class _Documents(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    phrases: str
+    names: str
+    certain: str
 
 
 class _Data(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    withdrawing_remarks: str
+    documents: _Documents
     names: Mapping[str, str]
     fallback_names: Mapping[str, str]
     qualifiers: Mapping[str, Qualifiers]
@@ -89,11 +101,20 @@ def name_key(name: str) -> str:
     return spelling.key(name.replace("#", "number")) + "?" * name.endswith("?")
 
 
+def is_listed(name: str, names: str) -> bool:
+    return name_key(name) in _keys(names)
+
+
+@functools.cache
+def _keys(names: str) -> frozenset[str]:
+    return frozenset(map(name_key, listed(names)))
+
+
 def find_layout(headings: Collection[str]) -> Layout:
     """Returns the layout that matches these headings, or an unnamed layout if none matches."""
     keys = set(map(name_key, headings))
     for layout in DATA.layouts:
-        if any(keys.issuperset(map(name_key, listed(signature))) for signature in layout.signatures):
+        if any(keys >= _keys(signature) for signature in layout.signatures):
             return layout
     return Layout()
 

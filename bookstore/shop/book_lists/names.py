@@ -46,7 +46,6 @@ def is_typo(title: str, other: str) -> bool:
     return length - sum(block.size for block in blocks) <= min(_TYPOS_MAX, 1 + length // _LETTERS_PER_TYPO)
 
 
-@functools.lru_cache(maxsize=4_096)
 @functools.lru_cache(maxsize=256)
 def condition_key(condition: str) -> str:
     """Returns the same key for "Used - Good" and "Good". The key is "" if the condition is new or missing."""

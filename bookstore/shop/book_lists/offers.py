@@ -15,7 +15,7 @@ from bookstore.shop.book_lists.cells import Cell
 from bookstore.shop.book_lists.columns import Header
 from bookstore.shop.book_lists.currencies import SHOP_CURRENCY
 from bookstore.shop.book_lists.headings import is_in_cents
-from bookstore.shop.book_lists.layouts import status_of
+from bookstore.shop.book_lists.layouts import DATA, is_listed, status_of
 from bookstore.shop.book_lists.numbers import DecimalMark, read_number
 from bookstore.shop.book_lists.problems import CellError
 from bookstore.shop.book_lists.records import Entry, Record
@@ -23,6 +23,7 @@ from utils.domain.order import QUANTITY_MAX
 
 PRICE_CENTS_MAX: Final = 1_000_000
 
+_UNIT: Final = re.compile(r"(?<=\d) ?(?:pcs?|copy|copies|stk|stück|tk)\.?\s*$", re.IGNORECASE)
 # For each role, this table gives the meanings of "yes" and "no".
 _FLAGS: Final = {
     "status": {"yes": "for sale", "no": "not for sale"},
@@ -122,7 +123,7 @@ class OfferReader:
         return self._delivery(cell)
 
     def _delivery(self, cell: Cell) -> int:
-        copies = read_number(cell, self._mark)
+        copies = read_number(_UNIT.sub("", cell) if isinstance(cell, str) else cell, self._mark)
         if copies != int(copies) or not 0 <= copies <= QUANTITY_MAX:
             raise CellError(f"is not a number of copies from 0 to {QUANTITY_MAX:,}")
         return int(copies)
@@ -137,6 +138,9 @@ def _statuses(record: Record) -> dict[str, Entry]:
                 statuses.setdefault(flags.get(status, status), entry)
     if record.first("sold_on", texts.line) and status_of(record.text("sold_on")) != "no":
         statuses.setdefault("not for sale", record.cells["sold_on"][0])
+    for entry in record.cells.get("remarks", ()):
+        if is_listed(str(entry[1]), DATA.withdrawing_remarks):
+            statuses.setdefault("not for sale", entry)
     return statuses
 
 
@@ -147,7 +151,7 @@ def _status(cell: Cell) -> str:
 
 
 def _own_currency(cell: Cell) -> bool:
-    if not SHOP_CURRENCY.pattern.fullmatch(texts.line(cell)):
+    if SHOP_CURRENCY.pattern.sub("", texts.line(cell)).strip(" ()"):
         raise CellError(f"is not the shop's currency: convert the price to {SHOP_CURRENCY.name}")
     return True
 

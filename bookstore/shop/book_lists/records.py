@@ -15,7 +15,7 @@ _T = TypeVar("_T")
 _PLACEHOLDERS: Final = frozenset({"-", "--", "–", "—", "?", "n/a", "#n/a", "nan", "null", "[]"})
 _WITH_PLACEHOLDERS: Final = frozenset({
     "author", "isbn", "barcode", "year", "subjects", "description", "sku", "format", "condition", "publisher",
-    "language", "location", "sold_on",
+    "language", "location", "sold_on", "first_name", "last_name",
 })  # fmt: skip
 _SHOWN_LENGTH_MAX: Final = 60
 

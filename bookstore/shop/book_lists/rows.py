@@ -18,6 +18,7 @@ from bookstore.shop.book_lists.numbers import decimal_mark
 from bookstore.shop.book_lists.offers import OfferReader
 from bookstore.shop.book_lists.problems import Notes, RowProblem
 from bookstore.shop.book_lists.records import Record, RecordMaker
+from bookstore.shop.book_lists.surroundings import check_surroundings
 from bookstore.shop.book_lists.variants import Variants
 from bookstore.shop.errors import InvalidInputError
 from utils.domain import spelling
@@ -84,6 +85,7 @@ def read_rows(
     _check_fields(columns, FIELDS, "column")
     default_values = _default_values(defaults)
     table, header = find_table(tables.tables, sheet, columns, defaults)
+    check_surroundings(table, header, tables.file_name, columns.keys())
     if len(table.rows) - header.row > ROWS_MAX:
         raise InvalidInputError(f"the file has more than {ROWS_MAX:,} rows: import it in parts")
     notes = Notes()
@@ -102,7 +104,7 @@ def read_rows(
         else:
             problems.append(RowProblem(book.row, "", "has no title, ISBN or SKU: add one, or delete the row"))
     return BookRows(
-        rows,
+        _merged_deliveries(rows, notes),
         sorted(problems, key=lambda problem: problem.row),
         [*filter(None, [tables.warning]), *tables.notes, *_header_notes(header), *notes.summary()],
         bool(tables.warning),
@@ -172,6 +174,19 @@ def _with_defaults(book: BookRow, values: Mapping[str, object]) -> BookRow:
         missing.pop("copies", None)
         missing.pop("copies_added", None)
     return msgspec.structs.replace(book, **missing, defaulted=tuple(sorted(missing)))
+
+
+def _merged_deliveries(rows: Iterable[BookRow], notes: Notes) -> list[BookRow]:
+    """Adds up the deliveries of rows that are otherwise equal, such as two scans of one ISBN."""
+    merged: dict[BookRow | int, BookRow] = {}
+    for row in rows:
+        key = row.row if row.copies_added is None else msgspec.structs.replace(row, row=0, copies_added=0)
+        if (first := merged.setdefault(key, row)) is not row:
+            merged[key] = msgspec.structs.replace(
+                first, copies_added=(first.copies_added or 0) + (row.copies_added or 0)
+            )
+            notes.add(row.row, f"the delivery is added to the same book in row {first.row}", kind="repeated delivery")
+    return list(merged.values())
 
 
 def _is_set(value: object) -> bool:

@@ -5,6 +5,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import IO, Final
 
+from msgspec.structs import replace
+
 from bookstore.shop.book_lists.cells import ROWS_MAX, BrokenCell, Cell, FileTable, FileTables, Row, is_empty
 from bookstore.shop.book_lists.delimited import SEPARATORS, DelimitedRows
 from bookstore.shop.book_lists.encodings import detect, unicode_encoding
@@ -27,6 +29,11 @@ def read_tables(file: IO[bytes] | Path, encoding: str | None = None) -> FileTabl
     if isinstance(file, Path):
         with file.open("rb") as opened:
             return read_tables(opened, encoding)
+    name = getattr(file, "name", "")
+    return replace(_read(file, encoding), file_name=Path(name).name if isinstance(name, str) else "")
+
+
+def _read(file: IO[bytes], encoding: str | None) -> FileTables:
     head = file.read(_CHUNK_BYTES)
     start = head.decode(unicode_encoding(head) or "utf-8", "replace").lstrip()
     if is_xml(start):

@@ -1,0 +1,114 @@
+"""Booksellers' own lists and their suppliers' documents are read as their writers meant them, or cause a question."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from bookstore.shop.book_lists.rows import read_rows
+from bookstore.shop.book_lists.tables import read_tables
+from bookstore.shop.errors import InvalidInputError
+from tests.unit.book_lists.reading import read, values
+
+
+@pytest.mark.parametrize(
+    ("headings", "cells"),
+    [
+        ("Cost Price;Sell Price;Qty", "6;12.50;3"), ("Retail;SOH", "12.50;3"),
+        ("EK;VK;Bestand", "6;12,50;3"), ("RRP;Our price;Qty", "15;12.50;3"),
+        ("Price (inc. tax);Copies (in shop)", "12.50;3"), ("Price;Qty", "12.50;3 pcs"),
+        ("Price;Qty;Units", "12.50;3;pcs"), ("Price;System qty;Counted qty", "12.50;9;3"),
+        ("Price;Discount;Price band;Qty;Safety stock;Stock notes", "12.50;0.00%;B;3;1;top shelf"),
+        ("Price;Currency;Qty", "12.50;EUR (€);3"), ("Price;Stock;Invoice no", "12.50;3;17"),
+        ("Price;Qty;Last order date", "12.50;3;2024-05-01"),
+    ],
+)  # fmt: skip
+def test_the_price_and_the_stock_are_found_among_other_columns(headings: str, cells: str) -> None:
+    assert values(read(f"Title;{headings}", f"Kelp;{cells}"), "price_cents", "copies") == [(1250, 3)]
+
+
+@pytest.mark.parametrize(
+    ("heading", "cell", "for_sale"),
+    [
+        ("Notes", "SOLD", False), ("Notes", "Sold as seen", None), ("Notes", "Incomplete", None),
+        ("Online", "see website", None),
+        ("State", "draft", False), ("is_deleted", "1", False), ("Online", "no", False), ("Status", "Ended", False),
+    ],
+)  # fmt: skip
+def test_a_book_is_withdrawn_outside_a_status_column(heading: str, cell: str, for_sale: bool | None) -> None:
+    assert values(read(f"Title;Price;{heading}", f"Kelp;9;{cell}"), "for_sale") == [(for_sale,)]
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("Lieferschein-Nr.;Titel;Menge\n17;Kelp;5", 'has a column “Lieferschein-Nr.”: choose received="Menge"'),
+        ("Order date,Title,Quantity\n2024-05-01,Kelp,1", "has a column “Order date”"),
+        ("Returns note\nTitle,Qty\nKelp,2", 'copies="" to keep the stock'),
+        ("Invoice 17\nTitle,Received,Price\nKelp,5,7.50", "if the column holds your selling prices"),
+        ("Title,Delivered,Unit price\nKelp,5,7.50", "“Unit price” may be the price that you paid"),
+        ("Title,Qty Ordered,Qty Shipped\nKelp,6,5", 'received="Qty Shipped" if it is a delivery'),
+        ("Title,Price,Special offer\nKelp,15,12", "“Special offer” may change the price"),
+        ("Title,On hand,Physical count\nKelp,3,5", "both look like the copies"),
+        ("Title,New title,Price\nKlep,Kelp,9", "both look like the title"),
+        ("All prices in RON\nTitle,Price\nKelp,9", "headed “All prices in RON”"),
+    ],
+)
+def test_a_list_that_may_mean_something_else_causes_a_question(text: str, message: str) -> None:
+    with pytest.raises(InvalidInputError, match=re.escape(message)):
+        read(text)
+
+
+def test_the_name_of_a_file_can_mark_a_delivery(tmp_path: Path) -> None:
+    file = tmp_path / "delivery-2024-05.csv"
+    file.write_text("Title,Qty,RRP\nKelp,5,12.50")
+    with pytest.raises(InvalidInputError, match=re.escape('called “delivery-2024-05.csv”: choose received="Qty"')):
+        read_rows(read_tables(file))
+    found = read_rows(read_tables(file), columns={"received": "Qty"})
+    assert values(found, "copies_added", "price_cents") == [(5, 1250)]
+
+
+def test_the_name_of_a_shop_is_not_a_currency() -> None:
+    assert values(read("RON'S BOOKS in Paris FR", "Title,Price", "Kelp,9"), "price_cents") == [(900,)]
+
+
+@pytest.mark.parametrize("heading", ["", "Unit"])
+def test_a_currency_beside_the_price_needs_no_header(heading: str) -> None:
+    (problem,) = read(f"Title,Price,{heading},Qty", "Kelp,9,USD,3").problems
+    assert "“USD” is not the shop's currency" in problem.message
+
+
+def test_repeated_rows_of_a_delivery_add_up() -> None:
+    found = read("SKU,Supplied", "k1,2", "k2,1", "k1,3")
+    assert values(found, "sku", "copies_added") == [("k1", 5), ("k2", 1)]
+    assert "added to the same book in row 2" in found.notes[0]
+
+
+def test_a_second_hand_list_is_read_as_its_writer_meant() -> None:
+    found = read(
+        "Book No.,Title,Author first name,Author surname,ISBN,Cond.,Publish Year",
+        "101,Kelp,Mara,Quill,978-1-9999001-1-3 (pbk.),Fair,2019",
+        "102,Eden,,Homer,pre-ISBN,Good,1923",
+    )
+    assert values(found, "sku", "author", "isbn", "condition", "year") == [
+        ("101", "Mara Quill", "9781999900113", "Fair", 2019),
+        ("102", "Homer", "", "Good", 1923),
+    ]
+
+
+def test_a_number_in_a_series_is_not_an_sku() -> None:
+    assert values(read("Title,Series,Book #,Price", "Kelp,Tides,1,9"), "sku") == [("",)]
+
+
+def test_shopifys_inventory_export_gives_the_new_count_or_else_the_available_copies() -> None:
+    found = read(
+        "Handle,Title,Option1 Value,SKU,Available (not editable),On hand (current),On hand (new)",
+        "kelp,Kelp,Default Title,k1,4,5,",
+        "eden,Eden,Default Title,e1,4,4,7",
+    )
+    assert values(found, "copies") == [(4,), (7,)]
+
+
+def test_a_librarything_wishlist_is_not_for_sale() -> None:
+    found = read("Title;Primary Author;ISBN;Collections", "Kelp;;;Your library", "Eden;;;To read, Wishlist")
+    assert values(found, "for_sale") == [(None,), (False,)]
