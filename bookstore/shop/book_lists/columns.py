@@ -76,6 +76,10 @@ def meaning_of_column(column: Column, body: Sequence[Row]) -> Meaning | None:
         return meaning
     if meaning.fit >= Fit.UNCLEAR or not (values := values_of(column, body)):
         return meaning
+    return _meaning_of_values(column, meaning, values)
+
+
+def _meaning_of_values(column: Column, meaning: Meaning, values: Collection[str]) -> Meaning | None:
     is_status = all(map(status_of, values))
     has_numbers = any(value.lstrip("+-").replace(".", "", 1).isdecimal() for value in values)
     match meaning.role:
@@ -92,6 +96,9 @@ def meaning_of_column(column: Column, body: Sequence[Row]) -> Meaning | None:
         case "withdrawn" if has_numbers and has_phrase(words_of(column.name), DATA.qualifiers["copies"].other):
             # A column "Sold" with only 0 and 1 can be a flag or a count.
             return Meaning("status", Fit.UNCLEAR) if is_status else Meaning("copies", Fit.OTHER)
+        case "withdrawn" if has_numbers and is_listed(column.name, "reserved, on hold"):
+            # The column may count copies that are part of the stock but cannot be sold.
+            return Meaning("copies", Fit.UNCLEAR)
         case "in_stock" if has_numbers and not is_status:
             return Meaning("copies", Fit.FALLBACK)
         case "id" if not _are_own_ids(values):

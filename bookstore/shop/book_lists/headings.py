@@ -42,7 +42,7 @@ class Meaning(msgspec.Struct, frozen=True):
 
 _MEANINGS: Final = {
     name_key(name): Meaning(role, fit, rank)
-    for fit, table in ((Fit.EXACT, DATA.names), (Fit.FALLBACK, DATA.fallback_names))
+    for fit, table in ((Fit.EXACT, DATA.names), (Fit.FALLBACK, DATA.fallback_names), (Fit.UNCLEAR, DATA.unclear_names))
     for role, names in table.items()
     for rank, name in enumerate(listed(names))
 }

@@ -78,6 +78,7 @@ class _Data(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     documents: _Documents
     names: Mapping[str, str]
     fallback_names: Mapping[str, str]
+    unclear_names: Mapping[str, str]
     qualifiers: Mapping[str, Qualifiers]
     statuses: Mapping[str, str]
     layouts: tuple[Layout, ...]

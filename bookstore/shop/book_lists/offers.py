@@ -138,7 +138,9 @@ def _statuses(record: Record) -> dict[str, Entry]:
                 statuses.setdefault(flags.get(status, status), entry)
     if record.first("sold_on", texts.line) and status_of(record.text("sold_on")) != "no":
         statuses.setdefault("not for sale", record.cells["sold_on"][0])
-    for entry in record.cells.get("remarks", ()):
+    # Some sellers write "sold" in place of a shelf. A location that was entered in this shop is only a location.
+    locations = () if record.is_strict or "id" in record.cells else record.cells.get("location", ())
+    for entry in (*record.cells.get("remarks", ()), *locations):
         if is_listed(str(entry[1]), DATA.withdrawing_remarks):
             statuses.setdefault("not for sale", entry)
     return statuses

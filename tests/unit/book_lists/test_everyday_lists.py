@@ -31,7 +31,8 @@ def test_the_price_and_the_stock_are_found_among_other_columns(headings: str, ce
     ("heading", "cell", "for_sale"),
     [
         ("Notes", "SOLD", False), ("Notes", "Sold as seen", None), ("Notes", "Incomplete", None),
-        ("Online", "see website", None),
+        ("Online", "see website", None), ("Location", "SOLD", False), ("On hold", "Y", False),
+        ("Sold to", "J. Smith", False), ("Live", "FALSE", False),
         ("State", "draft", False), ("is_deleted", "1", False), ("Online", "no", False), ("Status", "Ended", False),
     ],
 )  # fmt: skip
@@ -49,6 +50,9 @@ def test_a_book_is_withdrawn_outside_a_status_column(heading: str, cell: str, fo
         ("Title,Delivered,Unit price\nKelp,5,7.50", "“Unit price” may be the price that you paid"),
         ("Title,Qty Ordered,Qty Shipped\nKelp,6,5", 'received="Qty Shipped" if it is a delivery'),
         ("Title,Price,Special offer\nKelp,15,12", "“Special offer” may change the price"),
+        ("Title,Price,% off\nKelp,15,20", "“% off” may change the price"),
+        ("Title,Price,VAT included\nKelp,15,no", "“VAT included” may change the price"),
+        ("Title,Qty,Reserved\nKelp,3,1", "“Reserved” may change the copies"),
         ("Title,On hand,Physical count\nKelp,3,5", "both look like the copies"),
         ("Title,New title,Price\nKlep,Kelp,9", "both look like the title"),
         ("All prices in RON\nTitle,Price\nKelp,9", "headed “All prices in RON”"),
@@ -66,6 +70,10 @@ def test_the_name_of_a_file_can_mark_a_delivery(tmp_path: Path) -> None:
         read_rows(read_tables(file))
     found = read_rows(read_tables(file), columns={"received": "Qty"})
     assert values(found, "copies_added", "price_cents") == [(5, 1250)]
+
+
+def test_a_location_in_the_shops_own_export_is_not_a_status() -> None:
+    assert values(read("Book id,Location", "own-1f,Reserved"), "for_sale") == [(None,)]
 
 
 def test_the_name_of_a_shop_is_not_a_currency() -> None:
