@@ -143,7 +143,7 @@ x-db-node: &db-node
   <<: *service
   command: python -m db_node
   # While a node installs a snapshot of 200,000 books, it holds both the old and the new state.
-  mem_limit: 1g
+  mem_limit: 1024m
   networks: [core, stock]
   healthcheck:
     <<: *healthcheck

@@ -13,7 +13,7 @@ from utils.db_client.keys import DETAILS_CHANGED, details_key, price_key, stock_
 
 pytestmark = pytest.mark.system
 
-KEY = "The Quiet Mlil"
+KEY = "The Silent Wier"
 
 
 def test_a_book_is_sold_by_its_id_from_its_import_until_its_removal(system: RunningSystem, http: httpx.Client) -> None:
@@ -29,9 +29,9 @@ def test_a_book_is_sold_by_its_id_from_its_import_until_its_removal(system: Runn
     book_id = own_book_id(KEY)
     write(BookDetails(), {price_key(KEY): 700, stock_key(KEY): 5})
     assert order(bookId=book_id)["status"] == "Order Approved"
-    write(BookDetails(title="The Quiet Mill"), {})
-    assert order(name="The Quiet Mill")["status"] == "Order Approved"
+    write(BookDetails(title="The Silent Weir"), {})
+    assert order(name="The Silent Weir")["status"] == "Order Approved"
     eventually(lambda: http.get(f"/books/{book_id}").json()["stock"] == 3, "both sales are listed")
-    write(BookDetails(title="The Quiet Mill", removed=True), {})
+    write(BookDetails(title="The Silent Weir", removed=True), {})
     eventually(lambda: http.get(f"/books/{book_id}").status_code == 404, "the book is no longer listed")
-    assert order(bookId=book_id)["reasons"][0]["message"] == "We do not sell a book called “The Quiet Mill”."
+    assert order(bookId=book_id)["reasons"][0]["message"] == "We do not sell a book called “The Silent Weir”."

@@ -51,7 +51,7 @@ spec:
               value: db-node1=db-node-1.db-node:50052,db-node2=db-node-2.db-node:50052,db-node3=db-node-3.db-node:50052
           resources:
             requests: {cpu: 200m, memory: 96Mi}
-            limits: {cpu: "1", memory: 1Gi}
+            limits: {cpu: "1", memory: 1024Mi}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: tls, mountPath: /run/tls, readOnly: true}

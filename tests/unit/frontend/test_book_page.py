@@ -100,7 +100,7 @@ def test_a_book_s_page_shares_the_basket_and_follows_the_stock(page: Page, url: 
     expect(page.locator("#similar h3")).to_have_text(["Dune"])
     page.get_by_role("button", name="Add to basket").click()
     expect(page.locator("#in-basket")).to_have_text("1 in your basket")
-    page.locator(".editions").get_by_role("button", name="Add Paperback, Used to the basket").click()
+    page.locator(".editions").get_by_role("button", name="Add Kelp (Paperback, Used) to the basket").click()
     expect(page.locator("#total")).to_have_text("€72.50")
     assert Axe().run(page).response["violations"] == []
     shop.catalogue = [USED, *BOOKS]
