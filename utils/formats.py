@@ -47,7 +47,10 @@ def decode_header(payload: bytes, kind: type[T], *, what: str, known: int, path:
 
 class Format(Generic[T]):
     def __init__(self, what: str, kind: Any, *, version: int) -> None:
-        """`what` describes the value in error messages, and `kind` is the value's type. `encode` writes `version`."""
+        """`what` is the name used in error messages, and `kind` is the type of the values to encode.
+
+        `version` is the format version that `encode` writes by default.
+        """
         assert VERSION_WITHOUT_BYTE < version < _WITHOUT_VERSION_MIN
         self.what = what
         self.version = version

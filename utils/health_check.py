@@ -1,8 +1,8 @@
 """Checks the health of a service (grpc.health.v1): `python -m utils.health_check [--alive] host:port`.
 
-The exit status is 0 if the service is ready. With `--alive`, any response is enough: a node without a leader is not
-ready, but a restart would not help it. The check uses the service's own certificate, since every service may check its
-own health.
+The exit status is 0 if the service is ready. With `--alive`, any response counts as success. Use that option for
+liveness probes: a node that has no leader is not ready, but restarting it would not help. The check uses the service's
+own certificate, since every service may check its own health.
 """
 
 import sys

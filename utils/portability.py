@@ -19,7 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-# Every process except the orchestrator needs this many open files. The default limit on macOS is only 256.
+# An open-file limit that is high enough for every process except the orchestrator. The default on macOS is only 256.
 OPEN_FILES: Final = 1024
 
 # This is macOS's OPEN_MAX. macOS may refuse a higher soft limit, even if it reports no hard limit.
@@ -102,7 +102,7 @@ def set_send_timeout(port: int, timeout_s: float) -> bool:
 
 
 def _listening(port: int) -> socket.socket | None:
-    """Returns a duplicate of this process's socket that listens on the port, or None. Works on Linux only."""
+    """Finds the socket on which this process listens on `port`, and returns a duplicate, or None. Linux only."""
     for file in Path("/proc/self/fd").iterdir():
         # The descriptor may have been closed since the directory was listed.
         with contextlib.suppress(OSError):

@@ -9,11 +9,11 @@ HOST: Final = "127.0.0.1"
 ORCHESTRATOR: Final = "orchestrator"
 VERIFICATION_SERVICES: Final = ("transaction_verification", "fraud_detection", "suggestions")
 PAYMENT: Final = "payment-service"
-# Maps the process name of each unreplicated two-phase commit participant to its Python module.
+# The two-phase commit participants that are not replicated, as a map from process name to Python module.
 PARTICIPANTS: Final = {
     PAYMENT if module == permissions.PAYMENT else module: module for module in permissions.PARTICIPANTS
 }
-# The prefix of each cluster's node names. A cluster is named after its Python module.
+# Maps each cluster to the prefix of its node names. A cluster has the same name as its Python module.
 NODE_PREFIXES: Final = {"db_node": "db-node", "order_queue": "order_queue_", "order_executor": "order_executor_"}
 CLUSTER_NODES: Final = 3
 CLUSTER_NODES_MAX: Final = 5

@@ -16,7 +16,10 @@ mimetypes.add_type("text/javascript", ".js")
 
 
 class PageHeaders:
-    """ASGI middleware that adds the headers. `connect_to` maps a request's Host to the origins the page may call."""
+    """ASGI middleware that adds the security headers to each response.
+
+    `connect_to` takes a request's Host header and returns the origins that the page may connect to.
+    """
 
     def __init__(self, app: ASGIApp, connect_to: Callable[[str], str]) -> None:
         self._app = app
@@ -35,7 +38,10 @@ class PageHeaders:
 
 
 def security_headers(connect_to: str) -> Mapping[str, str]:
-    """Returns headers that let the page load only its own files and connect only to `connect_to`, a CSP source list."""
+    """Returns headers that restrict the page to loading its own files and connecting to `connect_to`.
+
+    `connect_to` is a Content-Security-Policy source list.
+    """
     policy = (
         "default-src 'none'",
         "script-src 'self'",

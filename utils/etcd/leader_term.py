@@ -35,7 +35,7 @@ class TermOverError(Exception):
 class LeaderTerm:
     """A leadership term, which lasts as long as `lease` is held.
 
-    Create it only after all entries of earlier terms have been applied.
+    Before you create a LeaderTerm, apply all entries from earlier terms.
     """
 
     def __init__(self, client: EtcdClient, layout: Layout, replica: Replica, lease: Lease, term: int) -> None:
@@ -63,7 +63,10 @@ class LeaderTerm:
         return proposal.future
 
     def confirm_read(self) -> asyncio.Future[None]:
-        """The future resolves once etcd has confirmed the term and the replica has applied all earlier appends."""
+        """Returns a future that resolves when a linearizable read is safe.
+
+        By then, etcd has confirmed that this node is still the leader, and the replica has applied all earlier appends.
+        """
         reader: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._readers.append(reader)
         self._read_requested.set()
@@ -118,8 +121,8 @@ class LeaderTerm:
         if not response.succeeded:
             view = self._layout.view(response)
             found = dict(view.entries).get(first_index)
-            # Only this node can append in this term, so an entry with this term must have been written by an earlier
-            # try.
+            # Only this node can append in this term. So if the entry has this term, an earlier attempt succeeded and
+            # only its response was lost.
             if found is None or found.term != self.term:
                 assert view.term != self.term, f"the log ends at {view.head}, but {first_index} was to be appended"
                 if found is not None or view.head < first_index:
@@ -130,7 +133,7 @@ class LeaderTerm:
             self._proposals.committed(index, self.term, result)
 
     async def _confirm(self) -> None:
-        """Confirms reads in batches: one etcd response covers all reads that arrived before the request was sent."""
+        """Confirms reads in batches. One request to etcd confirms all the reads that were waiting when it was sent."""
         while True:
             await self._read_requested.wait()
             self._read_requested.clear()

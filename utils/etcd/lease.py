@@ -9,8 +9,8 @@ from utils.rpc.transport import backoff_s
 
 log = get_logger()
 
-# etcd starts a lease's TTL when it receives the request, but the holder counts from before sending it. The holder also
-# shortens the TTL by this fraction, in case its clock runs slower than etcd's.
+# The fraction by which the lease holder shortens the TTL, in case its clock runs slower than etcd's. As a further
+# margin, the holder starts counting before it sends the request, whereas etcd starts when the request arrives.
 CLOCK_DRIFT_MAX = 0.1
 _KEEP_ALIVES_PER_LEASE = 4
 _REVOKE_TIMEOUT_S = 1.0

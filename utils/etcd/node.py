@@ -1,9 +1,9 @@
-"""A node of a replicated state machine whose log is in etcd, as an alternative to RaftNode.
+"""An alternative to RaftNode that keeps the replicated log in etcd.
 
 All nodes follow the log. If there is no leader, each node tries to create the leader key under its own lease. The
 revision at which that key was created (etcd's `create_revision`) serves as the term. A new leader first reads the whole
-log, which cannot grow meanwhile because the leaders of earlier terms can no longer append. A node stores nothing on its
-own disk.
+log. The log cannot grow during that read, because the leaders of earlier terms can no longer append. A node stores
+nothing on its own disk.
 """
 
 import asyncio
@@ -37,14 +37,15 @@ from utils.rpc.transport import backoff_s
 
 log = get_logger()
 
-# A follower polls the log this many times per lease period, because a watch on a partitioned member stays silent.
+# How many times a follower polls the log per lease period. A watch alone is not enough, because it reports nothing if
+# its etcd member is partitioned.
 _POLLS_PER_LEASE = 3
 
 
 class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
     """Use a node from one event loop only. Stop the node before stopping its RPC server.
 
-    The node implements only GetRaftStatus of RaftService, because nodes on etcd send each other no messages.
+    Nodes that use etcd do not send messages to each other, so GetRaftStatus is the only RaftService method they serve.
     """
 
     def __init__(self, config: EtcdConfig, machine: StateMachine) -> None:
@@ -56,8 +57,8 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         self._self = EtcdLeader(config.node_id, config.peers[config.node_id])
         # This node's current term as leader, or None if it is not the leader.
         self._leading: LeaderTerm | None = None
-        # The highest term that this node has seen, that term's leader, and when this node last read from etcd
-        # successfully.
+        # The highest term that this node has seen, the leader of that term, and the time of the last successful etcd
+        # read.
         self._term = 0
         self._leader: EtcdLeader | None = None
         self._last_read_at = float("-inf")
@@ -165,14 +166,17 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
                 end_process(INVARIANT_BROKEN, "this node on etcd cannot continue", error)
 
     async def _follow(self) -> None:
-        """Follows the log. Returns when there is no leader, the replica is up to date, and this node may campaign."""
+        """Follows the log until this node can run for leader.
+
+        It can run once there is no leader, its replica is up to date, and it is not transferring leadership.
+        """
         while True:
             self._etcd_changed.clear()
             view = await self._look()
             if view.head > self._replica.last_applied:
                 continue
             if view.leader == self._self:
-                # The leader key is left over from an earlier process of this node, which exited without revoking it.
+                # This node's previous process exited without revoking its lease, so its leader key is still in etcd.
                 await self._client.txn(self._layout.depose(view.term), timeout_s=CALL_TIMEOUT_S)
                 continue
             if view.leader is None and not self._abstains:

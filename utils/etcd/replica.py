@@ -41,7 +41,7 @@ class Replica:
             )
         has_next = bool(view.entries) and view.entries[0][0] == self.last_applied + 1
         if view.head > self.last_applied and not has_next:
-            # The next command has been compacted into a snapshot.
+            # The next command is no longer in the log because it was compacted, so restore the snapshot.
             await self._restore(view)
         else:
             for index, batch in view.entries:

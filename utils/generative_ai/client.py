@@ -27,12 +27,13 @@ if TYPE_CHECKING:
 
 log = get_logger()
 
-# After FAILURES_MAX failures in a row, calls are skipped for COOLDOWN_S. Each further failure restarts that pause.
+# The circuit breaker: after FAILURES_MAX consecutive failures, calls are skipped for COOLDOWN_S seconds. Each further
+# failure starts a new cooldown.
 FAILURES_MAX: Final = 5
 COOLDOWN_S: Final = 30.0
 # If less time than this is available, the call is skipped, because no response could arrive in time.
 TIMEOUT_S_MIN: Final = 0.02
-# With these failures no request was sent, so the model is not at fault and they are only logged at DEBUG.
+# These failures occur before a request is sent. They are not the model's fault, so they are logged at DEBUG level.
 _NOT_SENT: Final = frozenset({Failure.LOADING, Failure.BUSY, Failure.CIRCUIT_OPEN, Failure.NO_TIME})
 
 

@@ -13,7 +13,8 @@ class GenerativeAiConfig:
     google_api_base_url: str = variable("GOOGLE_API_BASE_URL", default="")
     # The default is Google's alias for its newest small, fast model.
     google_model: str = variable("GOOGLE_MODEL", default="gemini-flash-lite-latest")
-    # An order waits at most this long for the model. The wait never exceeds half of the order's remaining time.
+    # The longest time that an order waits for the model. The wait is also capped at half the time left until the
+    # order's deadline.
     ai_timeout_s: float = variable("AI_TIMEOUT_S", default=1.5, minimum=0.05, maximum=30)
     # At most this many calls to the model run concurrently. Further orders proceed without the model.
     ai_calls_max: int = variable("AI_CALLS_MAX", default=8, minimum=1, maximum=256)

@@ -38,7 +38,7 @@ class Prompt(Generic[ResponseT]):
         schema: dict[str, Any] = components[self.response_type.__name__]
         for field in schema["properties"].values():
             if "enum" in field:
-                # Gemini ignores an enum without a type, and msgspec leaves the type out.
+                # msgspec omits the "type" of an enum field, but Gemini ignores the enum unless it has one.
                 field["type"] = "string"
         return schema
 

@@ -73,7 +73,10 @@ class Authorities:
         overlap: timedelta = OVERLAP,
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
     ) -> None:
-        """`lifetime` applies to issued certificates. `overlap` is how long a new CA is trusted before it signs."""
+        """`lifetime` is how long an issued certificate is valid.
+
+        `overlap` is how long a new CA is trusted before it starts signing certificates.
+        """
         self._directory = directory
         self.overlap = overlap
         self.now = now
@@ -123,13 +126,16 @@ class Authorities:
             .sign(key, hashes.SHA256())
         )
         path = self._directory / f"authority-{number}.pem"
-        # Write the certificate last: CAs are found by their certificate files, so the key must already exist.
+        # Write the key first, because a CA is discovered as soon as its certificate file exists.
         write_file(path.with_suffix(".key"), _key_pem(key), mode=0o600)
         write_file(path, certificate.public_bytes(Encoding.PEM), mode=0o644)
 
     @property
     def signer(self) -> Authority:
-        """Returns the newest CA that every process has had time to start trusting. Call `refresh` first."""
+        """Returns the CA that signs new certificates. Call `refresh` first.
+
+        This is the newest CA that is at least `overlap` old, so every process should already trust it.
+        """
         now, trusted = self.now(), self._trusted()
         return next((each for each in reversed(trusted) if each.made_at + self.overlap <= now), trusted[0])
 
@@ -162,7 +168,8 @@ class Authorities:
         """Returns the trusted CAs, oldest first."""
         now = self.now()
         authorities = [each for each in self._all() if each.certificate.not_valid_after_utc > now]
-        # Once a CA has been signing for one certificate lifetime, all certificates from older CAs have expired.
+        # An older CA is no longer needed once its successor has been signing for a full certificate lifetime, because
+        # all of the older CA's certificates have expired by then.
         settled = [each for each in authorities[1:] if each.made_at + self.overlap + self.lifetime <= now]
         return authorities[authorities.index(settled[-1]) :] if settled else authorities
 

@@ -8,8 +8,8 @@ from utils.identity.distribution import CertificateOwner
 
 @dataclass(frozen=True, kw_only=True)
 class TlsConfig:
-    # This directory holds ca.pem, cert.pem and key.pem. Without the setting, the process uses no TLS and allows every
-    # call.
+    # The directory that holds ca.pem, cert.pem and key.pem. If TLS_DIR is not set, the process runs without TLS and
+    # allows every call.
     tls_dir: str = variable("TLS_DIR", default="")
     # "off" disables TLS and authorisation, for teaching.
     mutual_tls: str = variable("MUTUAL_TLS", default="on", choices=("on", "off"))

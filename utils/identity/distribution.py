@@ -22,7 +22,10 @@ class CertificateOwner:
 
     @classmethod
     def parse(cls, text: str) -> "CertificateOwner":
-        """Reads `service/node`, or `service/node=host,host` if the host is not the node's name. Raises ValueError."""
+        """Parses `service/node` or `service/node=host,host`. Raises ValueError if `text` is malformed.
+
+        If no hosts are listed, the node's name is used as the host name.
+        """
         name, _, listed = text.partition("=")
         service, slash, node_id = name.partition("/")
         if not slash:

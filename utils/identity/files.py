@@ -66,9 +66,10 @@ class TlsFiles:
             log.info("the certificate was renewed", identity=certificate.identity.uri, until=until)
 
     def _stamp_now(self) -> tuple[tuple[int, int], ...]:
-        """Returns a value that changes whenever the files do. It is checked before every RPC.
+        """Returns a value that changes whenever the files do. The value is checked before every RPC.
 
-        The key file is left out, because a renewal writes the key first and is complete only with the new certificate.
+        Changes to the key file are ignored, because a renewal writes the key first and is not complete until it has
+        also written the certificate.
         """
         return _stamp(self._trusted), _stamp(self._certificate)
 

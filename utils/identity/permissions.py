@@ -106,7 +106,8 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "RecordDecisions": (ORDER_EXECUTOR,),
         "ReadDecisions": (ORDER_EXECUTOR,),
     },
-    # Every process serves these gRPC services. Each call on a multiplexed stream needs its own permission.
+    # Every process serves these gRPC services. Permission to open a multiplexed stream does not cover the calls on it:
+    # each call is checked separately.
     "bookstore.v1.MultiplexService": {"Exchange": SERVICES},
     "bookstore.v1.IntrospectionService": {"GetCounters": (OPERATOR,)},
     "grpc.reflection.v1alpha.ServerReflection": {"ServerReflectionInfo": (OPERATOR,)},

@@ -22,10 +22,10 @@ class TelemetryConfig:
     metrics_endpoint: str = variable("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT", default="")
     logs_endpoint: str = variable("OTEL_EXPORTER_OTLP_LOGS_ENDPOINT", default="")
     protocol: str = variable("OTEL_EXPORTER_OTLP_PROTOCOL", default="http/protobuf", choices=_PROTOCOLS)
-    # Logs use the same export delay as spans. With the SDK's default of 1 s, most batches would contain the logs of
-    # only one order.
+    # The default matches the export delay for spans. The SDK's own default of 1 s is so short that most batches would
+    # contain logs from just one order.
     logs_delay_ms: int = variable("OTEL_BLRP_SCHEDULE_DELAY", default=5_000, minimum=0)
     prometheus_host: str = variable("OTEL_EXPORTER_PROMETHEUS_HOST", default="localhost")
     prometheus_port: int = variable("OTEL_EXPORTER_PROMETHEUS_PORT", default=9464, minimum=1, maximum=65535)
-    # The disk usage metric measures the file system that contains this directory.
+    # Disk usage is reported for the file system that this directory is on.
     data_dir: str = variable("DATA_DIR", default="")

@@ -53,10 +53,10 @@ _SEVERITIES: Final = {
 _CLIENTS_CONTEXT: Final = TraceContextTextMapPropagator()
 # OpenTelemetry's log records have dedicated fields for these keys, so the keys are not repeated as attributes.
 _RECORD_FIELDS: Final = frozenset({"event", "level", "timestamp", "trace_id", "span_id", "service", "node_id"})
-# The histogram buckets range from 1 ms, for a fast call, to 30 s, for an order that waits for a service to restart.
+# The histogram buckets range from 1 ms (a fast call) to 30 s (an order that is delayed by a service restart).
 _BUCKETS_S: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
-# The maximum number of buffered values per metric and label set. A larger buffer would take so long to flush that it
-# would stall the event loop.
+# The maximum number of values to buffer for each combination of metric and labels. Flushing a larger buffer would stall
+# the event loop.
 _WAITING_VALUES_MAX: Final = 100
 
 
@@ -189,7 +189,8 @@ class _LogLines:
 class SdkMeter:
     """Buffers recorded values and passes them to the SDK in batches.
 
-    Passing values in a tight loop costs several times less than passing each one while an order is being processed.
+    Calling the SDK in a tight loop is several times cheaper than making the same calls one at a time during order
+    processing.
     """
 
     def __init__(self, provider: MeterProvider) -> None:
@@ -197,7 +198,7 @@ class SdkMeter:
         self._instruments = {
             name: self._instrument(name) for name, metric in METRICS.items() if metric.kind == "histogram"
         }
-        # The key is a metric's name and labels. Any thread may append to a buffer or flush it.
+        # One buffer for each combination of metric name and labels. Any thread may append to a buffer or flush it.
         self._waiting: defaultdict[tuple[Any, ...], deque[float]] = defaultdict(deque)
 
     def record(self, name: str, value: float, labels: Labels) -> None:
@@ -210,7 +211,8 @@ class SdkMeter:
         metric = METRICS[name]
 
         def observe(_options: CallbackOptions) -> Iterable[Observation]:
-            # The SDK runs these callbacks before it collects the other instruments, so flush the buffers here.
+            # Flush the buffers here. The SDK runs this callback before it collects the other instruments, so the
+            # flushed values are included in the same export.
             for (recorded, *labels), values in tuple(self._waiting.items()):
                 self._flush(recorded, dict(labels), values)
             return [Observation(value, labels) for value, labels in read()]
@@ -253,7 +255,7 @@ def _metric_reader(exporter: str, config: TelemetryConfig) -> MetricReader:
 
 
 def _otlp(name: str, config: TelemetryConfig) -> Any:
-    """Imports only the exporter of the protocol that is used."""
+    """Creates an OTLP exporter for the configured protocol, without importing the other protocol's exporter."""
     module, _, exporter = name.partition(".")
     protocol = "grpc" if config.protocol == "grpc" else "http"
     return getattr(import_module(f"opentelemetry.exporter.otlp.proto.{protocol}.{module}"), exporter)()

@@ -43,7 +43,10 @@ def stop_telemetry() -> None:
 
 
 def _exporters(name: str, named: tuple[str, ...], endpoint: str) -> tuple[str, ...]:
-    """Returns the exporters to use. OpenTelemetry exports by default, but here a variable must enable exporting."""
+    """Returns the exporters to use.
+
+    Exporting is off unless an environment variable turns it on. This differs from OpenTelemetry's default.
+    """
     if unknown := set(named) - set(_EXPORTERS[name]):
         raise ConfigError(f"{name} must be of {', '.join(_EXPORTERS[name])}, not {', '.join(sorted(unknown))}")
     if not named and endpoint:

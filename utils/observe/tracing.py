@@ -15,7 +15,7 @@ from typing import Any, Final, Protocol
 Traceparents = tuple[str, ...]
 
 _SAMPLED = re.compile(r"00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-01")
-# The maximum number of parent spans. It allows one span per order, even in the largest batched call.
+# The maximum number of parent spans. A batched call has one parent per order, and even the largest batch fits.
 _PARENTS_MAX: Final = 256
 _CLOCK_ENTRY: Final = "trace-"
 _NOTHING: Final = nullcontext()
@@ -35,8 +35,8 @@ class Tracer(Protocol):
 
 
 _tracer: Tracer | None = None
-# Background tasks inherit this list. It is mutable so that a span can be removed when it ends, and is then no longer
-# the parent span in those tasks.
+# Background tasks inherit this list. It is mutable so that removing a finished span also stops those tasks from using
+# that span as their parent.
 _parents: ContextVar[list[str] | None] = ContextVar("traceparents", default=None)
 
 
@@ -52,7 +52,7 @@ def here() -> Traceparents:
 
 @contextmanager
 def within(parents: Iterable[str]) -> Iterator[list[str]]:
-    """Makes `parents` the parent spans of the block, and of the tasks that it starts."""
+    """Spans created in the block, or in tasks that the block starts, become children of `parents`."""
     own = list(parents)
     token = _parents.set(own)
     try:
@@ -62,7 +62,7 @@ def within(parents: Iterable[str]) -> Iterator[list[str]]:
 
 
 def apart(parents: Traceparents = ()) -> AbstractContextManager[object]:
-    """Replaces the enclosing parent spans with `parents`. This is a no-op if both are empty."""
+    """Detaches the block from the current parent spans, and attaches it to `parents` instead, if any are given."""
     return within(parents) if parents or _parents.get() else _NOTHING
 
 
@@ -84,8 +84,8 @@ def received(traceparents: Iterable[str], method: str) -> AbstractContextManager
 def span(name: str, *, is_parent: bool = True) -> AbstractContextManager[None]:
     """Records a span for the block. If `is_parent` is False, nested spans attach to the enclosing span instead.
 
-    Pass False for work that other processes continue: if this process is killed, the span is lost and its children
-    would be orphaned.
+    Pass False if other processes continue the work. Otherwise their spans would be orphaned if this process were killed
+    before it exported the parent span.
     """
     return _NOTHING if _tracer is None or not here() else _tracer.span(name, is_call=False, is_parent=is_parent)
 
@@ -99,14 +99,13 @@ def past(name: str, began_at_ms: int) -> None:
 def clock_entry() -> dict[str, int]:
     """Returns the vector clock entry that stores the current trace context, or nothing if the order is not traced.
 
-    The clock is replicated with the order, so any node that takes the order over after a fault continues the same
-    trace.
+    The clock is replicated with the order, so the trace continues even if another node takes over after a failure.
     """
     return {_CLOCK_ENTRY + parent[3:52]: 1 for parent in here()[:1]}
 
 
 def without_entry(clock: Mapping[str, int]) -> dict[str, int]:
-    """Returns the clock without its trace entry, which clients must not see."""
+    """Returns a copy of the vector clock without the entry that holds the trace context. Clients must not see it."""
     return {name: count for name, count in clock.items() if not name.startswith(_CLOCK_ENTRY)}
 
 

@@ -16,7 +16,7 @@ PROTO_DIRECTORY = Path("utils/pb")
 
 
 def generate(output: Path) -> None:
-    """Writes *_pb2.py, *_pb2.pyi and *_pb2_grpc.py(i) of every .proto below `output`/utils/pb."""
+    """Generates the Python modules and type stubs for every .proto file, and writes them to `output`/utils/pb."""
     protos = sorted(str(path.relative_to(ROOT)) for path in (ROOT / PROTO_DIRECTORY).glob("*.proto"))
     scripts = Path(sys.executable).parent
     arguments = [
@@ -36,7 +36,10 @@ def generate(output: Path) -> None:
 
 
 def stale_files(fresh: Path) -> list[str]:
-    """Compares the generated files here with those in `fresh`. Returns the names of changed, missing or extra files."""
+    """Compares the repository's generated files with those in `fresh`.
+
+    Returns the names of the files that are changed, missing or extra.
+    """
 
     def generated(root: Path) -> dict[str, bytes]:
         directory = root / PROTO_DIRECTORY

@@ -17,9 +17,9 @@ class RaftConfig:
     node_id: str = variable("NODE_ID")
     bind_host: str = variable("BIND_HOST", default="0.0.0.0")
     port: int = variable("PORT", minimum=1, maximum=65535)
-    # The host:port of each initial member. All initial members must be given the same map. After the first membership
-    # change, the log defines the members instead. This node's own entry is the address that it advertises to peers and
-    # clients.
+    # Maps the id of each initial member to its host:port. All initial members must be given the same map. After the
+    # first membership change, the members are read from the log instead. This node advertises its own address from this
+    # map to peers and clients.
     peers: dict[str, str] = variable("RAFT_PEERS")
     # A node with an empty disk joins an existing cluster through the members at these host:port addresses.
     join: tuple[str, ...] = variable("RAFT_JOIN", default=())

@@ -8,7 +8,7 @@ class StateMachine(Protocol):
     """Must be deterministic: no clock, no randomness, no I/O. A single task applies the commands, in log order."""
 
     def apply(self, index: int, command: bytes) -> Any:
-        """Applies a committed command. The result is returned to the caller that proposed it on this node.
+        """Applies a committed command. If the command was proposed on this node, its proposer gets the result.
 
         If a command cannot be executed, say so in the result instead of raising. The only exception that this method
         may raise is FormatTooNewError.
@@ -23,17 +23,23 @@ class StateMachine(Protocol):
 
 @runtime_checkable
 class Capturing(Protocol):
-    """An optional extension for state machines so large that `snapshot` would delay heartbeats and cause elections."""
+    """An optional interface for large state machines.
+
+    Implement it if `snapshot` is slow enough to delay heartbeats and cause elections.
+    """
 
     def capture(self) -> Callable[[], bytes]:
-        """Quickly copies the state, and returns a function that encodes the copy as `snapshot` would.
+        """Makes a quick copy of the state, and returns a function that encodes the copy in the format of `snapshot`.
 
         The function is called once, in another thread, while further commands are applied.
         """
 
 
 def capture(machine: StateMachine) -> Callable[[], bytes]:
-    """Returns a function that gives the snapshot of the current state. The function may run in another thread."""
+    """Captures the current state, and returns a function that produces the encoded snapshot.
+
+    The function is safe to call from another thread.
+    """
     if isinstance(machine, Capturing):
         return machine.capture()
     data = machine.snapshot()

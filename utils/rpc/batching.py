@@ -50,7 +50,7 @@ class Batcher(Generic[_Item, _Result]):
         self._called_at = 0.0
         self._timer: asyncio.Handle | None = None
         self._timer_at = 0.0
-        # The trace context of each waiting item that is traced.
+        # The trace context of each waiting item. Untraced items have no entry.
         self._traceparents: dict[asyncio.Future[_Result], tracing.Traceparents] = {}
 
     @property

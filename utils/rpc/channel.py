@@ -123,7 +123,8 @@ class _Stream:
         self._pending: dict[int, asyncio.Future[bytes]] = {}
         self._outbox: Outbox[multiplex_pb2.CallBatch] = Outbox()
         self._last_response_at = asyncio.get_running_loop().time()
-        # True once the peer has responded and the stream has been counted as an open connection. Not reset on closing.
+        # Set when the peer first responds and the stream is counted as an open connection. It stays True after the
+        # stream closes.
         self._is_open = False
         self.closed = False
         self.fell_silent = False
@@ -133,7 +134,7 @@ class _Stream:
         call_id = next(self._ids)
         future = asyncio.get_running_loop().create_future()
         if not self._pending:
-            # An idle stream is not pinged, so the peer's silence counts only from the start of this call.
+            # No pings are sent while the stream is idle, so restart the silence timer now.
             self._last_response_at = asyncio.get_running_loop().time()
         self._pending[call_id] = future
         call = multiplex_pb2.Call(
@@ -221,7 +222,7 @@ class _Stream:
             await asyncio.sleep(PING_INTERVAL_S)
             if not self._pending:
                 continue
-            # If this check runs late, this process was stalled, so the peer is not to blame for the silence.
+            # A late wake-up means that this process was stalled, so do not count that time as silence from the peer.
             if loop.time() - woken_at > 2 * PING_INTERVAL_S:
                 self._last_response_at = loop.time()
             if loop.time() - self._last_response_at > SILENCE_S_MAX:

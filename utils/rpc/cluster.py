@@ -39,7 +39,7 @@ class ClusterChannel(StubChannel):
                 self._switch_target(target)
                 if not attempt:
                     raise
-                # Report the previous attempt's error, because the final attempt may have had almost no time left.
+                # The last attempt may have had almost no time to run, so report the error from the attempt before it.
                 break
             except NotLeader as failure:
                 error, leader = failure, failure.leader_address
@@ -47,12 +47,12 @@ class ClusterChannel(StubChannel):
                 error = failure
                 unreachable.add(target)
             tried.add(target)
-            # The leader's advertised address may be unreachable from here, which is slow to detect. So an unknown
-            # address is tried only once, after all known addresses.
+            # A redirect may name an address that is unreachable from here, and finding that out is slow. So try all
+            # known addresses before an unknown one, and try the unknown one just once.
             may_follow = leader not in unreachable and (leader in self._channels or tried >= self._channels.keys())
             self._switch_target(target, leader if may_follow else "")
             attempt += 1
-            # Follow a redirect without backoff, unless the nodes keep redirecting to each other.
+            # Follow a redirect immediately. Back off if there is none, or if the nodes keep redirecting to each other.
             if self._target != leader or attempt > len(self._channels):
                 await asyncio.sleep(min(backoff_s(attempt), max(0.0, deadline - loop.time())))
         raise Unavailable(f"no leader served {method} within {timeout_s:.3f} s: {error.message}", **error.metadata)

@@ -20,8 +20,8 @@ log = get_logger()
 class CallContext:
     """The `context` argument of a servicer's method.
 
-    `abort`, `set_code` and `set_details` exist only for gRPC's health servicer and for the generated default methods,
-    which report UNIMPLEMENTED.
+    `abort`, `set_code` and `set_details` are here only because two kinds of gRPC code call them: the health servicer,
+    and the generated default methods that report UNIMPLEMENTED.
     """
 
     def __init__(self, deadline: float, caller: Identity | None = None) -> None:

@@ -14,7 +14,10 @@ _MESSAGE_LENGTH_MAX = 1_000
 
 
 class ServiceError(Exception):
-    """Base class of RPC failures. `metadata` is for programs, the message for people. Keep card data out of both."""
+    """Base class of RPC failures.
+
+    `message` is human-readable and `metadata` is machine-readable. Never put card data in either.
+    """
 
     grpc_code: ClassVar[int] = code_pb2.INTERNAL
 

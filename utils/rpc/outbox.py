@@ -23,7 +23,7 @@ class Outbox(Generic[_T]):
         return len(self._messages)
 
     def put(self, message: _T, size_bytes: int = 0) -> None:
-        """`size_bytes` is the approximate size of the message. Small messages need no size."""
+        """`size_bytes` is the approximate size of the message, and may be omitted for small messages."""
         self._messages.append((message, size_bytes))
         self._filled.set()
 

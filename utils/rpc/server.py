@@ -79,7 +79,7 @@ class RpcServer:
 
     async def start(self) -> None:
         """Starts accepting calls. The health service reports NOT_SERVING until `set_serving(True)`."""
-        # The reflection servicer copies the list of services, so create it after all services are registered.
+        # The reflection servicer takes a copy of the service list, so all services must be registered by now.
         reflection_servicer = reflection.aio.ReflectionServicer([*self._services, reflection.SERVICE_NAME])
         reflection_pb2_grpc.add_ServerReflectionServicer_to_server(reflection_servicer, self)
         await self.set_serving(False)
@@ -87,7 +87,7 @@ class RpcServer:
         log.info("serving", address=self._bind_address, port=self.port)
 
     async def set_serving(self, serving: bool, part: str = "") -> None:
-        """Sets the health status (grpc.health.v1) that is reported under the service name `part`.
+        """Sets the health status (grpc.health.v1) of the service named `part`.
 
         If `part` is omitted, sets the status of the process and all its services.
         """
@@ -248,7 +248,7 @@ class _StreamCalls:
         except ServiceError as error:
             outcome.status = to_status(error).SerializeToString()
         except asyncio.CancelledError:
-            # The caller cancelled the call. Do not re-raise, because the exception's traceback would keep the request
-            # in memory until another call is cancelled.
+            # The caller cancelled the call. Swallow the exception: if it were re-raised, its traceback would keep the
+            # request in memory until the next cancellation.
             return
         self.outbox.put(outcome, len(outcome.response))

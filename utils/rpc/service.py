@@ -23,8 +23,9 @@ log = get_logger()
 def run_service(main: Callable[[asyncio.Event], Coroutine[Any, Any, None]]) -> None:
     """Runs `main(stopping)` until it returns. SIGTERM and SIGINT set `stopping`, and `main` should then return.
 
-    Channels and servers use the certificate in TLS_DIR (utils/identity). A configuration error, or stored data in a
-    newer format, exits with status 2 and a one-line message. Any other error exits with status 1 and a traceback.
+    Channels and servers use the certificate in TLS_DIR (utils/identity). If the configuration is invalid or the stored
+    data is in a newer format, the process prints a one-line message and exits with status 2. On any other error, it
+    prints a traceback and exits with status 1.
     """
 
     async def run() -> None:

@@ -48,7 +48,7 @@ class Credentials:
 
     @property
     def version(self) -> object:
-        """A value that changes when the credentials are renewed. Open channels must then reconnect."""
+        """A value that changes when the credentials are renewed, which tells existing channels to reconnect."""
         return None
 
     def channel(self) -> grpc.ChannelCredentials | None:
@@ -66,7 +66,7 @@ class MutualTls(Credentials):
     """Client and server both present a certificate. gRPC supports TLS 1.2 and 1.3."""
 
     def __init__(self, files: TlsFiles, *, host: str = "") -> None:
-        """`host` is the name expected in the server's certificate. Pass `host` if the address has a different name."""
+        """`host` is the name to expect in the server's certificate, if it differs from the host in the address."""
         self._files = files
         if host:
             self.options = [("grpc.ssl_target_name_override", host)]

@@ -1,4 +1,7 @@
-"""The actions that a coordinator returns to its runtime. `tries` counts an action's previous failures."""
+"""The actions that a coordinator asks its runtime to perform.
+
+In an action, `tries` is the number of times that the action has already failed.
+"""
 
 from dataclasses import dataclass
 
@@ -15,9 +18,9 @@ class OrderDecision(msgspec.Struct, frozen=True):
     A commit applies to exactly `attempt`; a rejection applies to all attempts up to `attempt`. `position` is the
     order's index in the queue's log. `story` is the executors' event history, which ends with this decision.
 
-    `participants` lists those that were asked to prepare. Only they are sent the decision, because a participant that
-    was added later has no record of the order. The field's default applies to decisions that were stored before the
-    field existed.
+    `participants` lists the participants that were sent a Prepare. The decision goes only to them, because a
+    participant that was added later has no record of the order. Older stored decisions lack this field and get its
+    default value.
     """
 
     attempt: Attempt
@@ -41,7 +44,7 @@ class SendPrepare:
 
 @dataclass(frozen=True)
 class Propose:
-    """Propose the decision to the decision log, and pass the log's response to `Coordinator.recorded`."""
+    """Ask the decision log to record the decision, and pass the log's response to `Coordinator.recorded`."""
 
     decision: OrderDecision
     tries: int = 0
@@ -82,7 +85,7 @@ class RecordAsFinished:
 
 @dataclass(frozen=True)
 class ConfirmFinished:
-    """Ask the decision log whether the order is fully acknowledged, as a participant has claimed."""
+    """Check with the decision log whether a participant is right that the order is fully acknowledged."""
 
     order_id: str
     tries: int = 0

@@ -54,8 +54,8 @@ class AttemptState(enum.Enum):
     # COMMIT is proposed or recorded, but not every participant has acknowledged it.
     COMMITTING = enum.auto()
     COMMITTED = enum.auto()
-    # Either the attempt has been abandoned, or REJECT is proposed or recorded but not every participant has
-    # acknowledged it.
+    # This state covers two cases: the attempt was abandoned, or a REJECT (proposed or recorded) has not yet been
+    # acknowledged by every participant.
     ABORTING = enum.auto()
     ABORTED = enum.auto()
 
@@ -70,11 +70,11 @@ class Coordinator:
         participants: tuple[str, ...],
         recorded_decision: Callable[[str], OrderDecision | None],
     ) -> None:
-        """`recorded_decision` looks up an order's decision among the log entries that this leader has applied."""
+        """`recorded_decision` returns an order's decision from this leader's copy of the decision log, or None."""
         self.attempt = Attempt(order_id, epoch, 1)
         self.state = AttemptState.STARTED
-        # The proposed decision, which is later replaced by the recorded one. None while the attempt can still be
-        # abandoned.
+        # None until a decision is proposed; after that the attempt can no longer be abandoned. When the log responds,
+        # the recorded decision replaces the proposed one.
         self.decision: OrderDecision | None = None
         self.is_recorded = False
         self.is_finished = False
@@ -92,7 +92,7 @@ class Coordinator:
         return self.attempt.order_id
 
     def start(self) -> list[Action]:
-        """Sends Prepare to the participants, or delivers the decision if the log already has one."""
+        """Starts the attempt by sending Prepare. If the order is already decided, delivers that decision instead."""
         if (known := self._recorded_decision(self.order_id)) is not None:
             return self._adopt(known)
         self._votes = {}
@@ -193,7 +193,7 @@ class Coordinator:
         return []
 
     def has_abandoned(self, attempt: Attempt) -> bool:
-        """Returns whether `attempt` was abandoned before a decision was proposed. `attempt` must be from this epoch."""
+        """Returns True if `attempt` was abandoned with no decision proposed. It must be an attempt from this epoch."""
         if attempt.number == self.attempt.number:
             return self.state is AttemptState.ABORTING and self.decision is None
         return attempt.number < self.attempt.number
@@ -232,8 +232,8 @@ class Coordinator:
             f"{participant}: {kind.value if kind else 'no response'}"
             for participant, kind in zip(self._participants, kinds, strict=True)
         )
-        # These aborts are only an optimization that lets the participants release their holds early. If one is lost,
-        # the hold is released by the next attempt, or when the participant asks for the decision.
+        # These aborts are only an optimization that lets the participants release their holds early. If an abort is
+        # lost, the participant releases its hold when it receives the next Prepare or asks for the decision.
         aborts = [SendDecision(participant, Decision(self.attempt, commit=False)) for participant in self._participants]
         return [*aborts, TryAgain(self.attempt, self._abandoned, why)]
 
@@ -248,8 +248,8 @@ class Coordinator:
         assert self.decision is not None
         if self.decision.commit:
             return Decision(self.decision.attempt, commit=True)
-        # The rejection may have been recorded for an earlier attempt. Participants may have prepared the current
-        # attempt since then, so the abort must cover that one too.
+        # The rejection may name an earlier attempt, but participants may also have prepared the current one. Abort up
+        # to whichever attempt is higher.
         return Decision(max(self.decision.attempt, self.attempt), commit=False)
 
     def _send_decisions(self, tries: int) -> list[Action]:

@@ -30,7 +30,10 @@ class RecordFinished(msgspec.Struct, frozen=True, tag=True):
 
 
 class PublishFinished(msgspec.Struct, frozen=True, tag=True):
-    """Advances the garbage-collection watermark. All orders below queue position `ended_below` are completed."""
+    """Advances the garbage-collection watermark.
+
+    The queue has reported that all orders at positions below `ended_below` are completed.
+    """
 
     ended_below: int
 
@@ -70,7 +73,7 @@ class DecisionLog:
         return [self._decisions[order_id] for order_id in self._unfinished]
 
     def all_finished_below(self, ended_below: int) -> int:
-        """Returns the value that PublishFinished(ended_below) would assign to `finished_below`."""
+        """Returns what `finished_below` would be after applying PublishFinished(ended_below)."""
         lowest = min((self._decisions[order_id].position for order_id in self._unfinished), default=ended_below)
         return max(self.finished_below, min(ended_below, lowest))
 
@@ -101,7 +104,7 @@ class DecisionLog:
                 return None
 
     def page(self, after: int, decisions_max: int) -> list[OrderDecision]:
-        """Returns up to `decisions_max` decisions in recording order, skipping the first `after`."""
+        """Returns up to `decisions_max` decisions, oldest first. `after` is the number of decisions to skip."""
         return list(itertools.islice(self._decisions.values(), after, after + decisions_max))
 
     @property
@@ -111,7 +114,7 @@ class DecisionLog:
     def replace(
         self, decisions: Sequence[OrderDecision], unfinished: Iterable[str], finished_below: int, evicted_count: int
     ) -> None:
-        """Replaces the whole state with that of another log. `unfinished` holds order ids."""
+        """Replaces this log's state with a copy of another log's state. `unfinished` is a collection of order ids."""
         self._decisions = {decision.order_id: decision for decision in decisions}
         self._unfinished = dict.fromkeys(unfinished)
         self.finished_below = finished_below
@@ -127,14 +130,14 @@ class DecisionLog:
 
 
 def resolve(attempt: Attempt, *, epoch: int, log: DecisionLog, was_abandoned: bool) -> Resolution:
-    """Answers a participant that is in doubt about `attempt`, on behalf of the leader of `epoch`.
+    """Returns the response that the leader of `epoch` gives to a participant that is in doubt about `attempt`.
 
     The leader must have applied its own no-op entry. `was_abandoned` means that the leader abandoned the attempt before
     proposing a decision.
 
     Every response except "undecided" is final, even if the leader has been deposed in the meantime. This is safe
-    because a COMMIT is proposed only in the term of its own epoch. A COMMIT from an earlier epoch therefore either
-    precedes this leader's no-op in the log, or is never recorded.
+    because a COMMIT for an attempt can only be proposed in the term that matches the attempt's epoch. A COMMIT from an
+    earlier epoch therefore either precedes this leader's no-op in the log, or is never recorded.
     """
     decision = log.decision(attempt.order_id)
     clock = pack_clock(last_clock(decision.story)) if decision is not None else b""

@@ -41,8 +41,8 @@ class FencedLog:
     def raise_epoch(self, expected_number: int, node_id: str, incarnation: str, *, above: int) -> Epoch:
         """Starts a new epoch if the current epoch's number is still `expected_number` (compare-and-set).
 
-        The new number is greater than both `expected_number` and `above`. Returns the current epoch either way. The
-        caller has succeeded if the returned epoch has the caller's `incarnation`.
+        The new number is greater than both `expected_number` and `above`. Always returns the current epoch, whether or
+        not it changed. To find out whether the call succeeded, check that the returned epoch has your `incarnation`.
         """
         if self.epoch.number == expected_number:
             self.epoch = Epoch(max(self.epoch.number, above) + 1, node_id, incarnation)

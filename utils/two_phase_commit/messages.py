@@ -15,8 +15,8 @@ from utils.domain.order import PaymentInstrument, PricedItem, Reason
 class Attempt(msgspec.Struct, frozen=True, order=True):
     """One run of two-phase commit for one order.
 
-    Attempts of the same order compare by epoch, then by number. `epoch` identifies the executors' leader, which numbers
-    an order's attempts from 1.
+    An order's attempts are compared by epoch first, and then by number. `epoch` identifies the leader of the executors
+    that made the attempt. Each leader numbers its attempts from 1.
     """
 
     order_id: str
@@ -42,7 +42,7 @@ class Transaction(msgspec.Struct, frozen=True):
 
 
 class VoteKind(enum.StrEnum):
-    """The responses to a Prepare. Only COMMIT and ABORT are binding votes."""
+    """The possible responses to a Prepare. COMMIT and ABORT are binding votes; the others are not."""
 
     COMMIT = "commit"
     # The order is rejected for a business reason, such as a declined payment.
@@ -61,8 +61,8 @@ class Vote(msgspec.Struct, frozen=True):
     kind: VoteKind
     # An ABORT vote has at least one reason; other kinds have none.
     reasons: tuple[Reason, ...] = ()
-    # In a REFUSED vote, this is the highest attempt that the participant has seen, or None if the order is already
-    # fully acknowledged. In an ALREADY_COMMITTED vote, it is the committed attempt.
+    # For REFUSED: the highest attempt that the participant has seen, or None if the order is already fully
+    # acknowledged. For ALREADY_COMMITTED: the attempt that was committed.
     other_attempt: Attempt | None = None
     clock: PackedClock = b""
 
@@ -82,9 +82,9 @@ class Decision(msgspec.Struct, frozen=True):
 class Acknowledgement(msgspec.Struct, frozen=True):
     """A participant's response to a decision.
 
-    `done` is False if the participant was told to commit an attempt that it has not prepared, or to abort the attempt
-    that it has committed; both cases raise an alarm. `finished` means that the order was already fully acknowledged, so
-    the participant may have garbage-collected its record.
+    `done` is False if the decision contradicts the participant's record: either it commits an attempt that was not
+    prepared, or it aborts the attempt that was committed. Both cases raise an alarm. `finished` means that the order
+    was already fully acknowledged, so the participant may have garbage-collected its record.
     """
 
     attempt: Attempt

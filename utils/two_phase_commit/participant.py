@@ -141,7 +141,7 @@ class ParticipantCore(Generic[Work]):
             if attempt == record.attempt and record.phase is not Phase.BUSY:
                 if record.phase is Phase.DECLINED:
                     return Vote(attempt, VoteKind.ABORT, record.reasons), record
-                # A Prepare with the same attempt but a different payload is refused, and the existing hold stays.
+                # If a Prepare repeats the attempt with a different payload, refuse it and keep the existing hold.
                 is_repeated = record.phase is Phase.PREPARED and work == record.work
                 return Vote(attempt, VoteKind.COMMIT) if is_repeated else refusal, record
             self._release(record)
@@ -179,7 +179,7 @@ class ParticipantCore(Generic[Work]):
             self._resource_manager.release(record.attempt, record.work)
 
     def _store(self, before: Record[Work] | None, record: Record[Work] | None, received: PackedClock) -> EventHistory:
-        """Adds an event to `record` and stores it, unless it is unchanged. Returns the order's event history."""
+        """If `record` differs from `before`, adds an event to its history and stores it. Returns the event history."""
         if record is None:
             return ()
         history = before.story if before is not None else ()

@@ -29,12 +29,12 @@ CALLS_MAX = 8
 ATTEMPT_TIMEOUT_S = 1.0
 SENDERS_MAX = 64
 
-# Maps each event to the service whose next event depends on it.
+# Maps each event to the service that is waiting for it.
 _WAITING = {prerequisite: OWNER[event] for event, prerequisite in PREREQUISITE.items() if prerequisite is not None}
 
 
 class Notifier:
-    """Sends notifications to peers. There is one sender for each peer address that a verification run has used."""
+    """Sends notifications to peers, with a separate `_Sender` for each peer address."""
 
     def __init__(self) -> None:
         self._senders: OrderedDict[str, _Sender] = OrderedDict()
@@ -123,7 +123,10 @@ class _Sender:
 
 
 def _needs_notification(run: LocalRun) -> bool:
-    """Returns False if the run was evicted, timed out, or was stopped by a peer, which notifies the others itself."""
+    """Returns False if the run was evicted, has timed out, or was stopped elsewhere.
+
+    A peer that stops a run notifies the other services itself.
+    """
     assert run.deadline is not None
     is_stopped_elsewhere = run.stopped.is_set() and not run.has_failed
     return not run.evicted and not is_stopped_elsewhere and asyncio.get_running_loop().time() < run.deadline

@@ -29,10 +29,10 @@ log = get_logger()
 
 @dataclass(frozen=True)
 class Check:
-    """The check results and the work for one event.
+    """Describes one event: the reasons for it to fail, if any, and the work to do before it happens.
 
-    `reasons` are reasons to reject the order. If there are any, the event fails and no later event happens. `work`
-    starts after the prerequisite event, and the event happens when `work` returns. Stopping the run cancels `work`.
+    If `reasons` is not empty, the event fails, the order is rejected, and no later event happens. `work` starts after
+    the prerequisite event, and the event happens when `work` returns. Stopping the run cancels `work`.
     """
 
     event: Event
@@ -52,11 +52,11 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         verification_pb2_grpc.add_VerificationPeerServicer_to_server(self, server)  # type: ignore[arg-type]
 
     async def perform(self, start: pb.RunStart, checks: Sequence[Check]) -> RunOutcome:
-        """Returns when all of this service's events have happened, one has failed, or the run was stopped.
+        """Performs this service's events until all have happened, one fails, or the run is stopped.
 
-        The deadline in `start` counts from this call. Raises Unavailable if the events have not happened by then,
-        FailedPrecondition if the run was evicted, InvalidArgument, AlreadyExists, ResourceExhausted, and any error from
-        a check's `work`.
+        The deadline in `start` is relative to the time of this call. Raises Unavailable if the deadline passes, and
+        FailedPrecondition if the run was evicted. May also raise InvalidArgument, AlreadyExists, ResourceExhausted, or
+        any error from a check's `work`.
         """
         assert tuple(check.event for check in checks) == events_of(self.service)
         if len(start.over) > wire.OVER_MAX:

@@ -1,8 +1,9 @@
-"""One service's table of verification runs, in bounded memory. A run is pending, then started, then evicted.
+"""One service's table of verification runs. The size of the table is bounded.
 
-A run is pending if a notification or stop arrives before the order does. A run is evicted when the final clock arrives
-or, if the orchestrator crashed, some time after its deadline. A tombstone with its id and clock is then kept for a
-while, so that late messages do not restart the run.
+A run starts when its order arrives. If a notification or a stop request arrives first, the run is pending until then. A
+run is normally evicted when the orchestrator sends the final vector clock. If the orchestrator has crashed, the run is
+evicted some time after its deadline instead. A tombstone with the run's id and clock is kept for a while, so that late
+messages do not restart the run.
 """
 
 import asyncio
@@ -49,7 +50,7 @@ class LocalRun(RunState):
         self.expires_at = expires_at
         # The deadline is None until the order arrives.
         self.deadline: float | None = None
-        # The addresses of the other two services by name, from the order's RunStart.
+        # Maps the names of the other two services to their addresses, which come from the RunStart message.
         self.peers: Mapping[str, str] = {}
         self.active = False
         self.stopped = asyncio.Event()
@@ -158,7 +159,8 @@ class RunTable:
     def _make_room(self) -> None:
         if len(self._started) < self._limits.started_max:
             return
-        # Evict an inactive run. Inactive runs accumulate only if their orchestrator crashed before it sent Forget.
+        # Make room by evicting an inactive run. Such runs pile up only if their orchestrator crashed before sending
+        # Forget.
         inactive = next((run_id for run_id, run in self._started.items() if not run.active), None)
         if inactive is None:
             raise ResourceExhausted(f"{len(self._started)} runs are active")

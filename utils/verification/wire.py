@@ -59,7 +59,10 @@ def events(numbers: Iterable[verification_pb2.Event.ValueType]) -> tuple[Event, 
 
 
 def cause(text: str) -> str:
-    """Raises InvalidArgument unless `text` looks like a reason code. Free text is unsafe because `text` is logged."""
+    """Returns `text`, or raises InvalidArgument if it does not look like a reason code.
+
+    The value is written to the log, so arbitrary text would be unsafe.
+    """
     if not _CAUSE.fullmatch(text):
         raise InvalidArgument("cause must be a reason code")
     return text

@@ -117,7 +117,7 @@ class Configurations:
     """Tracks a log's configurations, which take effect when appended, even if uncommitted (dissertation, 4.1)."""
 
     def __init__(self, index: int, configuration: Configuration) -> None:
-        """`configuration` is in effect at `index`, which must be committed."""
+        """`configuration` is the one in effect at `index`. The entry at `index` must be committed."""
         self._history = [(index, configuration)]
 
     @property
@@ -129,7 +129,10 @@ class Configurations:
         return self._history[-1][0]
 
     def appended(self, entries: Iterable[LogEntry], commit_index: int) -> None:
-        """Records any configurations in `entries`. Drops old ones that a log truncation can no longer bring back."""
+        """Records any configurations in `entries`.
+
+        Also discards any configuration whose successor is committed, because truncation can no longer restore it.
+        """
         for entry in entries:
             if entry.kind is not _CONFIGURATION:
                 continue

@@ -144,7 +144,7 @@ class RaftCore:
     def is_known_non_member(self, sender: str) -> bool:
         """Returns True if `sender` is not a member and this node has recently heard from a different leader.
 
-        A node without a leader accepts any sender, because the node's own configuration may be stale (dissertation,
+        If this node has no leader, the result is always False, because its configuration may be stale (dissertation,
         section 4.1).
         """
         state = self._state
@@ -161,7 +161,10 @@ class RaftCore:
             self._become_leader()
 
     def step(self, message: RaftMessage) -> None:
-        """Handles a message. Delayed, duplicated and misaddressed messages, and those of non-members, are harmless."""
+        """Handles a message, even if it is delayed, duplicated, misaddressed or sent by a non-member.
+
+        None of those cases can do any harm.
+        """
         state, sender, body = self._state, message.sender, message.body
         if message.recipient != state.node_id or sender == state.node_id:
             return
@@ -200,7 +203,7 @@ class RaftCore:
     def propose(self, commands: Sequence[bytes]) -> range:
         """Appends commands to the log in `current_term`, and returns their indexes.
 
-        A command is committed when `Ready.committed` holds an entry with both its index and its term. Raises
+        A command is committed once an entry with the same index and term appears in `Ready.committed`. Raises
         NotLeaderError, and appends nothing, if this node is not the leader or is about to step down.
         """
         leader_state = self._leader_state()
@@ -227,17 +230,20 @@ class RaftCore:
         return self._leader_state().start_transfer(to, 2 * self._election_ticks)
 
     def change_membership(self, change: Change) -> int:
-        """Appends and immediately uses the configuration that results from `change`, and returns its index.
+        """Appends a configuration entry for `change`, which takes effect immediately. Returns the entry's index.
 
         The change is complete when that entry commits in this term. A no-op change returns the latest configuration's
-        index. Raises NotLeaderError or MembershipRefusedError, or MembershipBusyError while the previous change or the
-        first entry of this term is uncommitted.
+        index.
+
+        Raises MembershipBusyError if the previous change or the first entry of this term is not committed yet. May also
+        raise NotLeaderError or MembershipRefusedError.
         """
         return self._leader_state().change_membership(change)
 
     def persisted(self, last_index: int, last_term: int) -> None:
         """Reports that the local log is durable up to the entry with this index and term."""
-        # Entries of an older term do not count for commitment, and may have been replaced in the meantime.
+        # Ignore entries from an older term: they cannot advance the commit index, and they may have been overwritten
+        # since the write began.
         leader_state = self._state.leader_state
         if leader_state is not None and last_term == leader_state.term:
             leader_state.persisted(last_index)
@@ -333,7 +339,7 @@ class RaftCore:
                 state.become_follower(state.current_term, None, "a majority did not respond")
 
     def _step_down_if_removed(self, leader_state: LeaderState) -> None:
-        """Steps down once this leader's own removal is committed (dissertation, section 4.2.2).
+        """Steps down if this leader has been removed and the removal is committed (dissertation, section 4.2.2).
 
         Also tells the most up-to-date voter to start an election.
         """

@@ -67,8 +67,8 @@ class Campaign:
         state.send_to_voters(PreVoteRequest(state.current_term + 1, state.log.last_index, state.log.last_term))
         return False
 
-    # A node responds to every candidate, even if it considers itself a non-voter or the candidate a non-member, because
-    # it may not have received the latest configuration yet (dissertation, section 4.2.2).
+    # A node responds to every candidate, even if its configuration says that it is not a voter or that the candidate is
+    # not a member. That configuration may be out of date (dissertation, section 4.2.2).
 
     def handle_pre_vote(self, sender: str, request: PreVoteRequest) -> None:
         state = self._state

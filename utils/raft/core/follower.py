@@ -13,7 +13,10 @@ from utils.raft.core.state import NodeState
 
 
 class SnapshotAssembly:
-    """Reassembles a snapshot from one leader's chunks. Another leader's snapshot may have different bytes."""
+    """Reassembles a snapshot from its chunks.
+
+    Chunks from different leaders are never mixed, because their snapshots may not be byte-for-byte identical.
+    """
 
     def __init__(self) -> None:
         self._identity = (0, 0, 0)
@@ -88,8 +91,8 @@ class Follower:
         prev_log_index, prev_log_term, entries = request.prev_log_index, request.prev_log_term, request.entries
         last_index = prev_log_index + len(entries)
         if prev_log_index < log.commit_index:
-            # The request is delayed or duplicated. By Leader Completeness, the leader has every entry that is committed
-            # here, so the consistency check starts at the commit index.
+            # This request is late or a duplicate. Start the consistency check at the commit index: by Leader
+            # Completeness, the leader has every entry that this node has committed.
             entries = entries[log.commit_index - prev_log_index :]
             prev_log_index, prev_log_term = log.commit_index, log.commit_term
             last_index = max(last_index, log.commit_index)
@@ -134,8 +137,8 @@ class Follower:
         log, index, term = self._state.log, request.last_included_index, request.last_included_term
         is_done = index <= log.commit_index or log.term_at(index) == term
         if is_done:
-            # The log already has every entry that the snapshot covers. Keep the later entries, because this node may
-            # have acknowledged them (figure 13, rule 6).
+            # The log already has every entry that the snapshot covers. Keep any entries after the snapshot, because
+            # this node may have acknowledged them (paper, figure 13, rule 6).
             self._assembly.clear()
             log.commit_to(index)
         elif (snapshot := self._assembly.take(request)) is not None:

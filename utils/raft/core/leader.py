@@ -102,8 +102,8 @@ class LeaderState:
         """See RaftCore.change_membership."""
         if self.is_leaving:
             raise NotLeaderError(None, None)
-        # Without the next two checks, two leaders could each have an uncommitted membership change and be supported by
-        # disjoint majorities. The first check is Ongaro's 2015 correction to the dissertation.
+        # The next two checks prevent a split brain, in which two leaders with different uncommitted configurations are
+        # supported by disjoint majorities. The first check is Ongaro's 2015 correction to the dissertation.
         if not self.has_committed:
             raise MembershipBusyError("the leader has not committed an entry of its term yet")
         if self._log.configuration_index > self._log.commit_index:

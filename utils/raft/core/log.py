@@ -24,7 +24,7 @@ class RaftLog:
         self._check_consecutive(base.index, self._entries)
         assert self.term_at(self.commit_index) == snapshot.last_included_term, "the log does not match the snapshot"
         self._unwritten_index = self.last_index + 1
-        # The index of the last entry that a Ready has passed on to the state machine.
+        # The index of the last entry that has been included in a Ready for the state machine to apply.
         self.applied_index = self.commit_index
         self._is_base_new = False
         self._bootstrap = bootstrap
@@ -97,7 +97,7 @@ class RaftLog:
             self.commit_index = index
 
     def conflict_hint(self, prev_log_index: int) -> tuple[int, int]:
-        """Returns the first index of the term that conflicts with the leader's log, and that term.
+        """Returns (first index, term) for the term in which this log conflicts with the leader's.
 
         The leader can then skip the whole term (paper, end of section 5.3). If this log is too short to have a
         conflicting entry, returns its last index plus one, and term 0.

@@ -11,7 +11,8 @@ import msgspec
 
 class EntryKind(enum.IntEnum):
     COMMAND = 1
-    # A new leader appends this entry first, to commit all earlier entries (dissertation, section 6.4).
+    # A new leader starts its term with this entry. Committing it also commits all earlier entries (dissertation,
+    # section 6.4).
     NO_OP = 2
     # This entry changes the membership, and holds the new configuration (dissertation, chapter 4).
     CONFIGURATION = 3
@@ -34,10 +35,10 @@ class LogBase(msgspec.Struct, frozen=True):
 
 
 class RaftSnapshot(msgspec.Struct, frozen=True):
-    """Replaces the entries up to and including `last_included_index`. The default is the snapshot of an empty log.
+    """A snapshot of the state up to and including `last_included_index`. The defaults represent an empty log.
 
-    `configuration` is the encoded cluster membership as of that index, or empty if the log had no CONFIGURATION entry
-    by then.
+    `configuration` is the encoded cluster membership as of that index, or empty if there is no CONFIGURATION entry up
+    to that index.
     """
 
     last_included_index: int = 0
@@ -94,10 +95,10 @@ class AppendEntriesResponse(msgspec.Struct, frozen=True, tag=True):
     # On rejection, the leader should retry from this index, which is the first index of the conflicting term, or the
     # follower's last index plus one if its log is too short.
     conflict_index: int = 0
-    # This is the term of the conflicting entry, or 0 if the log is too short to have such an entry.
+    # The term of the follower's conflicting entry, or 0 if the follower's log is too short to have one.
     conflict_term: int = 0
     read_id: int = 0
-    # The leader recognizes a stale rejection by this copy of the rejected request's `prev_log_index`.
+    # Echoes the rejected request's `prev_log_index`, so that the leader can recognize a stale rejection.
     rejected_index: int = 0
     probe_id: int = 0
 

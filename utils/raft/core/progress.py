@@ -26,16 +26,16 @@ class Progress:
         self.match_index = 0
         self.next_index = next_index
         self.state = ProgressState.PROBE
-        # These two flags record whether the follower has responded since the last call of `take_activity`, and whether
-        # it responded in the interval before that.
+        # `is_active` is True if the follower has responded since the last call to `take_activity`. `_was_active` holds
+        # the same information for the previous interval.
         self.is_active = True
         self._was_active = True
         self.newest_read_sent = 0
         self._is_probe_sent = False
-        # The id of the latest probe (an empty AppendEntries), and the match index when that probe was sent.
+        # The id of the latest probe (an empty AppendEntries), and the value of `match_index` when it was sent.
         self._probe_id = 0
         self._match_when_probed = 0
-        # For each unacknowledged, non-empty AppendEntries, this queue holds the index of its last entry, oldest first.
+        # The last index of each unacknowledged AppendEntries, oldest first. Empty requests are not tracked.
         self._in_flight: deque[int] = deque()
         # The index of the snapshot being sent, and how many of its bytes the follower has acknowledged.
         self.snapshot_index = 0
@@ -99,7 +99,7 @@ class Progress:
             self._is_chunk_sent = False
 
     def accepted(self, match_index: int, base_index: int) -> None:
-        """Records that the follower's log matches up to `match_index`. The response may be delayed or duplicated.
+        """Records that the follower's log matches up to `match_index`. Tolerates late and duplicate responses.
 
         `base_index` is the leader's last compacted index. A follower that has reached `base_index` needs no snapshot.
         """
@@ -114,9 +114,9 @@ class Progress:
             self._in_flight.popleft()
 
     def has_lost_entries(self, response: AppendEntriesResponse) -> bool:
-        """Returns True if the follower's response to the latest probe shows that it has lost its disk.
+        """Returns True if this response to the latest probe shows that the follower has lost its disk.
 
-        That is the case if it rejects an entry that it had already acknowledged when the probe was sent.
+        The evidence is that the follower now rejects an entry that it acknowledged before the probe was sent.
         """
         return response.probe_id == self._probe_id > 0 and response.rejected_index <= self._match_when_probed
 
@@ -127,10 +127,10 @@ class Progress:
         self.state = ProgressState.PROBE
 
     def rejected(self, response: AppendEntriesResponse, log: RaftLog) -> None:
-        """Moves `next_index` back after the follower's log failed the consistency check at `response.rejected_index`.
+        """Lowers `next_index`, because the follower's log does not match at `response.rejected_index`.
 
-        Stale rejections are ignored. In PROBE, a rejection is stale unless it answers the latest request. In REPLICATE,
-        a rejection is stale if the rejected index is at most `match_index`.
+        Stale rejections are ignored. In the PROBE state, a rejection is stale unless it answers the latest request. In
+        the REPLICATE state, a rejection is stale if the rejected index is at most `match_index`.
         """
         if self.state is ProgressState.SNAPSHOT:
             return
@@ -159,8 +159,9 @@ def _index_to_try(response: AppendEntriesResponse, log: RaftLog) -> int:
 class CatchUp:
     """Decides whether a learner has caught up with the leader (dissertation, section 4.2.1).
 
-    A round ends when the learner has every entry that the leader had when the round began. After a round shorter than
-    an election timeout, the learner may be promoted: it would delay commits no longer than an election does.
+    Replication is measured in rounds. In each round, the learner must receive every entry that the leader had at the
+    start of the round. If a round takes less than an election timeout, the learner may be promoted, because it would
+    then delay commits no longer than an election does.
     """
 
     def __init__(self, last_index: int, election_ticks: int) -> None:
@@ -177,7 +178,7 @@ class CatchUp:
         self._ticks += 1
 
     def matched(self, match_index: int, last_index: int) -> None:
-        """`match_index` is the learner's match index, and `last_index` is the end of the leader's log."""
+        """Records the learner's progress. `last_index` is the index of the leader's last entry."""
         if match_index >= self._target:
             self._was_short = self._ticks <= self._election_ticks
             self._target, self._ticks = last_index, 0

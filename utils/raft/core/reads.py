@@ -15,7 +15,10 @@ class Reads:
     """A leader's pending reads. Read ids increase, so acknowledging a read also acknowledges all earlier reads."""
 
     def __init__(self, node_id: str, first_own_index: int) -> None:
-        """`first_own_index` locates the leader's no-op entry. The commit index may be stale until the no-op commits."""
+        """`first_own_index` is the index of the leader's no-op entry.
+
+        Until that entry is committed, the leader's commit index may be stale.
+        """
         self._node_id = node_id
         self._first_own_index = first_own_index
         self._acknowledged: dict[str, int] = {}

@@ -1,6 +1,6 @@
 """Ready: the core's output, which tells its owner what to write, send, apply and log.
 
-The owner handles each Ready in these steps. The owner may pipeline Readies, if every step processes them in order.
+The owner handles each Ready in these steps. Readies may be pipelined, as long as each step sees them in order.
 
 1. Send `early_messages` immediately: a leader replicates in parallel with its own disk write (dissertation, 10.2.1).
 2. Persist `snapshot`, `compaction`, `hard_state` and `entries`, in this order. `entries` are consecutive, and
@@ -14,7 +14,8 @@ The owner handles each Ready in these steps. The owner may pipeline Readies, if 
 6. If `needs_snapshot`, call `core.provide_snapshot(snapshot)` soon, with the latest durable snapshot.
 
 Between Readies the owner may snapshot the state machine. Once the snapshot is durable, the owner calls
-`core.compact(index)` with an index that it covers. Later entries are kept for lagging followers.
+`core.compact(index)` to discard the log up to `index`, which must not be past the snapshot's last entry. The owner may
+choose a lower index, to keep some entries for lagging followers.
 """
 
 import enum
@@ -40,7 +41,7 @@ class HardState(msgspec.Struct, frozen=True):
 
 
 class Compaction(msgspec.Struct, frozen=True):
-    """Replaces the whole stored log with `entries`, which follow `base`."""
+    """Tells the owner to replace the whole stored log with `entries`, which start right after `base`."""
 
     base: LogBase
     entries: tuple[LogEntry, ...] = ()
@@ -56,7 +57,10 @@ class RoleChanged(msgspec.Struct, frozen=True, tag=True):
 
 
 class LogTruncated(msgspec.Struct, frozen=True, tag=True):
-    """A deposed leader's entries, `first_index` to `last_index`, conflicted with the current leader's log."""
+    """This node removed entries `first_index` to `last_index`, because they conflicted with the leader's log.
+
+    The entries came from a deposed leader.
+    """
 
     first_index: int
     last_index: int
@@ -64,7 +68,7 @@ class LogTruncated(msgspec.Struct, frozen=True, tag=True):
 
 
 class SnapshotInstalled(msgspec.Struct, frozen=True, tag=True):
-    """A snapshot from the leader replaced the log and the state machine."""
+    """This node installed a snapshot from the leader, replacing its log and its state machine's state."""
 
     last_included_index: int
     last_included_term: int
@@ -77,13 +81,19 @@ class TransferTimedOut(msgspec.Struct, frozen=True, tag=True):
 
 
 class PeerLostLog(msgspec.Struct, frozen=True, tag=True):
-    """A follower has lost entries that it had acknowledged, so its disk was lost. The leader resends the whole log."""
+    """A follower no longer has entries that it acknowledged, which means that it has lost its disk.
+
+    The leader resends the whole log.
+    """
 
     peer: str
 
 
 class ConfigurationChanged(msgspec.Struct, frozen=True, tag=True):
-    """The configuration at `index` took effect, because it was appended or a newer configuration was truncated."""
+    """The configuration at `index` took effect.
+
+    Either it was just appended, or a newer configuration was truncated from the log.
+    """
 
     configuration: Configuration
     index: int

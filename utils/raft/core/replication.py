@@ -42,8 +42,8 @@ class Replication:
         self._heartbeat_due = True
         self._peers: dict[str, Progress] = {}
         self._catch_ups: dict[str, CatchUp] = {}
-        # Maps each removed node to the index of the entry that removes it. The leader keeps replicating until the node
-        # has that entry, so that the node stops starting elections.
+        # Maps each removed node to the index of the entry that removes it. The leader keeps replicating to the node
+        # until it has that entry. Otherwise the node would not learn of its removal and would keep starting elections.
         self._departing: dict[str, int] = {}
         # The snapshot being sent to followers, supplied by `provide_snapshot`.
         self._snapshot: RaftSnapshot | None = None
@@ -236,7 +236,7 @@ class Replication:
         )
 
     def _append_entries(self, progress: Progress, entries: tuple[LogEntry, ...], read_id: int) -> AppendEntriesRequest:
-        # While a follower receives a snapshot, its heartbeats refer to index 0, because all logs match there.
+        # Heartbeats to a follower that is receiving a snapshot use index 0, where the consistency check always passes.
         prev_log_index = 0 if progress.state is ProgressState.SNAPSHOT else progress.next_index - 1
         prev_log_term = self._log.term_at(prev_log_index) if prev_log_index else 0
         assert prev_log_term is not None

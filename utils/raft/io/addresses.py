@@ -2,7 +2,8 @@
 
 from collections.abc import Mapping
 
-# At most this many advertised addresses are kept. The limit leaves room for nodes that are not members.
+# The maximum number of advertised addresses to keep. It is larger than any cluster, because non-members advertise their
+# addresses too.
 ADVERTISED_MAX = 64
 
 

@@ -41,7 +41,7 @@ class Applier:
         self._schedule = schedule
         self._tell = tell
         self.last_applied = LogBase()
-        # The encoded configuration as of `last_applied`, or empty if no entry up to that index holds one.
+        # The encoded configuration as of `last_applied`, or empty if there is no CONFIGURATION entry up to that index.
         self._configuration = b""
         # The last index that the newest durable snapshot covers.
         self.snapshot_index = 0

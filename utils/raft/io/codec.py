@@ -23,15 +23,15 @@ from utils.raft.core.messages import (
     RequestVoteRequest,
 )
 
-# Terms, indexes and offsets have this limit because other components store them as signed 64-bit integers.
+# The largest allowed term, index or offset. Other components store these numbers as signed 64-bit integers.
 NUMBER_MAX = 2**63 - 1
 # Snapshot chunks above this size are rejected. Leaders send much smaller chunks (core/replication.py).
 CHUNK_BYTES_MAX = 4 * 1024 * 1024
 # This limit is twice the maximum command size, so that a later version can raise that maximum.
 ENTRY_BYTES_MAX = 2 * 1024 * 1024
 
-# Maps each field of the `body` oneof, such as "pre_vote_request", to the core's class for that message. The class and
-# the protobuf message have the same name and the same fields.
+# Maps each field name in the protobuf oneof `body`, such as "pre_vote_request", to the matching class in
+# core/messages.py. Each class has the same name and fields as its protobuf message.
 _BODIES: dict[str, type[Any]] = {
     field.name: getattr(messages, field.message_type.name)  # type: ignore[union-attr]
     for field in raft_pb2.Message.DESCRIPTOR.oneofs_by_name["body"].fields
@@ -108,7 +108,7 @@ def _check_position(what: str, index: int, term: int, term_max: int) -> None:
 
 
 def _check_entries(entries: Iterable[LogEntry], index: int, term: int, term_max: int) -> None:
-    """`index` and `term` are those of the entry that precedes `entries`."""
+    """`index` and `term` identify the entry just before `entries`."""
     for entry in entries:
         if entry.index != index + 1:
             raise ValueError(f"entry {entry.index} follows {index}")

@@ -14,9 +14,9 @@ _Call = tuple[asyncio.Future[Any], Callable[..., Any], tuple[Any, ...]]
 class DiskThread(Executor):
     """Runs blocking calls for an event loop, one at a time.
 
-    Pass it to `run_in_executor` in place of a one-worker ThreadPoolExecutor. It needs a third of the CPU time, because
-    each call uses one future instead of two and takes no locks. This matters because every commit waits for a
-    follower's disk write, which runs in this thread.
+    Pass a DiskThread to `run_in_executor` instead of a single-worker ThreadPoolExecutor. It uses a third as much CPU
+    time, because each call uses one future instead of two and takes no locks. This matters because every commit waits
+    for a follower's disk write, which runs in this thread.
     """
 
     def __init__(self, name: str) -> None:

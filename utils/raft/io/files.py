@@ -40,7 +40,7 @@ class Files(Protocol):
         """Returns the matching files, sorted by name."""
 
     def read(self, path: Path, bytes_max: int = -1) -> bytes:
-        """Reads the whole file or its first bytes, from the disk and not from the page cache (on Linux)."""
+        """Reads the file, or at most `bytes_max` bytes of it. On Linux, the read bypasses the page cache."""
 
     def create(self, path: Path) -> File:
         """Creates the file, or truncates an existing one."""

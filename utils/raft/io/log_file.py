@@ -68,7 +68,7 @@ class LogFile:
         opened = files.create(temporary)
         try:
             file = cls(opened, path, end=0, size=0, sequence=header.first_sequence, space_bytes=space_bytes)
-            # A header's frame always has sequence number 0, because only records are numbered.
+            # Sequence numbers count records only, so the header's frame always uses 0.
             frames = [encode_frame(0, msgspec.msgpack.encode(header))]
             frames += [encode_frame(file.sequence + offset, payload) for offset, payload in enumerate(payloads)]
             file._write(b"".join(frames))

@@ -103,11 +103,11 @@ class RaftNode:
         await asyncio.to_thread(self._storage.close)
 
     async def propose(self, command: bytes, *, term: int | None = None, timeout_s: float) -> Any:
-        """Proposes a command, waits until it is committed, and returns this node's result of `StateMachine.apply`.
+        """Proposes a command, waits until it is committed, and returns the local result of `StateMachine.apply`.
 
         If `term` is given, the command is proposed in that term or not at all. Raises NotLeaderError,
-        ProposalRefusedError, ProposalDroppedError or OutcomeUnknownError, which includes exceeding `timeout_s`. The
-        README explains how to handle each error.
+        ProposalRefusedError, ProposalDroppedError or OutcomeUnknownError. A timeout also raises OutcomeUnknownError.
+        The README explains how to handle each error.
         """
         self._owner.leading_core()
         proposal = self._owner.proposals.add(command, term)

@@ -78,7 +78,7 @@ class Owner:
         self.applier = Applier(machine, self.proposals, storage, schedule, self.tell)
         self.watch = StatusWatch()
         self.core: RaftCore | None = None
-        # Maps read ids to the reads that are waiting for the core to confirm that this node is still the leader.
+        # The pending reads, by read id. Each waits for the core to confirm that this node is still the leader.
         self.reads: dict[int, asyncio.Future[None]] = {}
         self._inbox: list[RaftMessage] = []
         self._calls: list[Callable[[RaftCore], None]] = []
@@ -184,8 +184,8 @@ class Owner:
             if (ready := core.ready()) is not None:
                 self._handle(ready)
             self._publish()
-            # Sleep for less than an election timeout. The ticker counts the whole sleep even if the process was paused
-            # meanwhile, so a longer sleep could start a needless election.
+            # Sleep for less than an election timeout. If the process is paused while it sleeps, the whole planned sleep
+            # still counts as elapsed ticks, so a longer sleep could trigger a needless election.
             self._ticker.wait(min(core.quiet_ticks, self._election_ticks // 2))
             if core.has_more_committed:
                 self.wake()
@@ -243,7 +243,7 @@ class Owner:
         match event:
             case RoleChanged(role, term, leader_id, why):
                 log.info("the role of this node changed", role=role.value, term=term, leader_id=leader_id, why=why)
-                # A leader that steps down always becomes a follower, so no other role needs checking.
+                # A leader that steps down always becomes a follower, so this check detects every loss of leadership.
                 if role is RaftRole.FOLLOWER:
                     self._stop_leading(term)
             case ConfigurationChanged(configuration, index):
@@ -263,8 +263,8 @@ class Owner:
     def _stop_leading(self, term: int) -> None:
         """Fails pending reads immediately.
 
-        Proposals already in the log may still be resolved by the next leader, so they fail only after the maximum
-        election timeout.
+        Proposals that are already in the log get more time, because the next leader may still commit them. They fail if
+        they are still unresolved after the maximum election timeout.
         """
         self._fail_reads()
         if self.proposals.is_any_in_log:
@@ -288,7 +288,8 @@ class Owner:
 
     def _publish(self) -> None:
         core = self.core
-        # Publish these two values too, because `transfer_leadership` and `change_membership` wait for them to change.
+        # `transfer_leadership` and `change_membership` wait for these two values to change, so publish them along with
+        # the status.
         more = () if core is None else (core.is_handing_over, core.configuration_index <= core.commit_index)
         self.watch.publish(self.status, *more)
 

@@ -61,7 +61,10 @@ class Proposals:
         return proposal
 
     def take(self, bytes_max: int = PROPOSALS_BYTES_MAX) -> list[Proposal]:
-        """Dequeues up to `bytes_max` bytes of proposals, but at least one. Skips proposals that no caller awaits."""
+        """Dequeues a batch of proposals of up to `bytes_max` bytes in total, skipping any whose caller has given up.
+
+        The first proposal is always included, even if it exceeds the limit.
+        """
         taken: list[Proposal] = []
         size = 0
         while self.waiting and (not taken or size + len(self.waiting[0].command) <= bytes_max):
@@ -86,7 +89,7 @@ class Proposals:
         try:
             indexes = core.propose([proposal.command for proposal in batch])
         except NotLeaderError as error:
-            # During a leadership transfer the error names no leader, so leave out the leader's address too.
+            # During a leadership transfer the error has no leader id, so it must not have a leader address either.
             address = leader_address if error.leader_id is not None else None
             for proposal in batch:
                 self._end(proposal, error=NotLeaderError(error.leader_id, address))
@@ -119,7 +122,7 @@ class Proposals:
             self._end(proposal, error=error)
 
     def skipped_to(self, index: int) -> None:
-        """Fails the proposals up to `index` with OutcomeUnknownError, because a snapshot has replaced their entries."""
+        """Handles a snapshot that replaced the log up to `index`: those proposals fail with OutcomeUnknownError."""
         for skipped in [skipped for skipped in self._by_index if skipped <= index]:
             error = OutcomeUnknownError("a snapshot replaced the command's entry, so its outcome is unknown")
             self._end(self._by_index.pop(skipped), error=error)
@@ -151,7 +154,7 @@ class Proposals:
 
 
 async def within(timeout_s: float, work: Awaitable[_T], what: str) -> _T:
-    """Awaits `work`. After `timeout_s`, raises OutcomeUnknownError with a message that starts with `what`."""
+    """Awaits `work`, or raises OutcomeUnknownError after `timeout_s`. `what` is the start of the error message."""
     try:
         async with asyncio.timeout(timeout_s):
             return await work

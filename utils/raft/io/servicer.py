@@ -37,7 +37,7 @@ class RaftServicer(raft_pb2_grpc.RaftServiceServicer):
         self._cluster_id = cluster_id
         self._node_id = node_id
         self._stopped = asyncio.Event()
-        # A repeated error is logged only once, because a rejected peer retries several times a second.
+        # Remember the last error to avoid logging it repeatedly: a rejected peer retries several times a second.
         self._last_refusal = ""
 
     def stop(self) -> None:

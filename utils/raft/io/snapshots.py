@@ -2,16 +2,17 @@
 
 from collections import deque
 
-# Compaction keeps the newest entries, up to a tenth of the snapshot threshold, so that a follower that lags slightly
-# can catch up without a snapshot.
+# Compaction keeps the newest entries, so that a follower that is slightly behind can catch up without a snapshot. The
+# amount kept is at most a tenth of the amount that triggers a snapshot.
 _KEPT_DIVISOR = 10
 
 
 class SnapshotSchedule:
     """Decides when a snapshot is due.
 
-    Since the last snapshot, the log must have grown by `entries` entries or by `log_bytes` bytes of commands. It must
-    also have grown by the size of that snapshot, so that the cost of snapshots stays proportional to the work done.
+    A snapshot is due when the log's growth since the last snapshot meets two conditions. First, the growth has reached
+    the entry limit (`entries`) or the size limit (`log_bytes`). Second, the growth is at least the size of the last
+    snapshot, which keeps the cost of snapshots proportional to the work done.
     """
 
     def __init__(self, *, entries: int, log_bytes: int) -> None:
@@ -45,7 +46,7 @@ class SnapshotSchedule:
         self._sizes.append(size_bytes)
 
     def started(self) -> None:
-        """Records that the state was captured for a snapshot."""
+        """Records that a snapshot has been started, and resets the counts of entries and bytes."""
         self._entries = self._log_bytes = 0
 
     def encoded(self, size_bytes: int) -> None:

@@ -40,7 +40,7 @@ class MemberStatus(msgspec.Struct, frozen=True):
     node_id: str
     address: str
     is_voter: bool
-    # The member's disk is known to hold the leader's log up to this index.
+    # The highest log index that the leader knows to be durable on this member.
     match_index: int | None = None
     # The member has responded to the leader recently.
     is_active: bool | None = None
@@ -55,7 +55,7 @@ class StatusChange(msgspec.Struct, frozen=True):
 
 
 class StatusWatch:
-    """Wakes the tasks that wait for a status change, and keeps the latest changes.
+    """Notifies waiting tasks when the node's status changes, and keeps a history of recent changes.
 
     Appending, committing or applying entries does not count as a change.
     """
@@ -67,7 +67,10 @@ class StatusWatch:
         self._changes: deque[StatusChange] = deque(maxlen=CHANGES_KEPT)
 
     def changed(self) -> Coroutine[Any, Any, None]:
-        """Waits for the next change after this call, even one that happens before the returned coroutine is awaited."""
+        """Returns a coroutine that waits for the next change.
+
+        Any change after this call counts, even if the coroutine has not been awaited yet.
+        """
         return _wait(self._change)
 
     def changes_after(self, number: int) -> list[StatusChange]:

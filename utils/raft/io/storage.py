@@ -35,7 +35,10 @@ FILE_BYTES_MAX = 64 * 1024 * 1024
 
 @dataclass(frozen=True)
 class StoredState:
-    """`entries` are consecutive and start right after `base`. `snapshot` reaches at least as far as `base`."""
+    """The state read from disk.
+
+    `entries` are consecutive and start right after `base`. `snapshot` covers the log at least up to `base`.
+    """
 
     hard_state: HardState
     snapshot: RaftSnapshot
@@ -214,7 +217,7 @@ class FileStorage:
         return base, entries
 
     def _current_paths(self) -> tuple[list[Path], LogBase]:
-        """Returns the current log's files and base. Removes any files left over from earlier logs."""
+        """Returns the paths of the current log's files, and its LogBase. Removes files left over from earlier logs."""
         paths = self._paths()
         if not paths:
             if self._snapshot_index:
@@ -261,7 +264,7 @@ class FileStorage:
         return self._files.glob(self._directory, "snapshot-*.raft")
 
     def _unlink(self, paths: Iterable[Path]) -> None:
-        """Removes the files. No sync is needed: if one reappears after a power cut, it is removed again at startup."""
+        """Removes the files without a sync. If one reappears after a power cut, it is removed again at startup."""
         for path in paths:
             self._files.remove(path)
 

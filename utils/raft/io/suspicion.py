@@ -16,7 +16,7 @@ _PROBE_TIMEOUT_S = 5.0
 
 class Suspicion:
     def __init__(self, suspect: Callable[[str], None]) -> None:
-        """Calls `suspect(peer)` if the stream from `peer` has closed and no server is running at its address."""
+        """`suspect(peer)` is called when a peer's stream has closed and nothing is listening at the peer's address."""
         self._suspect = suspect
         self._checks: set[asyncio.Task[None]] = set()
 

@@ -31,8 +31,8 @@ class Ticker:
     def passed(self) -> int:
         """Returns the number of ticks since the last call.
 
-        If the process was paused, time after the planned wake-up does not count. Otherwise the node would start an
-        election before it reads the heartbeats that arrived during the pause.
+        If the process was paused and woke up late, the extra time is not counted. Otherwise the node would start an
+        election even though the leader's heartbeats are waiting to be read.
         """
         now = asyncio.get_running_loop().time()
         # A timer may fire a little early.
@@ -42,7 +42,7 @@ class Ticker:
         return ticks
 
     def wait(self, ticks: int) -> None:
-        """Schedules the next `wake` for `ticks` ticks after the last counted tick."""
+        """Schedules the next call to `wake`. The delay, `ticks`, is measured from the last tick that was counted."""
         self._due_at = self._counted_until + ticks * self._interval_s
         if self._timer is None or self._fires_at > self._due_at:
             self._set_timer()
@@ -56,8 +56,8 @@ class Ticker:
 
     def _fire(self) -> None:
         self._timer = None
-        # The timer can fire before the deadline, because `wait` postpones the deadline without resetting the timer. An
-        # occasional early firing is cheaper than resetting the timer every time.
+        # The timer can fire before the deadline, because `wait` postpones the deadline without resetting the timer.
+        # Letting the timer fire early now and then is cheaper than resetting it on every call.
         if asyncio.get_running_loop().time() + self._interval_s / 2 < self._due_at:
             self._set_timer()
         else:

@@ -19,13 +19,13 @@ from utils.rpc.transport import Credentials, backoff_s, open_channel, own_creden
 
 log = get_logger()
 
-# The maximum number of queued messages per peer. Only an unavailable peer reaches it, because the core's flow control
-# keeps the queue of a responsive peer short.
+# The maximum number of queued messages per peer. The queue fills up only if the peer is unavailable; otherwise the
+# core's flow control keeps it short.
 MESSAGES_WAITING_MAX = 128
 # Reconnect if a peer is silent for this long. Waiting for a write error would take much longer, because writes to a
 # paused or partitioned peer keep succeeding.
 _SILENCE_S_MAX = 1.5
-# This limit on outgoing streams leaves room for responses to nodes that are not members.
+# The maximum number of outgoing streams. It is larger than any cluster, because a node also responds to non-members.
 LINKS_MAX = 64
 
 
@@ -95,7 +95,7 @@ class _PeerLink:
         self._outbox: Outbox[RaftMessage] = Outbox()
         self._unanswered_since: float | None = None
         self._written_at = 0.0
-        # Counts the streams that failed since the peer last responded. A successful write does not reset the count,
+        # The number of stream failures since the peer last responded. A successful write does not reset the count,
         # because the peer may still reject what was written.
         self._failures = 0
         self._has_written = False
@@ -136,8 +136,8 @@ class _PeerLink:
                         raise ConnectionError(await stream.details() or "the peer closed the stream")
                     await self._write(stream, await self._outbox.take())
                     self._has_written = True
-                    # Wait for the next message here, so that the loop checks the credentials just before it writes. A
-                    # stream between two followers can be idle for so long that its credentials expire.
+                    # A stream between two followers can be idle for so long that its credentials expire. So wait for
+                    # the next message first, and let the loop check the credentials just before the write.
                     await self._outbox.filled()
             except Exception as error:  # noqa: BLE001 gRPC raises many error types, and each needs a new stream
                 attempts, self._failures, self._has_written = attempts + 1, self._failures + 1, False

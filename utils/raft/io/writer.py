@@ -27,7 +27,7 @@ class LogWriter:
     def __init__(
         self, storage: Storage, written: Callable[[Sequence[Ready]], None], full: Callable[[bool], None]
     ) -> None:
-        """Once a write is durable, the writer passes its Readies to `written`. Writes are reported in order.
+        """The writer calls `written(readies)` as soon as those Readies are durable, in the order they were queued.
 
         The writer calls `full(True)` when the disk fills up, and `full(False)` when there is space again.
         """
@@ -73,7 +73,10 @@ class LogWriter:
             end_process(INVARIANT_BROKEN, "the log writer cannot continue", error)
 
     async def _write(self, group: Sequence[Ready]) -> None:
-        """Writes a group's entries as one record. Only the group's first Ready may have a snapshot or a compaction."""
+        """Writes the entries of all Readies in `group` as one record.
+
+        Only the first Ready may contain a snapshot or a compaction.
+        """
         first = group[0]
         hard_state = next((ready.hard_state for ready in reversed(group) if ready.hard_state), None)
         entries = [entry for ready in group for entry in ready.entries]

@@ -28,8 +28,7 @@ class InDoubtInquiry:
         self._stub = two_phase_commit_pb2_grpc.CoordinatorServiceStub(executors)  # type: ignore[arg-type]
         self._participant = participant
         self._in_doubt_s = in_doubt_s
-        # For each in-doubt attempt, the time of the last inquiry. Before the first inquiry, it is the time when the
-        # attempt was first seen.
+        # When the coordinator was last asked about each in-doubt attempt. Initially, when the attempt was first seen.
         self._since: dict[Attempt, float] = {}
         metrics.watch("bookstore.orders.held", lambda: len(self._since))
 

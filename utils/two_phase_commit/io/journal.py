@@ -139,7 +139,10 @@ class StoredRecords(Generic[Work]):
 
 
 class StoredResourceManager(ResourceManager[Work], Protocol[Work]):
-    """A resource manager with tables in the journal. The methods run inside a transaction and must not issue COMMIT."""
+    """A resource manager that keeps its tables in the journal's database.
+
+    Its methods are called inside an SQL transaction, and must not commit that transaction.
+    """
 
     def work(self, transaction: Transaction) -> Work:
         """Extracts the data that this resource manager needs from a Prepare."""
@@ -153,7 +156,10 @@ StoredBusiness = StoredResourceManager
 
 
 class JournalledParticipant(Generic[Work]):
-    """A LocalParticipant with a journal. Requests that arrive during a write share the next write (group commit)."""
+    """A LocalParticipant that stores its state in a journal.
+
+    It uses group commit: all requests that arrive during one write are batched into the next.
+    """
 
     def __init__(
         self, journal: Journal, business: StoredResourceManager[Work], record: type[Record[Work]], *, host: str
@@ -193,7 +199,7 @@ class JournalledParticipant(Generic[Work]):
         return record.story if record is not None else ()
 
     async def ask(self, question: Callable[[], _T]) -> _T:
-        """Calls the function `question` inside a journal transaction, and returns its result after the commit."""
+        """Calls `question` inside a journal transaction, and returns its result once the transaction has committed."""
         result: _T | ServiceError = await self._requests.submit(question)
         if isinstance(result, ServiceError):
             raise result
@@ -220,7 +226,10 @@ class JournalledParticipant(Generic[Work]):
 
 
 def _result_or_error(request: Callable[[], Any]) -> Any:
-    """Returns a ServiceError instead of raising it, so that one failed request does not fail its whole batch."""
+    """Calls `request`, and returns its result or the ServiceError that it raised.
+
+    Returning the error prevents one failed request from failing the whole batch.
+    """
     try:
         return request()
     except ServiceError as error:

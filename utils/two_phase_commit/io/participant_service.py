@@ -26,7 +26,8 @@ log = get_logger()
 
 _Response = TypeVar("_Response", Vote, Acknowledgement)
 
-# The maximum number of orders per batch. Executors send far fewer, and a full batch still fits in one log entry.
+# The maximum number of orders per batch. It is far more than executors send, but small enough for a batch to fit in one
+# log entry.
 ORDERS_MAX = 1_024
 
 
@@ -50,7 +51,10 @@ class LocalParticipant(Participant, Protocol):
     """A participant in this process."""
 
     async def in_doubt(self) -> Sequence[Attempt]:
-        """Returns the prepared attempts that await a decision, but only if this process can apply decisions now."""
+        """Returns the prepared attempts that are waiting for a decision.
+
+        The result is empty if this process cannot currently apply decisions.
+        """
 
     async def story(self, order_id: str) -> EventHistory:
         """Returns the part of the order's event history that this participant still stores."""
