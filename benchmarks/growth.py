@@ -38,7 +38,7 @@ SATURATED = 0.9
 
 @contextmanager
 def running_cells(system: RunningSystem, count: int) -> Iterator[tuple[list[int], dict[str, int]]]:
-    """Adds cells until the bookstore has `count` of them. Yields the orchestrators' ports and each process's pid."""
+    """Scales the bookstore to `count` cells. Yields the orchestrators' ports and each process's pid."""
     ports = {process.name: process.port for process in system.state.processes}
     pids = {process.name: process.pid for process in system.state.processes if process.pid is not None}
     url = postgres.database_url(system.data_directory, ports[POSTGRES])

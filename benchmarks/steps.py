@@ -23,7 +23,7 @@ _STEPS: Final = {
 
 
 def step_times_ms(logs: Path, since: datetime, until: datetime) -> dict[str, float]:
-    """Returns the median time that an order took from its arrival to each step.
+    """For each step, returns the median time that orders took to reach it after they arrived.
 
     Only orders received between `since` and `until` are included.
     """

@@ -14,8 +14,8 @@ KEYS_KEPT: Final = 50_000
 class ChangeHistory:
     def __init__(self, *, is_complete: bool) -> None:
         """`is_complete` is False after restoring a snapshot, because the changes before the snapshot are unknown."""
-        # The history has every change after this revision. After a snapshot is restored, the revision is None until the
-        # next log entry is applied.
+        # The history covers every change after this revision. Restoring a snapshot sets the field to None, and applying
+        # the next log entry sets it again.
         self._start: int | None = 0 if is_complete else None
         self._revisions: list[int] = []
         self._keys: list[tuple[str, ...]] = []
@@ -43,8 +43,8 @@ class ChangeHistory:
     def after(self, revision: int, applied: int, keys_max: int) -> tuple[list[str], int] | None:
         """Returns the keys that changed after `revision`, and the revision up to which that list is complete.
 
-        `applied` is the node's last applied index. The list ends after the log entry that brings the number of keys to
-        `keys_max` or more. Returns None if the history does not reach back to `revision`.
+        `applied` is the node's last applied index. The list stops growing once it has `keys_max` keys, but the keys of
+        one log entry are never split. Returns None if the history does not reach back to `revision`.
         """
         if revision < (applied if self._start is None else self._start):
             return None

@@ -55,7 +55,7 @@ class Seed(msgspec.Struct, frozen=True, tag=True):
 
 
 class OrderedCopies(msgspec.Struct, frozen=True):
-    """The book copies that must be reserved for one attempt to commit an order."""
+    """The copies to reserve for an order during one commit attempt."""
 
     attempt: Attempt
     position: int
@@ -123,9 +123,9 @@ class _State(msgspec.Struct):
     # `epoch` and `decisions` are used only if the executors elect their leader by Bully.
     epoch: Epoch = NO_EPOCH
     decisions: bytes | None = None
-    # The highest epoch seen in any attempt to commit an order, even if that attempt has been garbage-collected.
+    # The highest epoch of any commit attempt so far, including attempts that have been garbage-collected.
     highest_epoch: int = 0
-    # The ids of the orders that were restocked, from OrderIds.dump.
+    # The ids of the refunded orders whose copies were returned to stock, serialized by OrderIds.dump.
     restocked: bytes = b""
 
 
@@ -155,7 +155,8 @@ class DatabaseMachine:
         self._requests = RememberedRequests(state.clients)
         self._highest_epoch = state.highest_epoch
         self._note_epochs(record.attempt for record in state.records.values())
-        # The ids of restocked orders are never garbage-collected, because a refund may be retried at any time.
+        # The orders whose copies were returned to stock. Their ids are kept forever, because a refund may be retried at
+        # any time.
         self._restocked = OrderIds(state.restocked)
 
     def snapshot(self) -> bytes:
@@ -219,8 +220,8 @@ class DatabaseMachine:
             case Restock():
                 return self._restock(command)
             case RaiseEpoch(expected_number, node_id, incarnation):
-                # Before switching to Bully, the executors may have used Raft terms as epochs. The new epoch must exceed
-                # those terms too.
+                # The executors may have used Raft before they switched to Bully. Their Raft terms served as epochs, so
+                # the new epoch must be higher than those too.
                 return self.executors.raise_epoch(expected_number, node_id, incarnation, above=self._highest_epoch)
             case RecordDecisions(epoch, commands):
                 return self.executors.record(epoch, commands)

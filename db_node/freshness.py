@@ -29,7 +29,7 @@ class Freshness:
         self._node = node
         # Everything committed before this time has been applied on this node.
         self._fresh_at = float("-inf")
-        # Samples of (time, index): once this node has applied the index, its data is fresh as of that time.
+        # Each sample (time, index) means that this node's data is fresh as of `time` once it has applied `index`.
         self._pending: deque[tuple[float, int]] = deque()
         # Channels to current and former primaries, by address.
         self._channels: dict[str, Channel] = {}
@@ -53,8 +53,8 @@ class Freshness:
 
     async def measure(self) -> None:
         """Takes one sample of the staleness. Raises RaftError or ServiceError."""
-        # Drain the samples whose index has been applied. Reading `stale_ms` does that too, but without readers the
-        # queue would fill up and drop new samples.
+        # Remove the samples that this node has caught up with. Reading `stale_ms` also removes them, but if nobody read
+        # it, the queue would fill up and drop new samples.
         self._catch_up()
         status = self._node.status
         started_at = asyncio.get_running_loop().time()

@@ -15,7 +15,7 @@ from utils.two_phase_commit.participant import HoldResult
 
 # 200,000 books need 600,000 keys.
 KEYS_MAX = 1_000_000
-# The commands from earlier releases keep their original, lower limit, because replaying a log must give the same
+# Command types from earlier releases keep their original, lower limit, so that replaying an old log gives the same
 # results.
 RELEASED_KEYS_MAX = 100_000
 # The largest stock level that fits into the int64 of a read response.
@@ -93,7 +93,7 @@ class Keyspace:
     """The key-value store, which is also a two-phase commit ResourceManager. Keeps 0 <= reserved <= stock per book."""
 
     def __init__(self, stored: dict[str, Stored], held: Iterable[Quantities] = ()) -> None:
-        """`held` has the reservations of each undecided order."""
+        """`held` lists the copies that each undecided order has reserved."""
         # Callers must not modify this dictionary.
         self.stored = stored
         self._keys = SortedList(stored)

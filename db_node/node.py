@@ -83,7 +83,7 @@ class DatabaseNode:
 
 
 async def seed(node: Consensus, machine: DatabaseMachine, books: Sequence[CatalogueBook]) -> None:
-    """Waits until this node is the primary, and writes the stock and the price of every book that has none."""
+    """Waits until this node is the primary, and then writes any stock levels and prices that are missing."""
     integers = {stock_key(book.title): book.stock for book in books}
     integers |= {price_key(book.title): book.price_cents for book in books}
     while missing := {key: value for key, value in integers.items() if key not in machine.keyspace.stored}:

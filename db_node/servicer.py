@@ -37,7 +37,7 @@ from utils.rpc.errors import (
 KEY_LENGTH_MAX = len(STOCK_PREFIX) + TITLE_LENGTH_MAX
 TEXT_LENGTH_MAX = 16_384
 ENTRIES_MAX = 1_000
-# A page ends early at this many characters of text, so that the response stays within the size limit of a gRPC message.
+# A page is cut short at this many characters, so that the response fits in a gRPC message.
 PAGE_TEXT_MAX = 1_000_000
 # Applying a transaction of this size blocks the event loop for about 10 ms.
 OPERATIONS_MAX = 2_000
@@ -49,7 +49,10 @@ _LAB_KEYS = (price_key(LAB_EDITION), stock_key(LAB_EDITION))
 
 
 class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
-    """Raises NotLeader on a replica, except for stale reads, and Unavailable if a write's outcome is unknown."""
+    """A replica serves only stale reads, and raises NotLeader for other requests.
+
+    A write raises Unavailable if its outcome is unknown.
+    """
 
     def __init__(self, node: Consensus, machine: DatabaseMachine, freshness: Freshness) -> None:
         self._node = node
@@ -231,9 +234,9 @@ def _check_key(key: str) -> None:
 
 
 def _check_writer(caller: Identity | None, key: str) -> None:
-    """Raises PermissionDenied if the lab writes a key that is not a lab key.
+    """Raises PermissionDenied if the lab tries to write anything but the price or stock of its own books.
 
-    The check protects the data of a real shop.
+    This protects a real shop's data from the lab's experiments.
     """
     if caller is not None and caller.service == LAB and not key.startswith(_LAB_KEYS):
         raise PermissionDenied(f"{caller.uri} may write only the price and stock of its own books, not {key!r}")

@@ -10,7 +10,7 @@ ROOT: Final = Path(__file__).resolve().parent.parent
 
 
 def read_compose(*, on_etcd: bool = False) -> dict[str, Any]:
-    """Returns the parsed compose file, without services that have a profile and without expanding `${NAME}`.
+    """Returns the parsed compose file. Services that have a profile are omitted, and `${NAME}` is not expanded.
 
     With `on_etcd`, docker/etcd.yaml is merged in, as Compose would merge it.
     """

@@ -17,7 +17,7 @@ from utils.identity.distribution import CertificateOwner, distribute
 from utils.identity.files import CERTIFICATE, KEY, TRUSTED
 from utils.identity.permissions import OPERATOR
 
-# Certificates last long enough that an operator needs to run the renewal only once a month.
+# With this lifetime, an operator needs to renew the certificates only once a month.
 _CERTIFICATE_LIFETIME: Final = timedelta(days=90)
 _AUTHORITY_OVERLAP: Final = timedelta(days=1)
 
@@ -31,7 +31,7 @@ class SecretFiles:
         self._tls = directory / "tls"
 
     def make(self, members: Iterable[CertificateOwner]) -> None:
-        """Creates missing secrets, and issues or renews the certificates of `members` and the operator."""
+        """Creates any missing secrets. Also issues or renews certificates for `members` and for the operator."""
         self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         secrets = self._directory / "secrets"
         secrets.mkdir(exist_ok=True)

@@ -1,1 +1,1 @@
-"""Scores an order's fraud risk, first by its user (event D), then by its card or bank account (event E)."""
+"""Scores an order's fraud risk: first the user check (event D), then the card or bank account check (event E)."""

@@ -1,4 +1,4 @@
-"""`python -m fraud_detection`: the fraud checks of an order, events D and E."""
+"""`python -m fraud_detection`: checks an order's user (event D) and payment method (event E) for fraud."""
 
 import asyncio
 import secrets
@@ -30,7 +30,7 @@ async def main(stopping: asyncio.Event) -> None:
     add_FraudDetectionServiceServicer_to_server(servicer, server)  # type: ignore[arg-type]
     await server.start()
     await server.set_serving(True)
-    # Load in the background, so that orders do not wait for the model's client.
+    # Load the AI client in the background, so that orders do not have to wait for it.
     loading = asyncio.create_task(ai.load()) if ai is not None else None
     await stopping.wait()
     await server.stop()

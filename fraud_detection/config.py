@@ -17,7 +17,7 @@ class FraudDetectionConfig(GenerativeAiConfig):
     # The risk scores at or above which an order is rejected, or flagged for manual review.
     fraud_reject_score: int = variable("FRAUD_REJECT_SCORE", default=80, minimum=1, maximum=100)
     fraud_review_score: int = variable("FRAUD_REVIEW_SCORE", default=60, minimum=1, maximum=100)
-    # The generative model adds at most this much to the score. The model's weight is also capped below
+    # The most that the generative model can add to the score. Even with a higher setting, the model's share stays below
     # FRAUD_REJECT_SCORE.
     fraud_ai_weight_max: int = variable("FRAUD_AI_WEIGHT_MAX", default=30, minimum=0, maximum=50)
     fraud_copies_max: int = variable("FRAUD_COPIES_MAX", default=100, minimum=2)

@@ -66,7 +66,7 @@ def unlike_name(contact: str, name: str) -> bool:
     initials = "".join(word[0] for word in words)
     if local in {initials, initials[::-1], initials[0] + initials[-1]}:
         return False
-    # A word of under four letters matches only at the start or end of the address.
+    # A word shorter than four letters counts only if it is at the start or end of the address.
     return not any(
         word[:4] in local if len(word) >= 4 else local.startswith(word) or local.endswith(word)
         for word in words

@@ -18,9 +18,10 @@ class LinkWindow:
         self._links: OrderedDict[int, dict[int, float]] = OrderedDict()
 
     def observe(self, key: bytes, other: bytes, now_s: float) -> int:
-        """Links `other` to `key`. `now_s` must be monotonic.
+        """Records that `other` occurred together with `key`. `now_s` must be monotonic.
 
-        Returns the key's number of links in the window, including the new link, or 0 if the link already existed.
+        Returns how many distinct values occurred with `key` in the window, including `other`. Returns 0 if this pair
+        was already seen in the window.
         """
         number = _short(key)
         links = self._links.pop(number, {})

@@ -1,11 +1,11 @@
-"""The fraud rules of events D (user) and E (card or account).
+"""The fraud rules for the user check (event D) and the payment check (event E).
 
 The rules compute a risk score from 0 to 100, with reasons.
 
 A *decisive* signal rejects an order by itself. The other signals fall into six kinds, and each kind's contribution to
-the score is capped. A rejection therefore normally takes several kinds, and always a *strong* signal (marked *).
-Signals that honest customers also trigger, such as a company address, a large order or a foreign browser, cause at most
-a manual review.
+the score is capped. A rejection therefore normally needs signals of several kinds, and it always needs a *strong*
+signal (marked *). Signals that honest customers also trigger, such as a company address, a large order or a foreign
+browser, cause at most a manual review.
 
 LINKS counts only cards and accounts that are new to the contact: card testers use a new card each time, while frequent
 customers do not.
@@ -71,9 +71,9 @@ class SignalKind(enum.Enum):
     MODEL = 6
 
 
-# The most that each kind of signal can add to the score. Apart from DECISIVE, only LINKS can reach the default
-# rejection threshold on its own, which takes seven new cards from one contact at one address. The servicer applies a
-# further, configurable cap to MODEL.
+# The maximum score for each kind of signal. Apart from DECISIVE, only LINKS can reach the default rejection threshold
+# alone. For that, one contact must use seven new cards at one address. The servicer applies a further, configurable cap
+# to MODEL.
 CAPS: Final = {
     SignalKind.DECISIVE: DECISIVE,
     SignalKind.CONTACT: 75,
@@ -86,8 +86,8 @@ CAPS: Final = {
 
 
 _STRONG_KINDS: Final = frozenset({SignalKind.DECISIVE, SignalKind.MODEL})
-# The minimum weight at which each of these signals counts as strong. For an address, that takes seven new cards, which
-# is more than a family would use.
+# Each of these signals counts as strong from the given weight upwards. An address reaches its threshold with seven new
+# cards, which is more than a family would use.
 _STRONG_WEIGHTS: Final = {"random_contact": 1, "random_name": 1, "many_cards": 1, "many_cards_at_address": 30}
 
 
@@ -134,8 +134,8 @@ class Suspect(OrderFacts):
     instrument_orders: int
     # The time since the customer's previous order, or None for the customer's first order.
     interval_s: float | None
-    # How many distinct cards and accounts the contact has used in the link window, and the same for the address. A
-    # count is 0 if this order's card or account is not new to that contact or address.
+    # The number of distinct cards and accounts recently used with this contact, and with this address. A count is 0 if
+    # this order's card or account was already among them.
     customer_new_instruments: int
     address_new_instruments: int
 
@@ -274,7 +274,7 @@ def _score(signals: Sequence[Signal], reject_score: int) -> int:
 
 
 def _reasons(signals: Sequence[Signal], reject_score: int) -> tuple[Reason, ...]:
-    """Returns the rejection reasons to show the customer: the decisive signals, or else the strong signals."""
+    """Returns the rejection reasons to show the customer: the decisive signals if any, otherwise the strong ones."""
     if _score(signals, reject_score) < reject_score:
         return ()
     decisive = [signal for signal in signals if signal.kind is SignalKind.DECISIVE]
@@ -293,7 +293,7 @@ def _region(language: str) -> str:
 def _differ(code: str, country: str) -> bool:
     """Returns whether the arguments are two different country codes.
 
-    Returns False if `country` is a name, such as 中国.
+    Returns False if `country` is a name rather than a code, such as 中国.
     """
     written = country.strip().upper()
     return bool(code) and len(written) == 2 and written.isascii() and code != _ISO_CODES.get(written, written)

@@ -45,7 +45,10 @@ RISK: Final = Prompt(
 
 
 def features(facts: OrderFacts, assessment: Assessment) -> dict[str, Any]:
-    """Returns the data for the prompt. Titles are not free text: event A has checked them against the catalogue."""
+    """Returns the data for the prompt.
+
+    Titles are safe to include, because the item check (event A) has matched them against the catalogue.
+    """
     customer = facts.customer
     country = facts.billing_address.country.strip().upper()
     region = facts.device_language.rpartition("-")[2].upper()

@@ -60,8 +60,8 @@ class FraudDetectionServicer(pb_grpc.FraudDetectionServiceServicer):
             assessment = await self._with_second_opinion(facts, assessment, deadline)
             payment_reasons.extend(assessment.payment_reasons)
 
-        # The model is called in event E rather than D. By then the user data and the card have been validated, so the
-        # shop does not pay for calls about mistyped orders.
+        # Call the model in the payment check (event E), not in the user check (event D). By then the user data and the
+        # card have been validated, so the shop does not pay for model calls on orders with typos.
         steps = [
             Check(Event.D, assessment.user_reasons),
             Check(Event.E, payment_reasons, work=ask if self._ai is not None else None),

@@ -81,7 +81,7 @@ class PageServer:
         await self._serving
 
     async def stop(self) -> None:
-        """Accepts no new connections, and waits for the requests in progress."""
+        """Stops accepting connections, and waits for the requests in progress to finish."""
         self._server.stop()  # type: ignore[no-untyped-call]
         await self._serving
         await self._proxy.close()

@@ -1,4 +1,4 @@
-"""The state that the lab's page shows, as named parts. A part is sent to a page only when it changes."""
+"""Holds the state that the lab's page shows. The state has named parts, and each part is sent only when it changes."""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -13,7 +13,7 @@ GATHER_S: Final = 0.05
 class Audience:
     """Counts viewers. Each viewer stays inside a `with audience:` block for as long as it is watching.
 
-    The event `some` is set while there are viewers, and the event `none` is set while there are not.
+    `some` and `none` are asyncio events: `some` is set while anyone is watching, and `none` while nobody is.
     """
 
     def __init__(self) -> None:

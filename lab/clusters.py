@@ -58,7 +58,7 @@ class NodeView(msgspec.Struct, frozen=True, kw_only=True):
     commit_index: int = 0
     last_index: int = 0
     latest_terms: tuple[int, ...] = ()
-    # Only the leader reports the highest log index that is known to be replicated on each node.
+    # The highest log index known to be replicated on each node. Only the leader reports it.
     match_index: Mapping[str, int] = {}
     silent_since_ms: int = 0
 

@@ -29,9 +29,10 @@ _BOOKS: Final = """
 
 
 def fill_vectors(database_url: str) -> None:
-    """Gives a vector to every book in PostgreSQL that lacks a current one. The suggestions service may be running.
+    """Stores a synthetic vector for every book whose vector is missing or outdated.
 
-    Searches fail until this function returns, because it locks the vectors while it rebuilds their index.
+    The suggestions service may keep running, but searches fail until this function returns, because the table is locked
+    while its index is rebuilt.
     """
     with psycopg.connect(database_url) as connection:
         connection.execute("LOCK TABLE book_embeddings")
@@ -55,7 +56,7 @@ def fill_vectors(database_url: str) -> None:
 def _books_without_vector(connection: psycopg.Connection[Any]) -> tuple[dict[str, bytes], list[str]]:
     """Finds the books that have no up-to-date vector.
 
-    Returns the digest of each book's text, keyed by book id, and the texts of up to CLUSTERS of these books.
+    Returns a map from book id to text digest for all of them, and the full texts of the first CLUSTERS books.
     """
     digests: dict[str, bytes] = {}
     texts: list[str] = []

@@ -31,7 +31,7 @@ class LostLeadershipError(Exception):
 
 
 class Worker:
-    """A restartable node process that executes requests (worker.py)."""
+    """A restartable process that runs one node and executes the benchmark's requests (see worker.py)."""
 
     def __init__(self, *command: str, **environment: str) -> None:
         self._command = (sys.executable, "-m", *command)
@@ -86,7 +86,7 @@ class WorkerCluster:
     """Three nodes that run their own proposers. EtcdCluster has the same methods."""
 
     name: str
-    # This text says where the proposers run, because their location affects the results.
+    # The report states where the proposers run, because that affects the results.
     proposers = "in the leader's process"
 
     def __init__(self, workers: dict[str, Worker]) -> None:
@@ -113,7 +113,7 @@ class WorkerCluster:
             await asyncio.gather(*(worker.request("settle") for worker in self._workers.values()))
 
     async def load(self, in_flight: int, **limit: float) -> Figures:
-        """Puts the leader that `first_commit` found under load. Raises LostLeadershipError.
+        """Runs a load against the leader found by `first_commit`. Raises LostLeadershipError.
 
         `limit` is passed to `Load`, and gives either the duration or the number of commands.
         """

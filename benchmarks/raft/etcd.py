@@ -73,7 +73,7 @@ class EtcdCluster:
 
 
 async def _put_until_it_is_committed(address: str) -> None:
-    """Uses short timeouts and retries, because requests that are forwarded to a dead leader hang."""
+    """Retries a Put until it commits. The timeout is short, because a request forwarded to a dead leader hangs."""
     request = put_request(bytes(COMMAND_BYTES))
     async with asyncio.timeout(WAIT_S_MAX), grpc.aio.insecure_channel(address, options=_EAGER) as channel:
         put: Any = channel.unary_unary(_PUT)

@@ -20,7 +20,7 @@ _TIMEOUT_S = 10.0
 
 
 class LatestCommands:
-    """Keeps the latest command of each key."""
+    """A state machine that stores the most recent command for each key."""
 
     def __init__(self) -> None:
         self._latest: dict[bytes, bytes] = {}

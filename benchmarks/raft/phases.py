@@ -16,8 +16,8 @@ from benchmarks.raft.rates import Cluster, steady_load
 # heartbeats.
 _REST_S = (0.5, 1.0)
 _FILL_IN_FLIGHT = 256
-# This fraction of the failovers is repeated with the leader paused instead of killed. A few repeats are enough, because
-# those failover times vary little.
+# The benchmark also measures failover with the leader paused instead of killed. Those times vary little, so it needs
+# only this fraction of the usual number of runs.
 _PAUSED_FRACTION = 0.25
 
 

@@ -34,7 +34,7 @@ class NotCommittedError(Exception):
 
 
 class LatestCommands(SyncObjConsumer):  # type: ignore[misc]
-    """Keeps the latest command of each key."""
+    """A state machine that stores the most recent command for each key."""
 
     def __init__(self) -> None:
         super().__init__()

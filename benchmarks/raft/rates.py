@@ -1,6 +1,6 @@
 """Compares how many commands each system commits per second.
 
-A machine's speed drifts within minutes. So the systems take turns, and each ratio compares runs of the same round.
+Because a machine's speed drifts within minutes, the systems take turns, and are compared only within the same round.
 """
 
 import statistics
@@ -18,8 +18,8 @@ from benchmarks.raft.load import Figures
 Cluster = OurCluster | PySyncObjCluster | EtcdCluster
 
 IN_FLIGHT = (1, 16, 64, 1024)
-# Our cluster is also measured with this many unary RPCs in flight. This load allows a fair comparison with etcd, which
-# receives all commands by RPC.
+# etcd receives all commands by RPC. For a fair comparison, our cluster is therefore also measured with this many unary
+# RPCs in flight.
 _RPCS_IN_FLIGHT = 64
 _RPC_LOAD = f"{_RPCS_IN_FLIGHT} unary RPCs"
 ROUNDS = 3
@@ -33,9 +33,9 @@ class Rate(Figures, frozen=True):
 
 
 async def compare(systems: Sequence[type[Cluster]], directory: Path, seconds: float) -> dict[str, Any]:
-    """Returns each system's median results for each load, and the first system's speed relative to each rival.
+    """Measures every system under every load. Returns the medians, and the first system's speedup over each rival.
 
-    Speed is measured in commits/s. Each system runs each load for `seconds` in total, split over the rounds.
+    The speedup is a ratio of commits/s. Each load runs for a total of `seconds` per system, split over the rounds.
     """
     rounds: dict[str, list[dict[str, Rate]]] = {system.name: [] for system in systems}
     for number in range(1, ROUNDS + 1):
@@ -104,8 +104,8 @@ def _medians(rounds: Sequence[dict[str, Rate]]) -> dict[str, dict[str, float]]:
 def ratios(ours: Sequence[dict[str, Rate]], rival: Sequence[dict[str, Rate]], rival_name: str) -> dict[str, float]:
     """Returns, for each load, the median ratio of the two systems' commits/s.
 
-    A load is compared only if both systems received it by RPC or both by in-process calls, because an RPC costs more
-    than a commit.
+    An RPC costs more than a commit, so RPC loads are compared only with RPC loads, and in-process loads only with
+    in-process loads.
     """
     alike = {str(_RPCS_IN_FLIGHT): _RPC_LOAD} if rival_name == EtcdCluster.name else {load: load for load in rival[0]}
     return {

@@ -2,10 +2,10 @@
 
 python -m benchmarks.suggestions
 
-expected.json has the expected books. They are model-labelled: chosen from the catalogue alone, before any ranking was
-seen. One result changed the product: a book's subjects became part of its encoded text. Popularity means a book's
-initial stock. The benchmark uses the shop's own code, PostgreSQL indexes and numpy encoder. It exits with 1 unless
-vectors beat both baselines. The last line of output is a JSON summary.
+expected.json lists the expected books. A language model chose them from the catalogue, without seeing any ranking. The
+shop was changed once in response to the results: it now includes a book's subjects in the text that it encodes. The
+popularity baseline ranks books by their initial stock. The benchmark uses the shop's own code, PostgreSQL indexes and
+numpy encoder. It exits with 1 unless vectors beat both baselines. The last line of output is a JSON summary.
 """
 
 import asyncio

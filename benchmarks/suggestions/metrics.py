@@ -11,7 +11,7 @@ CUT: Final = 5
 
 @dataclass(frozen=True)
 class Quality:
-    """Metrics averaged over many ranked lists, each from 0 to 1."""
+    """Ranking metrics, averaged over many lists. Each metric ranges from 0 to 1."""
 
     recall_at_5: float
     # The mean reciprocal rank of the first expected book.
@@ -19,7 +19,7 @@ class Quality:
 
 
 def recall_at_5(books: Sequence[str], expected: Collection[str]) -> float:
-    """Returns the number of expected books in the top five, divided by the highest possible number."""
+    """Returns the number of expected books in the top five, divided by the number that a perfect ranking would have."""
     return len({*books[:CUT]} & {*expected}) / min(CUT, len(expected))
 
 

@@ -72,7 +72,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
             with Shop(database_nodes=addressed_nodes(data_directory, arguments, "db_node")) as shop:
                 _act(shop, arguments)
     except ShopError as error:
-        # Repeating an import or a stock change is not always safe, so their errors include their own advice.
+        # It is not always safe to repeat an import or a stock change, so those commands give their own advice.
         can_repeat = isinstance(error, UnavailableError) and arguments.action not in ("import", "stock")
         sys.exit(error_text(error) + (". Nothing is lost: repeat the command." if can_repeat else ""))
 

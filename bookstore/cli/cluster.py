@@ -7,8 +7,8 @@
     python -m bookstore cluster transfer order_queue order_queue_3
     python -m bookstore cluster snapshot order_queue
 
-It calls the local shop, or the nodes given by --nodes. Compose publishes the nodes of order_queue at 127.0.0.1:50071
-to 50073, of order_executor at 50061 to 50063, and of db_node at 50066 to 50068.
+The command connects to the local shop, or to the nodes given by --nodes. Under Compose, the nodes are on 127.0.0.1:
+order_queue uses ports 50071 to 50073, order_executor uses 50061 to 50063, and db_node uses 50066 to 50068.
 """
 
 import argparse
@@ -115,7 +115,7 @@ class _NoRaftCluster(Exception):
 
 
 class _Cluster:
-    """A cluster's reachable nodes. The addresses used to call them may differ from those in the Raft configuration."""
+    """The reachable nodes of a cluster. We may reach a node at a different address than its Raft peers do."""
 
     def __init__(self, addresses: Sequence[str], stack: contextlib.AsyncExitStack) -> None:
         self._addresses = addresses
@@ -136,7 +136,7 @@ class _Cluster:
 
     @property
     def newest(self) -> Description:
-        """Returns the cluster as the leader sees it or, failing that, as a node with the highest term sees it."""
+        """Returns the most recent view of the cluster: that of a node with the highest term, preferably the leader."""
         descriptions = [description for _, description in self.nodes.values()]
         return max(descriptions, key=lambda each: (each.status.term, each.status.role == "leader"))
 

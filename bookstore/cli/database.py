@@ -6,7 +6,8 @@
     python -m bookstore db take "Book A" 2
     python -m bookstore db status
 
-It calls the local shop, or the nodes given by --nodes. Compose publishes them at 127.0.0.1:50066 to 50068.
+The command connects to the local shop, or to the nodes given by --nodes. Under Compose, the nodes are at
+127.0.0.1:50066 to 50068.
 """
 
 import argparse

@@ -13,7 +13,7 @@ _MAKE = ("up", "down", "status", "reset")
 
 
 def _checkout() -> Path | None:
-    """Returns the root of the bookstore's git clone if the current directory is inside one, and otherwise None."""
+    """Returns the root of the git clone that contains the current directory, or None outside a bookstore clone."""
     here = Path.cwd()
     for folder in (here, *here.parents):
         if (folder / "pyproject.toml").exists() and (folder / "bookstore/__main__.py").exists():

@@ -56,7 +56,10 @@ def addressed_nodes(data_directory: Path, arguments: argparse.Namespace, cluster
 
 
 def error_text(error: ShopError) -> str:
-    """Returns the error message, with the option that can fix the error, or else the gRPC status, in parentheses."""
+    """Returns the error message, followed by a hint in parentheses.
+
+    The hint is the option that can fix the error. If there is no such option, the hint is the gRPC status.
+    """
     detail = f"--{error.argument.replace('_', '-')}" if error.argument else error.code
     return f"{error} ({detail})" if detail else str(error)
 

@@ -15,7 +15,8 @@ unless you pass --no-restock. A requested refund continues even if you stop the 
 `pack` writes a page of packing slips for the unshipped orders, and marks them as shipped. `erase` removes a customer's
 name, contact, address, gift message and comment from their orders.
 
-It calls the local shop, or the order_queue nodes given by --nodes. Compose publishes them at 127.0.0.1:50071 to 50073.
+The command connects to the local shop, or to the order_queue nodes given by --nodes. Under Compose, the nodes are at
+127.0.0.1:50071 to 50073.
 """
 
 import argparse
@@ -178,8 +179,7 @@ def _show_list(records: list[OrderRecord]) -> None:
 
 def _show_packing(result: packing.PackingResult, if_empty: str) -> None:
     last = f"The packing slips are ready. Open and print {result.page.as_uri()}" if result.page else if_empty
-    # Flush now, so that the user is sure to see the path: after this function returns, the packing list is closed and
-    # cannot be resumed.
+    # The packing list cannot be resumed once this function returns, so flush to make sure that the user sees the path.
     print(*result.notes, last, sep="\n", flush=True)
 
 

@@ -36,7 +36,7 @@ def add_parser(commands: Commands) -> None:
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
-    # Only this user may read data and logs.
+    # Make data and log files readable only by their owner.
     os.umask(0o077)
     portability.allow_open_files()
     for number in _stop_signals():

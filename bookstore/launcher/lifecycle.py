@@ -92,7 +92,7 @@ def _fixed_setting(data_directory: Path, name: str, *, wanted: str, default: str
     """Returns a setting that is fixed when the bookstore first starts. An empty `wanted` selects the default."""
     file = data_directory / name
     if not file.exists():
-        # Existing data that lacks this settings file was written by an older version, which always used the default.
+        # If there is data but no settings file, an older version created the data, and it always used the default.
         is_new = not (data_directory / system.DB_NODES[0]).exists()
         write_durably(file, wanted if wanted and is_new else default)
     return file.read_text()
@@ -106,7 +106,10 @@ def _sample_books(data_directory: Path, *, is_empty: bool) -> str:
 
 
 def _cluster_nodes(data_directory: Path) -> int:
-    """Returns the cluster size chosen at the first start. Shrinking it later would let a minority form a quorum."""
+    """Returns the cluster size chosen at the first start.
+
+    The size is fixed, because lowering it later would let a minority of the nodes form a quorum.
+    """
     text = os.environ.get("CLUSTER_NODES", "")
     if text and not (text.isdecimal() and 1 <= int(text) <= CLUSTER_NODES_MAX):
         raise CannotStart(f"CLUSTER_NODES must be from 1 to {CLUSTER_NODES_MAX}, not {text!r}")
@@ -142,8 +145,8 @@ def _check_machine(data_directory: Path, ports: Mapping[str, int]) -> None:
     if (free_bytes := shutil.disk_usage(data_directory).free) < DISK_BYTES_MIN:
         problem = f"only {free_bytes // 2**20} MB are free in {data_directory}"
         raise CannotStart(f"{problem}, and the bookstore needs {DISK_BYTES_MIN // 2**20} MB", "disk_space")
-    # Check that the file system supports permissions. Use a new directory, because the data directory's own mode could
-    # be anything.
+    # Check that the file system supports permissions. Test on a new directory, because the user may have given the data
+    # directory any mode.
     with tempfile.TemporaryDirectory(dir=data_directory) as probe:
         mode = Path(probe).stat().st_mode & 0o777
     if mode != 0o700:

@@ -1,7 +1,8 @@
 """Reserves TCP ports for servers that are started later, or are restarted on the same port.
 
-Probing a port and binding it later races with other processes that probe. So port N is reserved by locking byte N of a
-file that all of the user's processes share. The kernel releases the lock when the process exits.
+Checking that a port is free is not enough, because another process could pick the same port before it is bound. A
+process therefore reserves port N by locking byte N of a file that all of the user's processes share. The kernel
+releases the lock when the process exits.
 """
 
 import fcntl
@@ -39,7 +40,7 @@ def is_in_use(port: int) -> bool:
 
 @functools.cache
 def _untried() -> Iterator[int]:
-    # A process can acquire its own file lock again, so try each port only once to avoid reserving it twice.
+    # A file lock does not exclude the process that holds it. Try each port only once, or it could be reserved twice.
     return iter(random.SystemRandom().sample(RESERVABLE, len(RESERVABLE)))
 
 

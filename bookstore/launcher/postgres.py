@@ -69,7 +69,7 @@ def _initialise(files: Path, data_directory: Path) -> None:
 
 
 def _stop_leftover(files: Path) -> None:
-    """Stops a server that a killed supervisor left behind, and removes its lock file.
+    """Stops a server that is still running after its supervisor was killed, and removes the server's lock file.
 
     After a power failure, the pid in the lock file may belong to an unrelated process, and PostgreSQL would refuse to
     start. The server's processes are therefore identified by their working directory, `files`.

@@ -56,7 +56,8 @@ class Runner:
             try:
                 await asyncio.wait_for(self._changed.wait(), None if is_ready else max(0.0, deadline - loop.time()))
             except TimeoutError:
-                # Only the orchestrator and the storefront must be healthy: a cluster node may be lost or removed.
+                # On timeout, require only the orchestrator and the storefront to be healthy, because a cluster node may
+                # have been lost or removed.
                 if not all(self.supervisor.processes[name].healthy for name in (ORCHESTRATOR, PAGE)):
                     raise CannotStart(self._why_not_ready()) from None
                 is_ready = True

@@ -59,7 +59,7 @@ class Supervised:
 
     @contextlib.contextmanager
     def wrapped(self, module: str, environment: Mapping[str, str]) -> Iterator[None]:
-        """Wraps the service in `module` if the process is restarted inside the `with` block.
+        """Makes any restart during the `with` block run the service through the wrapper `module`.
 
         The command becomes `python -m <module> <service module>`, and `environment` adds environment variables.
         """
@@ -168,13 +168,14 @@ class Supervisor:
 def _rotate(path: Path) -> None:
     """Moves the oldest part of an oversized log to <name>.log.1, while the process keeps writing to the log.
 
-    No line is lost between the two files, so the last output of a crashing process is kept.
+    Rotation loses no lines, so the last output of a crashing process is preserved.
     """
     while path.exists() and path.stat().st_size > LOG_BYTES_MAX:
         with path.open("r+b") as log, path.with_suffix(".log.1").open("wb") as older:
             older.write(log.read(LOG_BYTES_MAX))
             if not cut_beginning(log.fileno(), LOG_BYTES_MAX):
-                # This file system cannot remove a file's beginning, so a line written during the copy may be lost.
+                # This file system cannot cut off the start of a file, so copy the rest and truncate the log. A line
+                # that is written during the copy may be lost.
                 shutil.copyfileobj(log, older)
                 log.truncate(0)
 

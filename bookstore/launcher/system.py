@@ -28,7 +28,7 @@ from utils.topology import (
 
 PAGE: Final = "frontend"
 POSTGRES: Final = "postgres"
-# This alias stays because VERIFICATION_SERVICES was released under this name.
+# TRIO is the released name of VERIFICATION_SERVICES, and remains as an alias for backward compatibility.
 TRIO: Final = VERIFICATION_SERVICES
 # The port of each cluster's first node.
 _FIRST_PORTS: Final = {"db_node": 15066, "order_queue": 15071, "order_executor": 15061}
@@ -50,7 +50,10 @@ class _ElectionSetting:
 
 
 def usual_ports(cluster_nodes: int = CLUSTER_NODES) -> dict[str, int]:
-    """Returns the port of each process. Each cluster has `cluster_nodes` nodes, but Bully has four executors."""
+    """Returns the port of each process.
+
+    Each cluster has `cluster_nodes` nodes, except that there are always four executors with Bully elections.
+    """
     is_bully = from_environment(_ElectionSetting).kind.lower() == "bully"
     executors = BULLY_EXECUTORS if is_bully else cluster_nodes
     counts = {"order_executor": executors, "db_node": cluster_nodes, "order_queue": cluster_nodes}
@@ -170,7 +173,7 @@ def processes(
         "DATABASE_URL": database_url,
         "ORDER_ID_KEY": secret(data_directory, "order_id_key"),
         "FRAUD_KEY": secret(data_directory, "fraud_key"),
-        # Numerical libraries would start a thread for each core, and slow the other processes down.
+        # By default, numerical libraries start one thread per core, which slows down the other processes.
         "OPENBLAS_NUM_THREADS": "1",
         # gRPC's own log lines are not in our log format.
         "GRPC_VERBOSITY": "ERROR",

@@ -31,7 +31,7 @@ __all__ = [
     "list_books", "remove_book", "restore_book", "search", "set_covers", "take_copies",
 ]  # fmt: skip
 
-# The limit excludes the sample books. Each book uses three of the database's 1,000,000 keys.
+# The sample books do not count towards this limit. Each book uses three of the database's 1,000,000 keys.
 BOOKS_MAX: Final = 200_000
 _REFERENCE_PREFIX: Final = "stock-change:"
 _OWN_ID: Final = re.compile(r"own-[0-9a-f]{24}")
@@ -71,7 +71,7 @@ def list_books(shop: Shop, *, include_removed: bool = False) -> list[ShopBook]:
 
 
 def get_book(shop: Shop, name: str, *, include_removed: bool = False) -> ShopBook:
-    """Finds a book by id, SKU, ISBN or title. If nothing matches, `name` may also be part of a title."""
+    """Finds a book by id, SKU, ISBN or title. If none of those match, looks for a title that contains `name`."""
     book = _find(shop, name, partial=True)
     return book if include_removed else _on_sale(book)
 
@@ -79,7 +79,7 @@ def get_book(shop: Shop, name: str, *, include_removed: bool = False) -> ShopBoo
 def add_book(shop: Shop, title: str, **fields: Unpack[BookFields]) -> ShopBook:
     """Adds a book, which needs `price` and `copies`. Raises RefusedError if the shop already sells it."""
     row = read_fields({"title": title, **fields})
-    # The condition defaults to "New", so that the book is not mistaken for a used copy that the shop already has.
+    # Default to the condition "New". Otherwise the book could match a used copy that is already in the catalogue.
     stated = replace(row, condition=row.condition or "New")
 
     def add() -> ShopBook:
@@ -165,7 +165,7 @@ def change_stock(shop: Shop, name: str, difference: int, *, reference: str = "")
         raise InvalidInputError(f"the stock can change by 1 to {QUANTITY_MAX:,} copies, not by {difference:,}")
     book = _find(shop, name)
     marker = _REFERENCE_PREFIX + hashlib.sha256(msgspec.json.encode([book.key, reference])).hexdigest()[:32]
-    # The difference is stored as text, because the database cannot store negative integers.
+    # Store the stock change as text, because the database cannot store negative integers.
     signed = f"{difference:+}"
     if reference and (applied := storage.read_entry(shop, marker)):
         if applied.value != signed:
@@ -193,8 +193,8 @@ def change_stock(shop: Shop, name: str, difference: int, *, reference: str = "")
 def take_copies(shop: Shop, title: str, copies: int) -> int:
     """Atomically lowers the stock, and returns how many copies remain.
 
-    `title` is a book's name, or a key that has stock but is not in the catalogue. Raises RefusedError if too few
-    unreserved copies exist.
+    `title` is a book's id, SKU, ISBN or title. It can also be the database key of stock that has no catalogue entry.
+    Raises RefusedError if too few unreserved copies exist.
     """
     with contextlib.suppress(NotFoundError):
         title = _find(shop, title).key

@@ -66,7 +66,7 @@ class Shop:
         credentials: Credentials | None = None,
     ) -> None:
         self.customers = customers
-        # `_connect` replaces each placeholder whose address was given.
+        # These are placeholders. `_connect` creates a real client for each service whose address was given.
         self.database = cast("DatabaseClient", _MissingClient("database_nodes"))
         self.queue: Any = _MissingClient("queue_nodes")
         self.fulfilment: Any = _MissingClient("queue_nodes")

@@ -21,7 +21,7 @@ from utils.catalogue.covers import digest_of
 from utils.pb.covers_pb2 import PutCoverRequest
 from utils.rpc.errors import PermissionDenied, Unimplemented
 
-# Only one batch of converted images is in memory, and an interrupted command keeps its completed batches.
+# Working in batches limits memory use, and an interrupted command loses only the current batch.
 _BATCH_FILES: Final = 50
 # Pillow releases the GIL while it works. Each thread may need several hundred megabytes for a large image.
 _THREADS_MAX: Final = 4
@@ -52,7 +52,7 @@ def set_cover(shop: Shop, name: str, file: IO[bytes]) -> Change:
 
 
 def clear_cover(shop: Shop, name: str) -> Change:
-    """Reverts to the generated cover, without deleting the uploaded image. `name` is as in `catalogue.get_book`."""
+    """Restores the book's generated cover. The uploaded image is not deleted. For `name`, see `catalogue.get_book`."""
     return _change(shop, catalogue.get_book(shop, name), "")
 
 

@@ -32,5 +32,5 @@ class CustomerData:
 def address_lines(delivery: Delivery) -> list[str]:
     address = delivery.address
     lines = (delivery.customer.name, address.street, f"{address.zip} {address.city}", address.state, address.country)
-    # Skip a line that equals the city, because many customers repeat the city in the state field.
+    # Many customers repeat the city in the state field, so leave out any line that is just the city.
     return [line.strip() for line in lines if line.strip() and line != address.city]

@@ -26,7 +26,10 @@ class RefusedError(ShopError):
 
 
 class NotConfiguredError(ShopError):
-    """The operation needs a service or a key that the Shop was created without. `argument` names what is missing."""
+    """The operation needs a service address or a secret key that was not passed to Shop.
+
+    `argument` names the missing argument.
+    """
 
 
 class UnavailableError(ShopError):

@@ -60,9 +60,10 @@ class ImportPreview(msgspec.Struct, frozen=True):
     unchanged: int
     problems: Sequence[RowProblem]
     notes: Sequence[str]
-    # A few warnings about the list as a whole, such as that it was already imported.
+    # Warnings about the list as a whole, for example that it has already been imported.
     warnings: Sequence[str]
-    # True if the list was already imported, and importing it again would change the stock or put a book on sale.
+    # True if the import needs `again`: the list was imported before, and repeating it would change the stock or put a
+    # book on sale.
     needs_again: bool
     plan: _Plan
 
@@ -90,8 +91,8 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
     limit.
     """
     is_delivery = any(row.copies_added for row in rows.rows)
-    # A delivery is identified only by its books and quantities, whatever the order of its rows. Sort the rows, so that
-    # a reordered file resumes at the right place.
+    # A delivery is identified by its books and quantities, not by the order of its rows. Sort the rows, so that an
+    # interrupted import resumes at the right place even if the file has been reordered.
     listed = sorted(rows.rows, key=_delivered) if is_delivery else rows.rows
     key, total = _progress_key(map(_delivered if is_delivery else _cells, listed)), len(listed)
     entry = storage.read_entry(shop, key)
@@ -137,7 +138,8 @@ def apply_import(
 ) -> None:
     """Writes the changes, and calls `on_progress` with the number of books changed so far.
 
-    To resume after an error, preview and apply the list once more. The error message says whether to omit `again`.
+    To resume after an error, call `preview_import` and then this function with the same list. The error message says
+    whether to omit `again`.
     """
     check_import(preview, skip_problems=skip_problems)
     plan = preview.plan
@@ -155,8 +157,8 @@ def apply_import(
     advice = "Nothing is lost: repeat the command to resume"
     try:
         if plan.progress.again and plan.progress.rows_done < plan.rows:
-            # Record the progress before the first batch, so that the user can resume without `again`. Resuming with
-            # `again` could apply the list twice if the import had in fact completed.
+            # Mark the import as started before writing the first batch, so that the user can resume it without `again`.
+            # Passing `again` a second time is unsafe: if the import had in fact completed, it would be applied twice.
             write([], plan.progress.rows_done)
             advice += ", but without --again"
         *first, last = list(storage.batches(plan.writes)) or [[]]
@@ -202,7 +204,7 @@ def _changes_stock(compared: Comparison, *, restore: bool) -> bool:
 
 
 def _without_count(change: Change) -> Change:
-    """Returns the change with the book's `counted` unchanged, so that an old list cannot overwrite a newer count."""
+    """Returns a copy of the change that leaves `counted` alone, so that an old list cannot overwrite a newer count."""
     counted = change.before.details.counted if change.before else None
     return Change(change.before, change.after.with_details(counted=counted))
 
@@ -212,7 +214,7 @@ def _delivered(row: BookRow) -> tuple[str, int]:
 
 
 def _cells(row: BookRow) -> dict[str, object]:
-    """Omits the row number and empty cells, so that the same list has the same key in another file format."""
+    """Returns the row's non-empty fields without its row number, so that the list's digest ignores the file format."""
     cells = msgspec.structs.asdict(row).items()
     return {name: value for name, value in cells if name != "row" and value not in (None, "", ())}
 

@@ -24,7 +24,7 @@ def search(books: Sequence[ShopBook], query: str) -> list[ShopBook]:
 def find_book(books: Sequence[ShopBook], name: str, *, partial: bool = False, prefer_removed: bool = False) -> ShopBook:
     """Returns the book with this id, SKU, ISBN or title, even if it has been removed.
 
-    With `partial`, a name that matches no book may instead be part of the title of one book on sale. If several books
+    With `partial`, if nothing matches exactly, looks for a book on sale whose title contains `name`. If several books
     share the ISBN, those on sale take precedence. With `prefer_removed`, removed books take precedence in any match.
     Raises NotFoundError if no book matches, and InvalidInputError if the name is ambiguous.
     """

@@ -38,7 +38,7 @@ class OrderFilter(msgspec.Struct, frozen=True):
 
 
 class OrderOutcome(msgspec.Struct, frozen=True):
-    """The result for one order of a bulk operation. `packing_list` is set if the order has moved to another list."""
+    """What a bulk operation did to one order. `packing_list` is set if the order is now on another packing list."""
 
     order_id: str
     error: ShopError | None = None
@@ -66,7 +66,8 @@ def iter_orders(shop: Shop, *, to_be_sent: bool = False, packing_list: str = "")
 def list_orders(shop: Shop, wanted: OrderFilter) -> list[OrderRecord]:
     """Returns the matching orders, oldest first.
 
-    `wanted.day` is in this machine's time zone. `wanted.title_part` is compared with each title as it was sold.
+    `wanted.day` is in this machine's time zone. `wanted.title_part` is matched against the titles that the books had
+    when they were ordered.
     """
     title = spelling.key(wanted.title_part or "")
     return [

@@ -49,7 +49,7 @@ def pack(
 ) -> PackingResult:
     """Packs all unshipped orders, or those in `only`. Raises RefusedError if another call is using `folder`.
 
-    The packing list can be resumed until `deliver` has returned, so the packer gets the slips even after a crash.
+    If the process crashes before `deliver` returns, the next call resumes the packing list, so no slips are lost.
     """
     customers = shop.require_customers()
     with _open_packing_list(folder) as (name, is_resumed):
@@ -66,7 +66,7 @@ def pack(
             try:
                 shop.run(shop.fulfilment.MarkSent, request, timeout=FULFILMENT_TIMEOUT_S)
             except RefusedError as error:
-                # The order was refunded after it was listed.
+                # The order was refunded after we fetched the unshipped orders.
                 notes.append(str(error))
         result = reprint(shop, folder, name)
         result = PackingResult(name, result.page, [*notes, *result.notes])
@@ -105,11 +105,11 @@ def mark_not_shipped(
     operator: str,
     on_progress: Callable[[OrderOutcome], None] = lambda _: None,
 ) -> list[OrderOutcome]:
-    """Undoes `pack` for `order_ids` and all orders on `packing_list`. If one order is refused, the rest continue."""
+    """Marks the orders in `order_ids` and on `packing_list` as not shipped, continuing if one is refused."""
     listed = [record.order_id for record in iter_orders(shop, packing_list=packing_list)] if packing_list else []
     outcomes = []
     for order_id in dict.fromkeys((*order_ids, *listed)):
-        # Pass the expected packing list, so that an order that has since moved to another list stays marked as shipped.
+        # Say which packing list we expect, so that the order stays marked as shipped if it has moved to another one.
         expected = "" if order_id in order_ids else packing_list
         request = TakeBackSentRequest(order_id=order_id, operator=operator, packing_list=expected)
         try:
@@ -130,7 +130,10 @@ def delete_slips(folder: Path, *, older_than_s: float = 0) -> None:
 
 @contextlib.contextmanager
 def _open_packing_list(folder: Path) -> Iterator[tuple[str, bool]]:
-    """Yields a packing list's name and whether it is resumed. If the block fails, the next call resumes that list."""
+    """Opens a new packing list or resumes an unfinished one, and yields (name, is_resumed).
+
+    If the `with` block fails, the list stays unfinished, and the next call resumes it.
+    """
     folder.mkdir(parents=True, exist_ok=True, mode=0o700)
     with (folder / "lock").open("ab") as lock:
         try:

@@ -15,8 +15,8 @@ from utils.db_client import keys
 from utils.db_client.client import DatabaseEntry, Operation
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unimplemented
 
-# A transaction that adds a book or assigns an SKU advances this key by compare-and-set. Two writers therefore cannot
-# both add the same book or assign the same SKU.
+# Every transaction that adds a book or assigns an SKU also updates this key by compare-and-set. This prevents two
+# concurrent writers from adding the same book or assigning the same SKU.
 _IDENTITIES_KEY: Final = "books:identities"
 # Older versions of the services reload book details only when this key is written. Every command must therefore include
 # this operation in its last transaction.
@@ -24,7 +24,7 @@ PUBLISH: Final = Operation(keys.DETAILS_CHANGED, put=1)
 _READ_ALL_TIMEOUT_S: Final = 120.0
 _WRITE_TIMEOUT_S: Final = 30.0
 _BATCH_BOOKS: Final = 250
-# This size leaves room for one more book below the database's limit of 1 MiB per transaction.
+# A transaction is limited to 1 MiB. A batch stays within that even if its last book takes it past this size.
 _BATCH_BYTES: Final = 750_000
 
 
@@ -33,7 +33,7 @@ class ConflictError(RefusedError):
 
 
 class Inventory(msgspec.Struct, frozen=True):
-    """All books, including removed ones. A new book must not reuse the key of one of them, or any of `other_keys`."""
+    """All books, including removed ones. The keys of these books and `other_keys` are unavailable for new books."""
 
     books: Sequence[ShopBook]
     other_keys: frozenset[str]
@@ -53,8 +53,8 @@ def read_entry(shop: Shop, key: str) -> DatabaseEntry | None:
 
 
 def read_inventory(shop: Shop) -> Inventory:
-    # Read each version before the data that it guards. A write during the scan then causes a conflict when the planned
-    # changes are written.
+    # Read each version before the data that it guards. That way, if someone writes during this scan, any transaction
+    # based on the scan fails with a conflict.
     identities = read_entry(shop, _IDENTITIES_KEY)
     details, prices, stock = (_read_all(shop, p) for p in (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFIX))
     has_samples = samples().keys() <= prices.keys()
@@ -92,8 +92,8 @@ def _operations_of(change: Change) -> list[Operation]:
     operations = []
     if before is None or before.details != after.details:
         operations.append(Operation(keys.details_key(after.key), encode(after.details), None, after.details_version))
-    # A stock change also rewrites the price by compare-and-set, so that two writers cannot both apply the same delta.
-    # Checking the stock's own version would cause needless conflicts, because every sale changes it.
+    # To prevent two writers from applying the same stock delta, a stock change also rewrites the price by
+    # compare-and-set. The stock's own version cannot serve as the guard, because every sale would cause a conflict.
     if before is None or before.price_cents != after.price_cents or change.copies_added:
         operations.append(Operation(keys.price_key(after.key), after.price_cents, None, after.price_version))
     if before is None:
@@ -169,8 +169,8 @@ def _read_all(shop: Shop, prefix: str) -> dict[str, DatabaseEntry]:
 def _book(
     key: str, stored: DatabaseEntry | None, price: DatabaseEntry, stock: DatabaseEntry, *, has_samples: bool
 ) -> ShopBook:
-    # In a shop without sample books, an older release may have used a sample book's key for one of the shop's own
-    # books.
+    # A sample book's key does not always mean a sample book. If the shop has no samples, an older release may have
+    # given that key to one of the shop's own books.
     sample = samples().get(key) if has_samples or stored is None else None
     details, version = _details(key, stored)
     sample_id = sample.book_id if sample else ""
@@ -182,5 +182,5 @@ def _details(key: str, stored: DatabaseEntry | None) -> tuple[BookDetails, int |
         return details_of(samples()[key]) if key in samples() else BookDetails(), 0
     if (details := decode(key, str(stored.value))) is None:
         return BookDetails(), None
-    # Reset the format version, so that equal details compare equal whichever format they were stored in.
+    # Normalize the format version, so that it does not affect comparisons of book details.
     return msgspec.structs.replace(details, version=1), stored.version

@@ -39,7 +39,7 @@ def member_of(process: Process) -> CertificateOwner:
 
 
 def secrets(files: SecretFiles) -> dict[str, dict[str, bytes]]:
-    """Returns the content of each Secret, by the Secret's name and the file's name."""
+    """Returns the Secrets as {Secret name: {file name: content}}."""
     made = {
         f"{holder.replace('_', '-')}-secrets": {path.name: path.read_bytes() for path in files.granted(holder)}
         for holder in _HOLDERS

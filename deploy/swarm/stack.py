@@ -17,7 +17,8 @@ _COPIED: Final = (
     "command", "environment", "networks", "healthcheck", "init", "read_only", "cap_drop", "stop_grace_period",
     "logging", "user",
 )  # fmt: skip
-# These Compose settings are translated, or dropped because Swarm does not need them. For security_opt, see README.md.
+# These Compose settings are not copied as is. Each is either translated, or dropped because Swarm does not need it. For
+# security_opt, see README.md.
 _TRANSLATED: Final = (
     "image", "tmpfs", "volumes", "ports", "cpus", "mem_limit", "pids_limit", "restart", "build", "depends_on",
     "security_opt",
@@ -32,7 +33,10 @@ _SERVICES_USER: Final = "10001"
 
 
 def stack(files: SecretFiles, image: str = "{}:latest", *, on_etcd: bool = False) -> Spec:
-    """Returns the stack file. Call `files.make` first. `image` is a template in which {} is the image's name."""
+    """Returns the stack file. `files.make` must have been called.
+
+    `image` is a template in which {} stands for the image's name.
+    """
     compose = read_compose(on_etcd=on_etcd)
     secrets: Spec = {}
     services = {
@@ -56,7 +60,7 @@ def stack(files: SecretFiles, image: str = "{}:latest", *, on_etcd: bool = False
 
 
 def waves(names: Sequence[str]) -> list[list[str]]:
-    """Splits the services into groups to update one after another, each with at most one node per cluster.
+    """Splits the services into groups for a rolling update. A group contains at most one node of each cluster.
 
     A single `docker stack deploy` would restart all nodes of a cluster concurrently.
     """
@@ -97,7 +101,8 @@ def _service(name: str, service: Spec, image: str, files: SecretFiles, secrets: 
 def _secrets(source: str, target: str, files: SecretFiles, secrets: Spec) -> list[Spec]:
     """Returns the Swarm secrets that replace a Compose volume, and adds their definitions to the stack's `secrets`.
 
-    Swarm secrets are immutable, so each name includes a content hash. New content therefore restarts the service.
+    Swarm secrets are immutable, so each name includes a content hash. Changing a secret therefore changes its name,
+    which restarts the service.
     """
     options: Spec
     if target == _GRANTED_AT:
@@ -139,7 +144,8 @@ def _deploy(name: str, service: Spec) -> Spec:
 def _healthcheck(healthcheck: Spec) -> Spec:
     """Turns a readiness check into a liveness check.
 
-    Swarm gives an unhealthy task no DNS entry, so nodes that need a leader to be healthy could never elect one.
+    A node is ready only when it has a leader, but Swarm adds only healthy tasks to DNS. With a readiness check, the
+    nodes could never find each other to elect one.
     """
     *command, target = healthcheck["test"]
     if found := re.fullmatch(r"localhost:(\d+)", target):

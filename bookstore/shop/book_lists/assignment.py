@@ -81,8 +81,8 @@ def _chosen_columns(headings: Sequence[str], chosen: Mapping[str, str]) -> dict[
             column = Column(index, headings[index] or name)
             if headings.count(name) > 1:
                 raise _question(f"several columns are called “{name}”: choose one by position", field, f"#{index + 1}")
-            # Even in a column that the user chose, the heading tells whether "yes" means sold or for sale. The heading
-            # also tells whether a code must be an ISBN.
+            # The heading matters even if the user chose the column: it determines whether "yes" means sold or for sale,
+            # and whether a code must be an ISBN.
             meaning = meaning_of(column.name)
             columns[meaning.role if meaning and field_of(meaning.role) == field else field] = [column]
     return columns
@@ -110,7 +110,7 @@ def _check_doubts(
 ) -> None:
     """Refuses a column whose heading has an unknown qualifier.
 
-    Also refuses a column with a related value, such as "Net price", if a required field has no better column.
+    Also refuses the table if the best column for a required field holds only a related value, such as "Net price".
     """
     clear = [column.name for meaning, column in found if meaning.fit < Fit.UNCLEAR]
     for meaning, column in sorted(found, key=lambda each: each[0].fit):
@@ -150,7 +150,10 @@ def _best(role: str, found: Sequence[tuple[Meaning, Column]], body: Sequence[Row
 
 
 def _unnamed_currency(price: Column, headings: Sequence[str], body: Sequence[Row]) -> list[Column]:
-    """Returns the column after the price if that column holds a foreign currency under a heading such as "Unit"."""
+    """Looks for a foreign currency in the column after the price, under a vague heading such as "Unit".
+
+    Returns a list with that column, or an empty list.
+    """
     index = price.index + 1
     if index < len(headings) and is_listed(headings[index] or "unit", "unit, einheit, unite"):
         column = Column(index, headings[index] or f"#{index + 1}")

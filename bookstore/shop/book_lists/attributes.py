@@ -42,7 +42,7 @@ def subjects(record: Record) -> tuple[str, ...]:
 
 
 def isbn(record: Record) -> str:
-    """Returns the record's only ISBN from the ISBN and barcode columns. Falls back to an EAN that is not an ISBN."""
+    """Returns the ISBN from the record's ISBN and barcode columns, which must agree. Falls back to any other EAN."""
     found: dict[str, Entry] = {}
     flaws: list[tuple[Entry, CellError]] = []
     for role in ("isbn", "barcode"):

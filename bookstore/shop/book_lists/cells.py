@@ -9,8 +9,8 @@ import msgspec
 
 from bookstore.shop.errors import InvalidInputError
 
-# A table may have this many rows below its header. The limit leaves room for empty rows, totals, and the image rows in
-# a shop system's export.
+# The maximum number of rows below the header. The limit leaves room for rows that are not books: empty rows, totals,
+# and the rows in which shop systems export extra images.
 ROWS_MAX: Final = 250_000
 # The header and any text above the header do not count towards the row limit.
 _HEADING_ROWS: Final = 32
@@ -41,7 +41,10 @@ class FileTable(msgspec.Struct, frozen=True):
 
 
 class FileTables(msgspec.Struct, frozen=True):
-    """Holds one table for each sheet or possible separator. `warning` is set if the encoding was guessed."""
+    """The tables of a file: one per sheet in a workbook, or one per candidate separator in a text file.
+
+    `warning` is set if the encoding was guessed.
+    """
 
     tables: Sequence[FileTable]
     warning: str = ""

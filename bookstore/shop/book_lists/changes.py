@@ -37,14 +37,14 @@ class Comparison:
         self._rows_by_key: dict[str, int] = {}
         self._left_out = 0
         self.changes: list[Change] = []
-        # Unlike `changes`, `writes` includes the changes that only record an imported stock count. `positions` maps
-        # each book key in `writes` to the number of rows that are done once that book is written.
+        # `writes` holds everything in `changes`, plus the changes that only record an imported stock count. For each
+        # book key in `writes`, `positions` says how many rows of the import are complete after that write.
         self.writes: list[Change] = []
         self.positions: dict[str, int] = {}
         self.problems: list[RowProblem] = []
         self.notes: list[str] = []
         self.unchanged = 0
-        # Counts the rows whose stock count was ignored because it looks outdated.
+        # The number of rows whose stock figure looked outdated and was ignored.
         self.counts_ignored = 0
         # Rows that are not for sale are processed last. Otherwise the row of a sold copy could withdraw a similar copy
         # that is still on sale.
@@ -104,8 +104,8 @@ class Comparison:
         return _with_cells(book, row, title=row.title)
 
     def _free_key(self, row: BookRow) -> str:
-        # A book's id is derived from its key. In another shop's export, the id derived from this row's plain title may
-        # belong to a later row.
+        # A book's id is derived from its key. If the file is another shop's export, a later row may own the id that
+        # this row's plain title would produce. So a row with a different id gets a suffixed key.
         key = row.title if row.book_id in ("", own_book_id(row.title)) else suffixed_key(row.title)
         while key in self._index.by_key or key in self._other_keys:
             key = suffixed_key(row.title)

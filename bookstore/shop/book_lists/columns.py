@@ -88,16 +88,16 @@ def _meaning_of_values(column: Column, meaning: Meaning, values: Collection[str]
         case "copies" if is_status and not has_numbers:
             return Meaning("in_stock")
         case "copies" if name_key(column.name) == "units" and not re.search(r"\d", "".join(values)):
-            # The column names a unit, such as "pcs".
+            # The cells hold a unit of measure, such as "pcs", rather than a quantity.
             return None
         case "received" if not has_numbers and len(column.name.split()) == 1:
-            # The column holds the dates of deliveries, or the kinds of delivery.
+            # The cells hold delivery dates or delivery types, rather than quantities.
             return None
         case "withdrawn" if has_numbers and has_phrase(words_of(column.name), DATA.qualifiers["copies"].other):
-            # A column "Sold" with only 0 and 1 can be a flag or a count.
+            # If a "Sold" column contains only 0 and 1, it could be either a flag or a count.
             return Meaning("status", Fit.UNCLEAR) if is_status else Meaning("copies", Fit.OTHER)
         case "withdrawn" if has_numbers and is_listed(column.name, "reserved, on hold"):
-            # The column may count copies that are part of the stock but cannot be sold.
+            # These may be copies that are included in the stock but are not available for sale.
             return Meaning("copies", Fit.UNCLEAR)
         case "in_stock" if has_numbers and not is_status:
             return Meaning("copies", Fit.FALLBACK)

@@ -101,7 +101,7 @@ class _Lines(Iterator[str]):
         return line
 
     def keep_first(self) -> str:
-        """Returns the first line of the record, and puts the other lines back."""
+        """Returns the first line of the current record. The record's other lines will be read again."""
         self._returned.extendleft(reversed(self.record[1:]))
         del self.record[1:]
         return self.record[0]

@@ -47,8 +47,8 @@ def unicode_encoding(head: bytes) -> str | None:
 def decoded_chunks(chunks: Iterable[bytes], encoding: str) -> Iterator[str]:
     """Decodes a file in pieces. Raises InvalidInputError."""
     try:
-        # Encoding an empty string rejects codecs that do not produce text, such as zip. Looking up a decoder would
-        # accept those codecs.
+        # Validate the name by encoding an empty string. Unlike a decoder lookup, this fails for non-text codecs such as
+        # zip.
         "".encode(encoding)
     except (LookupError, ValueError):
         raise InvalidInputError(f"unknown encoding {encoding!r}: try utf-8 or cp1252") from None

@@ -75,7 +75,7 @@ def _row(book: ShopBook) -> tuple[Value, ...]:
         details.publisher,
         details.language,
         _Code(details.location),
-        # If this column differs from the Copies column, a later import knows that the user edited the count.
+        # The stock is exported twice, so that a later import can tell whether the user edited the Copies column.
         book.copies,
     )
 

@@ -11,7 +11,7 @@ from bookstore.shop.book_lists.layouts import field_of, find_layout
 from bookstore.shop.errors import InvalidInputError
 from utils.domain import spelling
 
-# The header need not be the first row: headings and notes may precede it.
+# The header may not be the first row, because a title or notes can come before it.
 ROWS_SEARCHED: Final = 30
 _HEADING_LENGTH_MAX: Final = 120
 _HEADINGS_SHOWN: Final = 80
@@ -37,7 +37,7 @@ def find_table(
             continue
         seen += rows
         counts = [len(fields) if (fields := _fields(row, chosen)) & _IDENTIFIERS else 0 for row in rows]
-        # One recognised column is enough if defaults supply other fields, as for a list of scanned ISBNs.
+        # If the user gave defaults for other fields, one recognised column is enough, as in a list of scanned ISBNs.
         if (count := max(counts, default=0)) >= (1 if defaults else 2):
             found.append((count, counts.index(count), table))
     if not found:
@@ -54,7 +54,10 @@ def _headings(row: Row) -> list[str]:
 
 
 def _fields(headings: Sequence[str], chosen: Mapping[str, str]) -> set[str]:
-    """Treats the row as a header, and returns its fields. Returns none if a heading that the user chose is missing."""
+    """Returns the fields that the row would provide if it were the header.
+
+    The result is empty if the row lacks a heading that the user chose.
+    """
     if any(name and find_heading(headings, name) is None for name in chosen.values()):
         return set()
     roles = {meaning.role for heading in headings if (meaning := meaning_of(heading))}

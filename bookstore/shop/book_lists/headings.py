@@ -22,7 +22,7 @@ _CENTS: Final = "cents, cent, centimes, senti, sentides"
 
 
 class Fit(enum.IntEnum):
-    """Describes how well a heading fits its role. Each field is read from the columns with the best fit."""
+    """How well a heading matches its role. Each field is read from the best-matching columns."""
 
     EXACT = enum.auto()
     FALLBACK = enum.auto()

@@ -37,19 +37,19 @@ class Layout(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     columns: Mapping[str, str] = {}
     # These headers are ignored, because they mean something else in this layout than in other files.
     ignored: str = ""
-    # The text that precedes the name of each stock location in a header.
+    # In headers, this prefix comes before the name of a stock location.
     places: str = ""
-    # These three mappings are keyed by role. `values` translates coded values, and `blanks` gives the meaning of an
-    # empty cell. `patterns` holds a regular expression whose group captures the value.
+    # The next three mappings are keyed by role. `values` translates coded values, `blanks` says what an empty cell
+    # means, and `patterns` gives a regular expression that extracts the value from a cell.
     values: Mapping[str, Mapping[str, str]] = {}
     blanks: Mapping[str, str] = {}
     patterns: Mapping[str, str] = {}
-    # The system's escape sequences in text, with their replacements.
+    # Maps the exporting system's escape sequences to the text that they stand for.
     escapes: Mapping[str, str] = {}
 
     @property
     def is_foreign(self) -> bool:
-        """Whether another system wrote the file."""
+        """Whether the file is an export from another shop system."""
         return bool(self.name) and not self.is_own
 
 

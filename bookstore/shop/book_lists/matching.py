@@ -22,8 +22,8 @@ class BookIndex:
     def __init__(self, books: Sequence[ShopBook], rows: Sequence[BookRow]) -> None:
         ids = {row.book_id for row in rows if row.book_id}
         self._keys_by_id = {book.book_id: book.key for book in books if ids and book.book_id in ids}
-        # If any row states a condition, a row without a condition describes a new copy. If no row states a condition, a
-        # row can match any copy.
+        # If the list gives conditions, a row without one is taken to mean a new copy. If the list gives no conditions
+        # at all, a row can match a copy in any condition.
         self._states_conditions = any(row.condition for row in rows)
         self.by_key: dict[str, ShopBook] = {}
         self._by_sku: dict[str, ShopBook] = {}
@@ -47,7 +47,7 @@ class BookIndex:
             self._buckets.setdefault(bucket, []).append(book)
 
     def find(self, row: BookRow) -> ShopBook | None:
-        """Returns None if the row is a new item. Raises MatchError."""
+        """Returns the book that the row refers to, or None if the row is a new item. Raises MatchError."""
         with_sku = self._by_sku.get(names.sku_key(row.sku))
         if key := self._keys_by_id.get(row.book_id):
             if with_sku and with_sku.key != key:
@@ -89,7 +89,7 @@ def corrected_title(row: BookRow, book: ShopBook) -> str:
     """Returns the title that the matched book should have after the row is imported."""
     if row.title and row.book_id == book.book_id:
         return row.title
-    # If the row has the book's original title, the list predates a title correction and must not undo it.
+    # A row with the book's original title comes from before the title was corrected, so keep the corrected title.
     is_known = not row.title or names.title_key(row.title) in _past_and_present_titles(book)
     return row.title if not is_known and names.is_typo(row.title, book.title) else book.title
 
@@ -146,7 +146,7 @@ def _agree(value: str, other: str) -> bool:
 
 
 def _title_keys(row: BookRow) -> list[str]:
-    """Returns the title keys to look up for the row.
+    """Returns the normalized titles under which the row's book may be indexed.
 
     Earlier versions of the shop stored a book as "Title (Author)" or "Title (ISBN)" if its plain title was taken.
     """
@@ -159,7 +159,10 @@ def _past_and_present_titles(book: ShopBook) -> set[str]:
 
 
 def _indexed_titles(book: ShopBook) -> set[str]:
-    """Includes the book's title from before a typo was corrected, so that an older list does not duplicate the book."""
+    """Returns the normalized titles under which to index the book.
+
+    If the title was corrected, the old title is included, so that importing an older list creates no duplicate.
+    """
     title, original = book.title, book.original_title
     is_corrected = title != original and (names.is_same_work(title, original) or names.is_typo(title, original))
     return _past_and_present_titles(book) if is_corrected else {names.title_key(title)}

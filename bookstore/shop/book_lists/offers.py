@@ -24,7 +24,7 @@ from utils.domain.order import QUANTITY_MAX
 PRICE_CENTS_MAX: Final = 1_000_000
 
 _UNIT: Final = re.compile(r"(?<=\d) ?(?:pcs?|copy|copies|stk|stück|tk)\.?\s*$", re.IGNORECASE)
-# For each role, this table gives the meanings of "yes" and "no".
+# What "yes" and "no" mean in a column, depending on the column's role.
 _FLAGS: Final = {
     "status": {"yes": "for sale", "no": "not for sale"},
     "withdrawn": {"yes": "not for sale"},
@@ -130,7 +130,7 @@ class OfferReader:
 
 
 def _statuses(record: Record) -> dict[str, Entry]:
-    """Returns each status in the record, paired with the first cell that has that status."""
+    """Maps each status that the record mentions to the first cell that mentions it."""
     statuses: dict[str, Entry] = {}
     for role, flags in _FLAGS.items():
         for entry in record.cells.get(role, ()):
@@ -138,7 +138,8 @@ def _statuses(record: Record) -> dict[str, Entry]:
                 statuses.setdefault(flags.get(status, status), entry)
     if record.first("sold_on", texts.line) and status_of(record.text("sold_on")) != "no":
         statuses.setdefault("not for sale", record.cells["sold_on"][0])
-    # Some sellers write "sold" in place of a shelf. A location that was entered in this shop is only a location.
+    # Some sellers write "sold" in the location column. Do not look for such words in a location that was entered in
+    # this shop.
     locations = () if record.is_strict or "id" in record.cells else record.cells.get("location", ())
     for entry in (*record.cells.get("remarks", ()), *locations):
         if is_listed(str(entry[1]), DATA.withdrawing_remarks):

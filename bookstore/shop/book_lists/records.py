@@ -11,7 +11,8 @@ from bookstore.shop.book_lists.problems import CellError, Notes, RowProblem
 
 _T = TypeVar("_T")
 
-# In some roles, these texts mean "no value". In other roles, "?" can be a title, and "-" can mean 0 copies.
+# These texts mean "no value", but only in the roles listed below. Elsewhere, "?" can be a title, and "-" can mean 0
+# copies.
 _PLACEHOLDERS: Final = frozenset({"-", "--", "–", "—", "?", "n/a", "#n/a", "nan", "null", "[]"})
 _WITH_PLACEHOLDERS: Final = frozenset({
     "author", "isbn", "barcode", "year", "subjects", "description", "sku", "format", "condition", "publisher",
@@ -36,7 +37,7 @@ class Record:
         self.problems: list[RowProblem] = []
 
     def text(self, role: str) -> str:
-        """Returns the role's first cell as text, or ""."""
+        """Returns the text of the first cell with this role, or "" if there is none."""
         return texts.plain(self.cells[role][0][1]).strip() if role in self.cells else ""
 
     def first(self, role: str, parse: Callable[[Cell], _T], *, is_optional: bool = False) -> _T | None:
@@ -112,7 +113,7 @@ class RecordMaker:
             self._notes.add(number, remark, kind="mojibake")
             text = repaired
         if self._has_html:
-            # Outside a description, a tag without an end tag is more likely to be text, as in "The <br> Element".
+            # Except in a description, an unclosed tag is probably literal text, as in "The <br> Element".
             is_html = role == "description" or "</" in text
             text = texts.without_html(text) if is_html else texts.without_entities(text)
         stripped = text.strip(" \0\t\n\xa0\u200b\ufeff")

@@ -68,7 +68,7 @@ class BookRows(msgspec.Struct, frozen=True):
     problems: Sequence[RowProblem]
     notes: Sequence[str]
     is_encoding_guessed: bool = False
-    # Maps each field to the column or default that supplied it. The preview shows these texts.
+    # For each field, the column or default that its values came from, as shown in the preview.
     sources: Mapping[str, str] = {}
     # The name of the recognised layout, such as "Shopify".
     layout: str = ""
@@ -126,7 +126,7 @@ def read_fields(fields: Mapping[str, object]) -> BookRow:
 
 
 def _book(record: Record, header: Header, offers: OfferReader) -> BookRow:
-    # Marketplaces allow longer titles than this shop. Shortening a title lets their exports be imported unedited.
+    # Marketplaces allow longer titles than this shop does. Shorten those, so that their exports can be imported as is.
     title = attributes.title(record, may_shorten=header.layout.is_foreign)
     offer = offers.read(record)
     return BookRow(
@@ -177,7 +177,7 @@ def _with_defaults(book: BookRow, values: Mapping[str, object]) -> BookRow:
 
 
 def _merged_deliveries(rows: Iterable[BookRow], notes: Notes) -> list[BookRow]:
-    """Adds up the deliveries of rows that are otherwise equal, such as two scans of one ISBN."""
+    """Merges delivery rows that differ only in quantity, such as two scans of one ISBN, and sums the quantities."""
     merged: dict[BookRow | int, BookRow] = {}
     for row in rows:
         key = row.row if row.copies_added is None else msgspec.structs.replace(row, row=0, copies_added=0)
@@ -194,7 +194,7 @@ def _is_set(value: object) -> bool:
 
 
 def _body(table: FileTable, header: Header, notes: Notes) -> tuple[list[tuple[int, Row]], list[RowProblem]]:
-    """Returns the rows that may hold books, with their row numbers, and a problem for each misaligned row."""
+    """Returns (row number, row) for each row that may be a book. Also returns a problem for each misaligned row."""
     body, problems = [], []
     header_cells = table.rows[header.row - 1]
     used = {column.index for columns in header.columns.values() for column in columns}
@@ -215,12 +215,12 @@ def _body(table: FileTable, header: Header, notes: Notes) -> tuple[list[tuple[in
 
 
 def _is_shifted(row: Row, header: Header, named: int) -> bool:
-    """Returns whether an unquoted separator may have moved cells beyond the `named` columns of the header."""
+    """Returns whether an unquoted separator may have pushed cells past the last column that has a heading."""
     if not is_empty(row[len(header.headings) :]):
         return True
     if len(row) <= len(header.headings) and is_empty(row[named:]):
         return False
-    # An extra cell is harmless if it is empty or has an empty heading, unless the price seems to be split in two.
+    # The extra cells are empty or lie under an empty heading. That is harmless, unless the price was split in two.
     prices = (row[column.index : column.index + 2] for column in header.columns.get("price", ()))
     return any(_SPLIT_PRICE.fullmatch(",".join(map(str, two))) for two in prices)
 

@@ -38,7 +38,7 @@ class ShopBook(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def original_title(self) -> str:
-        """The title with which the book was added. A very long title may be shortened."""
+        """The title that the book had when it was added. A very long title may be shortened."""
         return _KEY_SUFFIX.sub("", self.key) if self.details.title else self.key
 
     @property

@@ -1,4 +1,4 @@
-"""Refuses a table if the text around its columns puts the meaning of a price or a quantity in doubt."""
+"""Checks the text around a table, and refuses the table if that text casts doubt on its prices or quantities."""
 
 import re
 from collections.abc import Collection, Iterator
@@ -11,7 +11,7 @@ from bookstore.shop.book_lists.headings import has_phrase, words_of
 from bookstore.shop.book_lists.layouts import DATA, is_listed, listed
 from bookstore.shop.errors import InvalidInputError
 
-# In a shop's name or address, these currency codes are usually words, as in "RON'S BOOKS, Paris FR".
+# These currency codes usually mean something else in a shop's name or address, as in "RON'S BOOKS, Paris FR".
 _WORD_LIKE: Final = re.compile(r"(?<![A-Z(])(?:BAM|COP|FR|FT|GEL|MAD|PEN|RON|RUB|TRY)(?![A-Z])")
 _ABOUT_MONEY: Final = re.compile(r"price|currenc|preis|prix|\bin [A-Z]{3}\b", re.IGNORECASE)
 

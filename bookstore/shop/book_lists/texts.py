@@ -24,7 +24,7 @@ LENGTHS_MAX: Final = {
 }  # fmt: skip
 
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
-# Excel saves letters that the file's encoding lacks as question marks: "Stanis?aw", or "????? ? ???".
+# Excel writes a question mark for each letter that the file's encoding cannot represent: "Stanis?aw", "????? ? ???".
 _LOST_LETTER: Final = re.compile(r"(.?)\?([^\W\d_])")
 _LOST_WORDS: Final = re.compile(r"\?[? ]*\?")
 # Wrongly decoded text is repaired only if the result is Western text. This keeps a correct "CAFÉ’S" unchanged.

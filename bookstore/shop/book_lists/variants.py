@@ -14,11 +14,11 @@ from bookstore.shop.book_lists.records import Entry, Record, RecordMaker
 _INHERITED: Final = (
     "author", "year", "subjects", "description", "format", "condition", "publisher", "language", "location",
 )  # fmt: skip
-# A product option or attribute supplies one of these roles if it is named after the role, such as "Author".
+# These roles can be filled from a product option or attribute with a matching name, such as "Author".
 _FROM_OPTIONS: Final = (
     "author", "isbn", "barcode", "year", "subjects", "format", "condition", "publisher", "language", "location",
 )  # fmt: skip
-# If a product's row has none of these roles, the row only adds an image.
+# A row that has no value for any of these roles is not an item: it only adds an image to its product.
 _OF_AN_ITEM: Final = frozenset({"title", "price", "copies", "sku", "barcode", "option_value"})
 _NUMBER: Final = re.compile(r"\d+")
 
@@ -58,7 +58,7 @@ class Variants:
                 yield record
 
     def _inherit(self, variant: Record, product: Record) -> None:
-        # The first row of a Shopify product is itself a variant, so its options are not inherited.
+        # Inherit options only from a true parent row. In Shopify, a product's first row is just another variant.
         if product.text("kind") == "parent":
             self._apply_options(product, None)
         for role in _INHERITED:
@@ -73,9 +73,9 @@ class Variants:
             variant.cells["copies"] = [(variant.cells["copies"][0][0], BrokenCell("parent", reason))]
 
     def _apply_options(self, record: Record, product: Record | None) -> None:
-        """Assigns each option, such as "Author", to the role of that name.
+        """Copies the value of each option into the role with the same name, such as "Author".
 
-        A variant's other options become its format.
+        If the record is a variant, its remaining options are combined into its format.
         """
         if "option_value" not in record.cells:
             return

@@ -112,7 +112,8 @@ class _Table:
         status, copies = supply.status(record, self._today), supply.copies(record)
         price = supply.price(record, self._header, self._today)
         if status == supply.NOT_FOR_SALE:
-            # Ignore an unusable price or count. Otherwise the row would be rejected, and the book would stay on sale.
+            # The book is being withdrawn, so ignore an invalid price or stock. Rejecting the row would leave it on
+            # sale.
             price = price if price.is_usable else supply.Price()
             copies = "" if isinstance(copies, BrokenCell) else copies
         else:

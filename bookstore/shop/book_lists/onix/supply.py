@@ -19,8 +19,8 @@ FOR_SALE: Final = "for sale"
 NOT_FOR_SALE: Final = "not for sale"
 
 _SUPPLY: Final = "ProductSupply/SupplyDetail"
-# ONIX code list 58 has these retail prices including tax. In order of preference, they are the fixed price, the
-# importer's fixed price, the agency price and the recommended price.
+# The codes for retail prices including tax (ONIX code list 58), in order of preference: fixed price, importer's fixed
+# price, agency price, recommended price.
 _RETAIL_WITH_TAX: Final = ("04", "34", "42", "02")
 _RETAIL_WITHOUT_TAX: Final = ("03", "33", "41", "01")
 # ONIX code list 59 uses these codes for an unqualified price and a consumer price.
@@ -58,7 +58,7 @@ class Price(msgspec.Struct, frozen=True):
 
 
 class _Offer(msgspec.Struct, frozen=True):
-    """`objection` says why the shop cannot charge this price, for any reason other than the currency."""
+    """A price in the record. `objection` says why the shop cannot charge it. The currency is checked separately."""
 
     amount: str
     currency: str
@@ -67,7 +67,10 @@ class _Offer(msgspec.Struct, frozen=True):
 
 
 def price(record: Element, header: Element, today: str) -> Price:
-    """Returns today's consumer price including tax, preferably in euros. Any other price is a BrokenCell."""
+    """Returns today's consumer price including tax, preferably in euros.
+
+    If the record has only other kinds of price, the amount is a BrokenCell.
+    """
     offers = [_offer(each, header, today) for each in record.findall(f"{_SUPPLY}/Price") if text(each, "PriceAmount")]
     if not offers:
         return Price()
@@ -129,9 +132,9 @@ def _date(element: Element) -> str:
 
 
 def copies(record: Element) -> Cell:
-    """Returns the total stock of the first supplier that states a stock.
+    """Returns the number of copies held by the first supplier that reports its stock.
 
-    Suppliers are not added up, because a record often repeats the same supplier for several markets.
+    Stock is not summed across suppliers, because a record often repeats the same supplier for several markets.
     """
     for supply in record.findall(_SUPPLY):
         if counts := [count for count in texts(supply, "Stock/OnHand") if count]:

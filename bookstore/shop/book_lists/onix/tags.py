@@ -49,7 +49,7 @@ def texts(element: Element, path: str) -> list[str]:
 
 
 def with_code(elements: Iterable[Element], tag: str, *codes: str) -> list[Element]:
-    """Tries the codes in order, and returns the elements whose child `tag` has the first code that matches."""
+    """Returns the elements whose child `tag` holds a given code. Tries each of `codes` in turn until one matches."""
     coded = [(element, texts(element, tag)) for element in elements]
     for code in codes:
         if found := [element for element, own in coded if code in own]:

@@ -32,7 +32,7 @@ class PasswordError(Exception):
 
 
 class Unit(msgspec.Struct, frozen=True):
-    """The currency or percent sign that a cell shows. The cell shows its number multiplied by `factor`."""
+    """The currency or percent sign in a cell's number format. The displayed number is the stored one times `factor`."""
 
     symbol: str
     factor: int = 1
@@ -40,7 +40,7 @@ class Unit(msgspec.Struct, frozen=True):
     def shown(self, number: Decimal) -> str:
         if self.symbol == "%":
             return f"{(number * self.factor).normalize():f}%"
-        # Show two decimals, which cannot be mistaken for the three digits after a thousands separator.
+        # Use two decimals, because with three the decimal point could be mistaken for a thousands separator.
         return f"{self.symbol}{' ' if self.symbol[-1].isalpha() else ''}{number:.2f}"
 
 
@@ -95,7 +95,10 @@ def error_cell(text: str) -> BrokenCell:
 
 
 def unit_of_format(format_id: int, codes: Mapping[int, str]) -> Unit | None:
-    """Returns the unit of an Excel number format, or None for euros. `codes` holds the workbook's custom formats."""
+    """Returns the unit that an Excel number format displays, or None if it displays euros or no unit.
+
+    `codes` holds the workbook's custom formats.
+    """
     if format_id not in codes:
         if format_id in _BUILT_IN_PERCENT:
             return Unit("%", 100)

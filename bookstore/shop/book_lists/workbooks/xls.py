@@ -19,7 +19,7 @@ _ENTRY_BYTES: Final = 128
 
 
 def scan(data: bytes) -> dict[str, SheetMarks]:
-    """Returns the marks by sheet name. The result is empty if the workbook is older than Excel 97 or irregular."""
+    """Returns the marks by sheet name. The result is empty if the workbook is malformed or predates Excel 97."""
     try:
         stream = _workbook_stream(data)
         return {} if stream is None else _sheets(stream)

@@ -54,7 +54,7 @@ class _Package:
         return found
 
     def related(self, path: str) -> dict[str, tuple[str, str]]:
-        """Maps each of this part's relationship ids to the kind and the path of the target part."""
+        """Returns the relationships of the part at `path`, as {relationship id: (type, path of the target)}."""
         folder, file = posixpath.split(path)
         return {
             each["Id"]: (
