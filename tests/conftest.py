@@ -1,4 +1,4 @@
-"""Shared fixtures, and the order and grouping of tests for parallel runs."""
+"""Defines the shared fixtures, and sorts and groups the tests for parallel runs."""
 
 from collections.abc import Iterator
 from contextlib import ExitStack

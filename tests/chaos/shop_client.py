@@ -35,7 +35,7 @@ class ShopClient:
         self._port = port
 
     def closed(self) -> None:
-        """Makes all requests fail until `opened` is called."""
+        """Marks the shop as down, so that every request fails until `opened` is called."""
         self._port = 0
 
     def close(self) -> None:

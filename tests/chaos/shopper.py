@@ -101,7 +101,8 @@ class Shopper:
     def _ask(self, purchase: Purchase, route: Route) -> list[Exchange]:
         chance = self._random.random()
         if chance < SHORT_TIMEOUT_SHARE:
-            # Use a timeout so short that the client may not learn whether the order was placed, and has to retry.
+            # Use a very short timeout. The client may then miss the response to an order that was placed, and must
+            # retry.
             return [self._shop.order(purchase, route, self._random.uniform(*SHORT_TIMEOUT_S))]
         if chance < SHORT_TIMEOUT_SHARE + CONCURRENT_SHARE:
             other = Route.CHECKOUT if route is Route.CHECKOUT_V2 else Route.CHECKOUT_V2

@@ -17,7 +17,7 @@ SECONDS = 60
 
 
 def seed_with_a_partition(possible: Collection[Kind]) -> int:
-    """Returns a seed that schedules a partition early, so that even a slow run gets as far as the partition."""
+    """Returns a seed whose schedule has an early partition, so that even a slow run injects one."""
     while True:
         plan = Plan(new_seed(), SECONDS)
         if any(fault.kind in CUTS for fault in itertools.islice(schedule(plan.seed, possible), plan.cycles_min)):

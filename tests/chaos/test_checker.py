@@ -16,7 +16,7 @@ HEALED_AT_S = 100.0
 
 @dataclass
 class Log:
-    """A recorded run: three buyers compete for an edition of two copies, and some other orders are rejected."""
+    """A recorded run in which three buyers compete for two copies of a book. Some other orders are rejected."""
 
     history: History
     evidence: Evidence
@@ -120,14 +120,14 @@ def log() -> Log:
             Record("order-expired", "rejected", None, "", None),
             Record("order-returned", "approved", 4000, "PAY-returned", {"plenty": 4}, "REF-1", position=15),
         ],
-        # The list is not chronological. The batches of the queue's current leader come before the batches of the
-        # previous leader.
+        # The list is deliberately out of chronological order: it starts with the current queue leader's batches, and
+        # ends with the previous leader's.
         hand_outs=[
             HandOut(("order-returned", "order-second"), 16),
             # The executor never received the previous batch, so the queue hands out the same orders again.
             HandOut(("order-second", "order-transfer"), 17),
             HandOut(("order-late",), 20),
-            # Skipping the larger, four-book order is legal here, because this node had not yet applied its Enqueue.
+            # Skipping the four-book order does not violate priority, because this node had not enqueued it yet.
             HandOut(("order-first",), 11),
         ],
     )

@@ -12,8 +12,8 @@ from tests.chaos.gaps import Gap
 from tests.chaos.history import APPROVED, PENDING, REFUNDED, REJECTED
 
 ORDERS_MIN = 200
-# A run must see each of these responses. If one is missing, buyers never competed for stock or some code path went
-# untested.
+# A run is conclusive only if each of these responses occurs. A missing response means that buyers never competed for
+# stock, or that some code path went untested.
 REQUIRED_RESPONSES = (
     APPROVED,
     f"{REJECTED} out_of_stock",
@@ -22,17 +22,17 @@ REQUIRED_RESPONSES = (
     REFUNDED,
     "no response",
 )
-# A run is conclusive only if the queue's priority order was checked for at least this many orders.
+# The minimum number of dispatched orders. With fewer, the priority check is inconclusive.
 HANDED_OUT_MIN = 100
 VIOLATIONS_SHOWN_MAX = 50
 
 
 @dataclass(frozen=True)
 class Verdict:
-    """`responses` counts each kind of response.
+    """The findings of a chaos run.
 
-    `gaps` has the longest gap for each kind of fault. `handed_out` is the number of orders that the queue logged as
-    handed out.
+    `responses` counts the responses by kind. `gaps` maps each kind of fault to the longest time that passed without a
+    completed order. `handed_out` is the number of orders that the queue dispatched, according to its log.
     """
 
     orders: int
@@ -42,14 +42,14 @@ class Verdict:
     responses: Counter[str]
     cycles_min: int
     handed_out: int
-    # The run fails if no order completes for longer than this while only a single node is faulty.
+    # The longest acceptable wait for the next completed order during a single-node fault.
     gap_s_max: float = math.inf
-    # Describes a failed recovery that cut the run short. The text is empty if everything recovered.
+    # If the run ended early because the system did not recover from a fault, this describes the failure.
     unrecovered: str = ""
 
     @property
     def longest_gap_s(self) -> float:
-        """The longest time without a completed order while a single cluster node was killed, paused or partitioned."""
+        """The longest wait for a completed order during a single-node fault (a kill, a pause or a partition)."""
         return max((gap.length_s for gap in self.gaps.values() if gap.one_node), default=0.0)
 
     @property
@@ -70,7 +70,7 @@ class Verdict:
 
     @property
     def stalled(self) -> str:
-        """Describes the longest gap between completed orders if it exceeds the limit. Otherwise returns ""."""
+        """Returns an error message if no order completed for longer than `gap_s_max`, and "" otherwise."""
         is_too_long = self.longest_gap_s > self.gap_s_max
         return (
             f"no order completed in {self.longest_gap_s:.2f} s, and {self.gap_s_max} are allowed" if is_too_long else ""

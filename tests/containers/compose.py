@@ -126,9 +126,7 @@ class Compose:
         subprocess.run(["docker", "network", "prune", "--force", *of_project], capture_output=True, check=False)
 
     def diagnostics(self) -> str:
-        """Returns the host's load, the container states and recent logs, which show whether overload or a bug is at
-        fault.
-        """
+        """Returns the host's load, each container's status and the recent logs, to help tell overload from a bug."""
         pressures = [f"{path.name}: {path.read_text()}" for path in sorted(Path("/proc/pressure").glob("*"))]
         return "\n".join([*pressures, self("ps", "--all"), self("logs", "--timestamps", "--tail", "30")])
 

@@ -28,7 +28,7 @@ def compose(request: pytest.FixtureRequest) -> Iterator[Compose]:
 
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> None:
-    """Removes the containers after the last test in this folder, so that they never run beside another system."""
+    """Removes the containers after this folder's last test, so that they are gone before other tests start a system."""
     if nextitem is None or _HERE not in nextitem.path.parents:
         item.config.stash.get(_RUNNING, ExitStack()).close()
 

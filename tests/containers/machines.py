@@ -28,7 +28,7 @@ _PORTS = {
     **dict.fromkeys(CLUSTERS["db_node"], 50052),
     PAYMENT: 50053,
 }
-# The address of a closed port. It stands in for the address of a container that currently has no IP address.
+# Nothing listens on this port. It is used as the target when a container currently has no IP address.
 _CLOSED_PORT = "127.0.0.1:9"
 _TOOLS = "bookstore-chaos"
 _MISSING_FOLLOWERS = re.compile(r"leads (\d+) of (?!\1)\d+ nodes")
@@ -200,13 +200,16 @@ def _pause(container: str) -> bool:
 
 @contextmanager
 def _occupied_addresses(left: list[tuple[str, str]]) -> Iterator[None]:
-    """Occupies the just-released (network, address) pairs in `left` with placeholder containers."""
+    """Starts placeholder containers that take the addresses in `left`, so that Docker cannot reassign them.
+
+    `left` holds the (network, address) pairs that have just been released.
+    """
     made: list[str] = []
     try:
         for network in {network for network, _ in left}:
             last = max(IPv4Address(address) for of_network, address in left if of_network == network)
-            # Docker assigns either the lowest free address or the next in sequence. Either way, keep starting
-            # containers until one gets an address at least as high as `last`.
+            # Docker assigns either the lowest free address or the next one in sequence. In both cases, it is enough to
+            # start containers until one of them gets `last` or a higher address.
             while not made or IPv4Address(_addresses(made[-1]).get(network, "0.0.0.0")) < last:
                 made += docker("run", "--detach", "--network", network, _TOOLS).split()
         yield
@@ -226,7 +229,7 @@ def _inspect(*containers: str) -> list[dict[str, Any]]:
 
 
 def _unready() -> list[str]:
-    """Returns the components that the orchestrator reports as not ready or as missing a node."""
+    """Returns the components that, according to the orchestrator, are not ready or are missing a node."""
     try:
         body = httpx.get(f"{ORCHESTRATOR_URL}/readyz", timeout=5, trust_env=False).json()
     except (httpx.HTTPError, ValueError):

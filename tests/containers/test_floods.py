@@ -32,7 +32,10 @@ async def slow_body() -> int:
 
 
 async def flood(page_url: str) -> tuple[Counter[int], list[httpx.Response], httpx.Response]:
-    """Returns the status code counts of the slow requests, the responses to the orders, and the page's response."""
+    """Sends slow requests, orders and a page request concurrently.
+
+    Returns (the slow requests' counts by status code, the order responses, the page response).
+    """
     unbounded = httpx.Limits(max_connections=None)
     async with httpx.AsyncClient(timeout=60, limits=unbounded, trust_env=False) as http:
         slow = [asyncio.create_task(slow_body()) for _ in range(SLOW)]

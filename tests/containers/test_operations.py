@@ -50,7 +50,7 @@ def test_a_node_whose_disk_is_lost_is_replaced_while_customers_order(compose: Co
     lost = next(node for node in CLUSTERS[name] if node != kept_by)
     with customers("Pride and Prejudice") as ordering:
         compose("rm", "--stop", "--force", lost)
-        # The chaos container also mounts the volume, so the test empties it instead of removing it.
+        # Empty the volume. It cannot be removed, because the chaos container mounts it too.
         docker("exec", compose.container("chaos"), "sh", "-c", f"rm -rf /full/{lost}/*")
         join = {"RAFT_JOIN": f"{kept_by}:{PORTS_INSIDE[name]}"}
         compose("up", "--detach", "--no-deps", lost, settings=join)

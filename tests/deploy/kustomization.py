@@ -14,7 +14,10 @@ Object = dict[str, Any]
 
 
 def built(directory: Path) -> list[Object]:
-    """Returns the objects. Raises AssertionError for unknown features, and for patches that change nothing."""
+    """Builds the kustomization in `directory`, and returns its Kubernetes objects.
+
+    Raises AssertionError if it uses an unsupported feature, or if a patch changes nothing.
+    """
     return _objects(_build(directory))
 
 

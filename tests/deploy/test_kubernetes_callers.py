@@ -35,14 +35,15 @@ SERVED = {
     "bookstore.v1.BullyService": ("order_executor",),
     "bookstore.v1.DecisionLogService": ("db_node",),
 }
-# Every process serves these gRPC services, so they need no network rule of their own. Operators use the API server.
+# Every process serves these gRPC services, so they need no network rule of their own. Operators reach them through the
+# Kubernetes API server.
 _GENERAL = {
     "bookstore.v1.MultiplexService",
     "bookstore.v1.IntrospectionService",
     "grpc.health.v1.Health",
     "grpc.reflection.v1alpha.ServerReflection",
 }
-# These callers have no pod. The lab container exists only in the Compose deployment.
+# These callers do not run in a pod. The operator is outside the cluster, and the lab exists only under Compose.
 _ELSEWHERE = {permissions.OPERATOR, permissions.LAB}
 # These connections do not use gRPC, so the table of permitted gRPC callers does not list them.
 _WITHOUT_GRPC = {("order-queue", "postgres"), ("suggestions", "postgres"), ("frontend", "orchestrator")}

@@ -40,7 +40,7 @@ everywhere = pytest.mark.parametrize("directory", [BASE, *OVERLAYS], ids=lambda 
 
 
 def ours(directory: Path) -> Iterator[tuple[Pod, Process]]:
-    """Returns each pod that runs a module of this project, paired with the matching process in docker-compose.yaml."""
+    """Yields (pod, matching process in docker-compose.yaml) for each pod that runs this project's code."""
     for pod in pods(directory):
         if "NODE_ID" in pod.environment:
             yield pod, PROCESSES[pod.environment["NODE_ID"]]
@@ -70,7 +70,7 @@ def configuration(process: Process, environment: Mapping[str, str]) -> dict[str,
 def compose_environment(process: Process, pod: Pod) -> dict[str, str]:
     """Returns the process's environment from docker-compose.yaml, with pod addresses in place of Compose addresses.
 
-    Each orchestrator pod calls the verification pods that have the same ordinal.
+    Orchestrator pod N calls pod N of each verification service.
     """
     environment = {
         # Replace each variable reference, such as ${NAME:-default}, with its default value.
@@ -95,9 +95,9 @@ def compose_environment(process: Process, pod: Pod) -> dict[str, str]:
 def differences(process: Process) -> set[str]:
     """Returns the settings that may differ between Kubernetes and Compose.
 
-    The role may differ because pods cannot be configured by ordinal. The per-address thread limit may differ because a
-    load balancer can give all customers the same IP address. The verification services' addresses matter only to
-    orchestrators, so they may differ in every other process.
+    The role may differ because all pods of a StatefulSet share one configuration. The per-address thread limit may
+    differ because a load balancer can make all customers appear to come from one IP address. The verification services'
+    addresses may differ in every process but the orchestrator, because only the orchestrator uses them.
     """
     return {"role", "http_threads_per_address", *(() if process.module == "orchestrator" else VERIFICATION_SERVICES)}
 

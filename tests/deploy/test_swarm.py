@@ -86,7 +86,7 @@ class Swarm:
         docker("swarm", "leave", "--force")
         if volumes := docker("volume", "ls", "--quiet", *of_stack).split():
             docker("volume", "rm", *volumes)
-        # `swarm init` created this network, so remove it, too.
+        # Also remove the network that `swarm init` created.
         subprocess.run(["docker", "network", "rm", "docker_gwbridge"], capture_output=True, check=False)
 
     def container(self, service: str) -> str:

@@ -56,7 +56,7 @@ class CustomersLog:
 
 
 def _accepted(http: httpx.Client, title: str) -> str:
-    """Returns the id of the accepted order. Retries after 503 and 504 with the same idempotency key."""
+    """Orders `title`, and returns the order id. Retries with the same idempotency key after a 503 or 504."""
     body, headers = order_body((title, 1)), {"Idempotency-Key": str(uuid.uuid4())}
     responses: list[httpx.Response] = []
 

@@ -62,9 +62,9 @@ def checked(response: httpx.Response) -> dict[str, Any] | None:
 
 
 def assert_every_event_is_counted(body: dict[str, Any]) -> None:
-    """The order's vector clock must count each of the events A to F once.
+    """Asserts that the order's vector clock counts each of the six verification events (A to F) exactly once.
 
-    Event F, which suggests books, may be missing if there are no suggestions.
+    Event F suggests books, so it may be missing if the order has no suggestions.
     """
     clock = body["clock"]
     counted = {service: clock.get(service, 0) for service in SERVICES}

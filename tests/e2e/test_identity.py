@@ -87,7 +87,7 @@ def test_each_service_may_call_what_the_table_names_and_nothing_else(
     caller = Identity.from_uri(f"spiffe://bookstore/{name}")
 
     async def admissions() -> dict[tuple[str, str], bool]:
-        """Returns whether each call was authorised, by process and method."""
+        """Calls each unary method of each process. Returns whether it was authorised, keyed by (node id, method)."""
         found: dict[tuple[str, str], bool] = {}
         for callee, address in callees.items():
             channel = Channel(address, credentials)

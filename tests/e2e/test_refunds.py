@@ -29,7 +29,11 @@ def command(system: RunningSystem, *arguments: str) -> list[str]:
 
 
 def refund(system: RunningSystem, order_id: str, *more: str) -> "subprocess.Popen[str]":
-    """Starts `orders refund`. SIGINT is reset to its default, because a background test run ignores it."""
+    """Starts `orders refund` as a subprocess.
+
+    The subprocess gets the default SIGINT handler. If the tests run in the background, it would otherwise ignore
+    SIGINT.
+    """
     full = command(system, "refund", order_id, "--reason", REASON, "--operator", "ada", "--wait", "120", *more)
     return subprocess.Popen(
         full,

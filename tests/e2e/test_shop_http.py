@@ -40,7 +40,7 @@ def test_a_missing_or_doubled_event_is_found(body: dict[str, Any]) -> None:
 
 
 def chain(events: Sequence[Event], *, unmerged: Event | None = None) -> list[LoggedEvent]:
-    """Returns a causal chain: each event merges the previous event's clock. Only `unmerged` skips the merge."""
+    """Returns a causal chain, in which every event except `unmerged` merges the previous event's clock."""
     clocks = {service: VectorClock() for service in OWNER.values()}
     before = VectorClock()
     logged = []

@@ -117,7 +117,7 @@ DATABASE_COMMANDS: Final[dict[str, database.Command]] = {
 
 _FOURTH = Attempt("d" * 32, 4, 2)
 _CHARGE = Charge(4_998, _CARD)
-# Each sample is a (participant record, payment) pair, which is what the payment service stores for an order.
+# The payment service stores a (participant record, payment) pair for each order. Each sample is one such pair.
 PAYMENTS: Final[tuple[tuple[Record[Charge], Payment | None], ...]] = (
     (
         Record(_ATTEMPTS[0], Phase.COMMITTED, 1, confirmation_code="PAY-1", story=_HISTORY),

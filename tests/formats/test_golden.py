@@ -162,7 +162,7 @@ def test_etcd_layouts_of_every_version_are_read(path: Path) -> None:
     layout = Layout(CLUSTER_ID)
 
     def respond(request: pb.TxnRequest) -> pb.TxnResponse:
-        """Returns the response of an etcd that holds the golden file's keys."""
+        """Responds as etcd would if it held the keys from the golden file."""
         response = pb.TxnResponse(header=pb.ResponseHeader(revision=9))
         for asked in (each.request_range for each in request.success):
             found = (key for key in sorted(kept) if key == asked.key or asked.key <= key < asked.range_end)

@@ -46,8 +46,8 @@ class Machine(Protocol):
     def restore(self, snapshot: bytes) -> None: ...
 
 
-# Both tables have one entry per replicated log, keyed by the prefix of its golden files. COMMANDS holds the command
-# format and the sample commands. MACHINES holds the snapshot format and the state machine.
+# COMMANDS and MACHINES each have one entry per replicated log. The key is the prefix of that log's golden file names.
+# The values are (command format, sample commands) in COMMANDS, and (snapshot format, state machine) in MACHINES.
 COMMANDS: Final[dict[str, tuple[Format[Any], Mapping[str, Any]]]] = {
     "order_queue": (QUEUE_COMMAND, samples.QUEUE_COMMANDS),
     "database": (COMMAND, samples.DATABASE_COMMANDS),
@@ -141,7 +141,7 @@ def completed_orders() -> list[OrderRecord]:
 
 
 async def written_rows(dsn: str) -> dict[str, bytes]:
-    """Writes the sample orders to an empty PostgreSQL, and returns the table's rows as a golden file."""
+    """Writes the sample orders to an empty PostgreSQL database, and returns the resulting rows as a golden file."""
     store = record_store.RecordStore(dsn)
     await store.write(completed_orders())
     await store.close()

@@ -89,7 +89,7 @@ def _refuse_linux(event: str, arguments: tuple[object, ...]) -> None:
 def _is_our_call() -> bool:
     """Returns whether the call came from project code.
 
-    Libraries such as psutil are exempt, because they would run different code on a real Mac.
+    Calls from libraries such as psutil do not count, because those libraries would run different code on a real Mac.
     """
     frame = sys._getframe(2)
     while frame is not None:

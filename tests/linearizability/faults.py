@@ -78,8 +78,8 @@ async def inflict(
 ) -> Report:
     """Injects each kind of fault into the current leader, in random order, while clients record `histories`.
 
-    After each fault, waits until every history has gained `answered_min` responses, but for no longer than ten times
-    the usual interval between faults.
+    After each fault, waits until every history has `answered_min` new responses. This wait is capped at ten times the
+    usual interval between faults.
     """
     first_term = (await processes.leader_status()).term
     answered = []

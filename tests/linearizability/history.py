@@ -17,9 +17,10 @@ UNKNOWN: Final = _Unknown()
 
 @dataclass(frozen=True)
 class Operation:
-    """`called_at` and `returned_at` are positions in the recorder's total order of calls and responses.
+    """One client call and its result.
 
-    `returned_at` is None if no response arrived. `result` is then UNKNOWN, unless other operations reveal the result.
+    `called_at` and `returned_at` are logical timestamps from a counter that orders all calls and responses. If no
+    response arrived, `returned_at` is None, and `result` is UNKNOWN unless other operations reveal it.
     """
 
     client: str

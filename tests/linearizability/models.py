@@ -114,7 +114,7 @@ class Queue:
 class QueueModel:
     """A priority queue: orders with more books come first, and ties go to the earlier order.
 
-    Dequeue may always return nothing, because that is how the queue tells a poller to retry after a leader change.
+    An empty Dequeue result is always legal, because the queue uses it to make a poller retry after a leader change.
     """
 
     initial = Queue()

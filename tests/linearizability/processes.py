@@ -25,7 +25,10 @@ _P = TypeVar("_P", bound="ReplicatedProcesses")
 
 
 class ReplicatedProcesses:
-    """A cluster of processes, started with `running`. Partitions do not affect clients, which use `addresses`."""
+    """A cluster of processes. Start it with `running`.
+
+    Clients connect directly to `addresses`, so partitions between the nodes do not affect them.
+    """
 
     def __init__(
         self, module: str, settings_of: Callable[[str, int, dict[str, str]], dict[str, str]], directory: Path

@@ -63,7 +63,7 @@ class QueueUsers:
         self._orders: list[int] = []
 
     async def shop(self, number: int) -> None:
-        """Enqueues orders, sometimes twice, and looks up the state of recent orders."""
+        """Enqueues orders, some of them twice, and looks up the status of recent orders."""
         choice, incarnation = self._recorder.choice, 0
         async with _client(self._addresses, self.positions) as client:
             while not self._recorder.is_over:
@@ -79,7 +79,7 @@ class QueueUsers:
                 await self._recorder.think()
 
     async def execute(self) -> None:
-        """Dequeues orders and completes some of them. Like the real system, the test has one active executor."""
+        """Dequeues orders and completes some of them. As in the real system, only one executor is active."""
         choice, incarnation = self._recorder.choice, 0
         held: list[int] = []
         async with _client(self._addresses, self.positions) as client:
@@ -97,7 +97,7 @@ class QueueUsers:
 
 
 class QueueClient:
-    """Runs the model's operations over gRPC, and records each order's position in `positions`."""
+    """Performs the model's operations on the real queue over gRPC. Records each order's position in `positions`."""
 
     def __init__(self, channel: ClusterChannel, positions: dict[int, int]) -> None:
         self._stub = OrderQueueServiceStub(channel)

@@ -8,11 +8,11 @@ from tests.linearizability.history import History
 
 @dataclass(frozen=True)
 class Report:
-    """`terms` is the number of new Raft terms during the run."""
+    """The statistics of one run. `terms` is the number of Raft terms that began during the run."""
 
     histories: Sequence[History]
-    # For each fault, the number of responses received before the next fault. With several histories, this is the lowest
-    # count among them.
+    # For each fault, the number of responses that arrived before the next fault. If there are several histories, the
+    # one with the fewest responses counts.
     answered: Sequence[int]
     terms: int
 

@@ -57,7 +57,7 @@ FIRST, SECOND = (0, 1, Enqueue(1, 5), 10), (2, 3, Enqueue(2, 7), 20)
 AS_LARGE = (2, 3, Enqueue(2, 5), 20)
 COMPLETED = (4, 5, Complete(2), None)
 LOST_ORDER, DEQUEUED = (0, None, Enqueue(3, 9), UNKNOWN), (4, 5, Dequeue((), 2), (3,))
-# Each case is (expected verdict, queue positions reported in responses, *operations).
+# Each case is (whether the history is linearizable, each order's reported queue position, *operations).
 QUEUES = {
     "the larger order first": (True, POSITIONS, FIRST, SECOND, (4, 5, Dequeue((), 2), (2, 1))),
     "a dequeue that skips an order": (False, POSITIONS, FIRST, SECOND, (4, 5, Dequeue((), 2), (2,))),
@@ -121,9 +121,9 @@ def test_many_unanswered_writes_do_not_make_the_search_explode() -> None:
 
 
 def test_unanswered_writes_that_took_effect_unseen_do_not_make_the_search_explode() -> None:
-    """Half of the register's versions come from writes that timed out and whose values were never read.
+    """Every second version of the register comes from a timed-out write whose value nobody read.
 
-    The last read returns the wrong version.
+    The history is linearizable until the last read, which returns an impossible version.
     """
     recorded = History()
     for number in range(40):

@@ -17,7 +17,7 @@ from tests.model.world import World
 
 
 class Candidate(NamedTuple):
-    """A node that is halfway through becoming the leader.
+    """A node that has completed one of the two steps to becoming the leader.
 
     Normally it has raised the epoch but not yet read the log. If READ_AFTER_RAISE is disabled, the steps are swapped:
     it has read `log` but not yet raised the epoch.
@@ -63,9 +63,9 @@ class BullyWorld(World):
             yield Step("read" if reads_first else "raise", -1), state._replace(leaders=leaders, log=raised), None
 
     def after_commit(self, state: State, log: int) -> tuple[int, ...]:
-        """Returns the leaders unchanged.
+        """Returns the leaders' states unchanged.
 
-        Under Bully, only the proposer learns that a decision was committed, and only when the log's response arrives.
+        Under Bully, a commit is not pushed to any leader. The proposer learns of it later, from the log's response.
         """
         return state.leaders
 

@@ -1,7 +1,6 @@
-"""The model's coordinator: pure functions over one order's state, listed in protocol order.
+"""The model's coordinator: pure functions of one order's state, in the sequence in which the protocol uses them.
 
-The model shares no logic with `utils.two_phase_commit.coordinator`. The explorer compares both implementations at every
-step.
+The model shares no logic with `utils.two_phase_commit.coordinator`. The explorer compares the two at every step.
 """
 
 import enum
@@ -67,7 +66,7 @@ class ModelCoordinator:
         return self._ask(State(Attempt(order_id, epoch, 1), position, Phase.PREPARING), known)
 
     def step(self, state: State, known: OrderDecision | None, message: ToCoordinator) -> Step:
-        """`known` is the order's decision, as far as this leader has applied the log."""
+        """Handles one message. `known` is the order's decision in this leader's copy of the log, if there is one."""
         match message:
             case Voted(participant, vote) if self._awaits(state, participant, vote.attempt):
                 return self._voted(state, known, participant, vote)
@@ -112,8 +111,8 @@ class ModelCoordinator:
     def _voted(self, state: State, known: OrderDecision | None, participant: str, vote: Vote) -> Step:
         """Handles a participant's vote.
 
-        An ALREADY_COMMITTED vote raises an alarm, unless the log confirms the commit or the leader's copy of the log
-        may be stale.
+        An ALREADY_COMMITTED vote raises an alarm, with two exceptions: the log confirms the commit, or the leader's
+        copy of the log may be stale.
         """
         if vote.kind is VoteKind.ALREADY_COMMITTED:
             assert vote.other_attempt is not None
@@ -144,7 +143,8 @@ class ModelCoordinator:
     def _next(self, state: State) -> Attempt:
         """Returns the next attempt.
 
-        Its number is higher than the current attempt's, and higher than any that a vote has reported for this epoch.
+        Its number exceeds the current attempt's number, and every attempt number that votes have reported for this
+        epoch.
         """
         others = [vote.other_attempt for vote in state.answers if isinstance(vote, Vote) and vote.other_attempt]
         used = [state.attempt.number, *(other.number for other in others if other.epoch == state.attempt.epoch)]

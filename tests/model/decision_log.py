@@ -1,4 +1,4 @@
-"""The model's decision log: the recorded decisions, the fully acknowledged orders, and in-doubt resolution."""
+"""The model's decision log. It records decisions and fully acknowledged orders, and resolves in-doubt attempts."""
 
 from typing import NamedTuple
 

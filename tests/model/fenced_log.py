@@ -19,7 +19,10 @@ class State(NamedTuple):
 
 
 class ModelFencedLog(ModelLog):
-    """A log that records decisions only in the current epoch. `learn` copies a decision into a leader's local log."""
+    """A log that rejects decisions from any epoch but the current one.
+
+    `learn` copies a decision into a leader's local log.
+    """
 
     def initial(self) -> Any:
         return State()

@@ -63,7 +63,7 @@ def check_world(
 ) -> Fault | None:
     """Checks the invariants of one state.
 
-    If a disk has been lost, the only check is that no participant commits an undecided attempt.
+    After a disk loss, checks only that no participant has committed an attempt other than the decided one.
     """
     for order_id, decision in decisions.items():
         for name, of in standings.items():

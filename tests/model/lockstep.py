@@ -8,8 +8,8 @@ from tests.model.participant import Resource
 from tests.model.parts import Parts, model_parts
 from tests.model.real import real_parts
 
-# These methods change a node's state. A method in _CHANGES returns the next state. A method in _STEPS returns the next
-# state and an output.
+# The names of the methods that change a node's state. Those in _CHANGES return the next state, and those in _STEPS
+# return (next state, output).
 _CHANGES = frozenset({"initial", "finish", "raise_epoch", "learn"})
 _STEPS = frozenset({"start", "step", "record"})
 

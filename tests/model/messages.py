@@ -32,7 +32,7 @@ HEALED_EPOCH = 12
 
 OUT_OF_STOCK = Reason("out_of_stock", "")
 DECLINED = Reason("payment_declined", "")
-# The rejection reason used when a leader wrongly rejects an order because of a transient fault.
+# The reason that a leader gives when it wrongly rejects an order after a transient fault.
 TROUBLE = Reason("trouble", "")
 
 
@@ -53,10 +53,10 @@ class Voted:
 
 @dataclass(frozen=True)
 class Silence:
-    """A Prepare timeout: the coordinator has run out of retries for every participant that has not responded yet.
+    """A Prepare timeout: the coordinator gives up on all participants that have not responded yet.
 
-    One message represents all of these timeouts, because only the last one is observable. The outcome depends on which
-    participants have responded by then.
+    One message stands for the timeouts of all these participants, because only the last timeout has a visible effect.
+    The outcome depends on which participants have responded by then.
     """
 
     attempt: Attempt
@@ -64,7 +64,10 @@ class Silence:
 
 @dataclass(frozen=True)
 class Unknown:
-    """A proposal timed out with an unknown outcome. Leaders react only if the rule UNKNOWN_IS_REPEATED is disabled."""
+    """A proposal timed out, so its outcome is unknown.
+
+    Leaders ignore this message unless the rule UNKNOWN_IS_REPEATED is disabled.
+    """
 
     decision: OrderDecision
 
@@ -95,7 +98,7 @@ class Completed:
 
 @dataclass(frozen=True)
 class Finished:
-    """The log tells the coordinator that the decision is now recorded as fully acknowledged."""
+    """The log's confirmation that it has marked the decision as fully acknowledged."""
 
     order_id: str
 

@@ -42,8 +42,8 @@ HEALED_ATTEMPTS = 5
 class Leader(NamedTuple):
     """A leader's state. `log` is the part of the log that the leader has applied.
 
-    A coordinator awaits either Completed or Finished, never both, because the runtime delivers a response only to the
-    coordinator that sent the request.
+    Each coordinator records which response it is waiting for, Completed or Finished. This mirrors the real runtime,
+    which delivers a response only to the coordinator that sent the request.
     """
 
     epoch: int
@@ -53,7 +53,7 @@ class Leader(NamedTuple):
 
 
 class Dead(NamedTuple):
-    """The state of a deposed leader that has stopped. Its epoch is 0, so it never receives a message."""
+    """The state of a deposed leader that has stopped. No message is addressed to epoch 0, so it receives none."""
 
     epoch: int = 0
 
@@ -65,9 +65,9 @@ class Abandoned(NamedTuple):
 
 
 class FullyAcknowledged(NamedTuple):
-    """The state of a coordinator once every participant has acknowledged the decision.
+    """A coordinator's state after every participant has acknowledged the decision.
 
-    The queue never dispatches such an order to the same leader again.
+    From then on, the queue does not dispatch the order to this leader again.
     """
 
 
@@ -83,8 +83,8 @@ class Nodes:
         self._scenario = scenario
         self._order_ids = scenario.order_ids
         self._without = without
-        # After a disk is lost, any alarm may be legitimate. Scenarios with a lost disk therefore check only that no
-        # node reports a false result.
+        # A lost disk can legitimately trigger any alarm, so scenarios that lose a disk check only that no node reports
+        # a false result.
         self._only_guarantees = only_guarantees or scenario.has_lost_disk
 
     def new_leader(self, epoch: int, log: Any) -> Leader:
@@ -208,7 +208,7 @@ class Nodes:
 
 
 def addressee(message: Message) -> str | int:
-    """Returns the message's recipient: a participant's name, `log`, `queue`, a leader's epoch, or `leaders` for all."""
+    """Returns the recipient: a participant's name, "log", "queue", a leader's epoch, or "leaders" (any leader)."""
     match message:
         case SendPrepare(participant) | SendDecision(participant) | PowerCut(participant) | LostDisk(participant):
             return participant

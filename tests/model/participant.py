@@ -13,7 +13,7 @@ from utils.domain.order import Reason
 from utils.two_phase_commit.actions import SendDecision, SendPrepare
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Vote, VoteKind
 
-# Holds one entry per order, sorted like `Resource.order_ids`.
+# One entry per order, in the same sequence as `Resource.order_ids`.
 State: TypeAlias = tuple[Standing, ...]
 
 

@@ -17,7 +17,7 @@ from tests.model.rules import Rule
 
 @dataclass(frozen=True)
 class Parts:
-    """`coordinator` handles one order at one leader."""
+    """One implementation of each kind of node. A coordinator handles a single order for a single leader."""
 
     coordinator: Any
     participants: Mapping[str, Any]
@@ -25,7 +25,7 @@ class Parts:
 
 
 def resources(order_ids: tuple[str, ...], copies: int, declined: frozenset[str]) -> tuple[Resource, Resource]:
-    """Returns the resources of the database and of payment."""
+    """Returns the database's resource and the payment service's resource."""
     return (
         Resource(DATABASE, order_ids, copies),
         Resource(PAYMENT, order_ids, len(order_ids), declined),

@@ -1,7 +1,7 @@
-"""Adapts the real coordinator, participants and decision log to be nodes of the model's world.
+"""Wraps the real coordinator, participants and decision log, so that the model checker can run them as nodes.
 
-A node's state is the real object's attributes or snapshot. The state is saved after each step and restored before the
-next step, so every step of the exploration runs the real code.
+A node's state consists of the real object's attributes or its snapshot. Each step restores that state, runs the real
+code, and saves the new state.
 """
 
 from collections.abc import Hashable
@@ -144,7 +144,7 @@ class RealDatabase:
             )
             for record in records
         )
-        # The book's stock counts must match the totals of the per-order records.
+        # The book's reserved count and stock level must agree with the per-order records.
         assert entry.reserved == sum(standing.held for standing in standings)
         assert entry.value == self._resource.copies - sum(standing.done for standing in standings)
         return standings

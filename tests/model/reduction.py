@@ -8,25 +8,26 @@ from utils.two_phase_commit.messages import Attempt
 
 
 class Reduction:
-    """Merges equivalent states, which is sound only if no participant can lose durable state.
+    """Merges equivalent states.
 
-    After such a loss, an obsolete message may have an effect again.
+    This is sound only if participants never lose durable state, because such a loss can make an obsolete message
+    relevant again.
     """
 
     def __init__(self, world: World) -> None:
         self._world = world
-        # These fields cache two facts about each message: whether it is an acknowledgement, and which node to check to
-        # see if the message is obsolete.
+        # These fields cache two facts about each message: whether it is an acknowledgement, and which node's state
+        # determines whether it is obsolete.
         self._sorted = 0
         self._acknowledgements = 0
         self._matter_to: dict[str | int, int] = {}
-        # Caches the leaders' states after they have received a set of acknowledgements.
+        # Maps (leaders' states, acknowledgements) to the leaders' states after those acknowledgements are delivered.
         self._acknowledged: dict[tuple[tuple[int, ...], int], tuple[int, ...]] = {}
-        # Caches the messages that can still have an effect. The key is (messages, reader, reader's state, leaders).
+        # Caches which messages can still have an effect. The key is (messages, recipient, recipient's state, leaders).
         self._live: dict[tuple[int, str | int, int, tuple[int, ...]], int] = {}
 
     def reduced(self, state: State) -> State:
-        """Returns a state with the same possible futures as `state`."""
+        """Returns a simplified state that behaves exactly like `state` from here on."""
         for message in range(self._sorted, state.messages.bit_length()):
             self._sort(message)
         return self._without_obsolete(self._after_acknowledgements(state))
@@ -43,8 +44,8 @@ class Reduction:
         """Eagerly delivers the acknowledgements that neither trigger a new message nor disable another step.
 
         Two kinds qualify: the first acknowledgement of a decision, and the log's confirmation that an order is fully
-        acknowledged. Their delivery is invisible and independent of all other steps, so delivering them immediately
-        hides no behaviour.
+        acknowledged. No invariant can observe their delivery, and it commutes with every other step, so delivering them
+        early hides no behaviour.
         """
         key = (state.leaders, state.messages & self._acknowledgements)
         if (leaders := self._acknowledged.get(key)) is None:
@@ -100,9 +101,9 @@ class Reduction:
         number, sent, fault = self._world.outcome(actor, node, message)
         if number != node or fault is not None:
             return True
-        # The node's state is unchanged, so the message matters only if it triggers a response that can still have an
-        # effect. Inquiries do not count, because the participant's state alone determines them. Leaders need no check,
-        # because they send messages only when their state changes.
+        # The node's state is unchanged, so the message matters only if the node's response can still have an effect.
+        # Inquiries are ignored here, because they depend only on the participant's state, not on the message. Leaders
+        # are skipped, because they send nothing unless their state changes.
         return actor != "leader" and any(
             not isinstance(self._world.message(answer), Ask) and self._is_live(state, answer)
             for answer in bits_of(sent)

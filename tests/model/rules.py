@@ -4,7 +4,7 @@ import enum
 
 
 class Rule(enum.StrEnum):
-    """A rule's value is the argument of `--without`, and `RULES` describes each rule in a sentence."""
+    """A protocol rule. Pass its value to `--without` to disable it. `RULES` describes each rule."""
 
     # Rules for the log and its leaders.
     RECORDED_BEFORE_TOLD = enum.auto()

@@ -1,11 +1,11 @@
-"""The bounds of an exploration: the numbers of leaders, orders and attempts, and the non-network faults."""
+"""The bounds of an exploration: how many leaders, orders and attempts it has, and which non-network faults occur."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True)
 class Scenario:
-    """`attempts` gives, for each order, how many attempts each leader may start."""
+    """The bounds of one exploration. `attempts` has one item per order: how many attempts each leader may make."""
 
     name: str
     leaders: int = 2

@@ -47,7 +47,7 @@ class Violation:
     # The guarantee that is violated.
     guarantee: str
     also: frozenset[Rule] = frozenset()
-    # False if disabling the rule breaks only an auxiliary invariant, for example by leaking a reservation.
+    # False if disabling the rule breaks an auxiliary invariant but no guarantee. A leaked reservation is an example.
     only_guarantees: bool = True
     # True if disabling the rule breaks liveness, which means that the order never completes.
     checks_liveness: bool = False

@@ -5,7 +5,10 @@ from typing import Any, NamedTuple
 
 
 class State(NamedTuple):
-    """Interned node states. `leaders` is sorted by epoch, and only the last leader's proposals can commit."""
+    """The state of the whole world, with each node's state interned as an integer.
+
+    `leaders` is sorted by epoch. Only the last leader can get a proposal committed.
+    """
 
     log: int
     queue: int
@@ -19,8 +22,8 @@ class State(NamedTuple):
 class Step(NamedTuple):
     """One transition of the world.
 
-    `actor` is a participant's name, a leader's epoch, `log`, `queue`, or the name of an election step. `message` is the
-    number of an interned message.
+    `actor` is a participant's name, a leader's epoch, "log", "queue", or the name of an election step. `message` is the
+    integer that identifies an interned message.
     """
 
     actor: str | int

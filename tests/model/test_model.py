@@ -27,7 +27,7 @@ from utils.two_phase_commit.participant import ParticipantCore
 # The longest test takes half a minute on an idle core, and several minutes on a slow, busy one.
 pytestmark = pytest.mark.timeout(900)
 
-# This search depth is enough for each of three leaders to take the order, prepare, decide and send the decision.
+# At this search depth, three leaders can each receive the order, send Prepare, decide, and send the decision.
 DEPTH_MIN = 15
 
 

@@ -90,7 +90,7 @@ class World:
         )
 
     def healed(self, state: State) -> State:
-        """Returns the state with a new leader and without delayed messages. The other nodes are unchanged."""
+        """Returns `state` with a new leader, and with all delayed messages dropped. The other nodes are unchanged."""
         leader = self.new_leader(HEALED_EPOCH, self._applied_by_new_leader(state))
         messages = self._bits([HandOut(order_id) for order_id in self._order_ids])
         return state._replace(leaders=(leader,), messages=messages)
@@ -160,7 +160,7 @@ class World:
         yield from self.catch_up(state)
 
     def healed_steps(self, state: State) -> Iterator[tuple[Step, State, Fault | None]]:
-        """Yields the steps that are possible once all faults have healed. Responses then arrive before any timeout."""
+        """Yields the steps that are possible after all faults have healed, when no request times out any more."""
         prompt: list[tuple[Step, State, Fault | None]] = []
         patient: list[tuple[Step, State, Fault | None]] = []
         for step, after, fault in self.steps(state):
@@ -194,7 +194,7 @@ class World:
                 yield Step("elect", -1), state._replace(leaders=(*deposed, leader)), None
 
     def _deposed(self, leaders: tuple[int, ...]) -> Iterator[tuple[int, ...]]:
-        """Yields each possible set of deposed leaders that keep running. The scenario limits the size of the set."""
+        """Yields each possible choice of which deposed leaders keep running, up to the scenario's `deposed_max`."""
         dead = self._states["leader"].number(Dead())
         places = range(len(leaders))
         for living in itertools.combinations(places, min(len(leaders), self.scenario.deposed_max)):
@@ -215,9 +215,9 @@ class World:
                 yield Step(EPOCHS[at], -1), state._replace(leaders=leaders), None
 
     def _reads_the_log(self, leader: int) -> bool:
-        """Returns whether the leader's copy of the log lacks a decision for at least one order.
+        """Returns whether the leader's copy of the log still lacks a decision for some order.
 
-        A leader that already has every decision cannot be affected by applying more of the log.
+        Once a leader knows every decision, applying more of the log cannot change its behaviour.
         """
         value: Leader = self._states["leader"].values[leader]
         return any(self._parts.log.decision(value.log, order_id) is None for order_id in self._order_ids)
@@ -237,7 +237,7 @@ class World:
             yield from self._answer_before_ready(state, message)
 
     def _answer_before_ready(self, state: State, message: int) -> Iterator[tuple[Step, State, Fault | None]]:
-        """Yields the step in which a new leader responds to an inquiry before its no-op is committed."""
+        """Yields the step in which a new leader answers an inquiry too early, before its no-op entry is committed."""
         ask = self._messages.values[message]
         if isinstance(ask, Ask) and self.may_elect(state):
             epoch = EPOCHS[len(state.leaders)]
@@ -271,7 +271,7 @@ class World:
         return self._standings(name, state)[self._order_ids.index(order_id)]
 
     def node_of(self, state: State, reader: str | int) -> int:
-        """Returns the interned state of the node that `reader` names, or -1 if `reader` stands for all leaders."""
+        """Returns the interned state of the node named `reader`, or -1 if `reader` refers to the leaders."""
         match reader:
             case "database":
                 return state.database

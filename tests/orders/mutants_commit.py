@@ -73,7 +73,7 @@ def abandons_a_proposed_attempt(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_COORDINATOR}late_and_duplicate_votes_are_ignored")
 def counts_late_votes(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: an abandoned attempt's vote counts for the current attempt, which has reserved nothing."""
+    """Mutant: a vote from an abandoned attempt is counted for the current one, although nothing is reserved for it."""
     voted = Coordinator.voted
 
     def trusting(self: Coordinator, participant: str, vote: Vote) -> list[Action]:
@@ -107,7 +107,7 @@ def ignores_the_recorded_decision(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DECISIONS}a_decision_is_resent_until_all_participants_acknowledge")
 def delivers_a_decision_three_times(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a participant that is down for more than three tries stays prepared forever."""
+    """Mutant: a decision is sent at most three times, so a participant that misses all three stays prepared forever."""
     failed = Coordinator.failed
 
     def tired(self: Coordinator, action: Any) -> list[Action]:
@@ -146,7 +146,7 @@ def the_last_decision_wins(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_LOG}an_attempt_of_the_current_epoch_is_undecided_until_it_is_abandoned")
 def presumes_abort_of_its_own_epoch(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a participant that asks for the decision before the COMMIT is recorded wrongly rolls back."""
+    """Mutant: a participant is told to roll back if it asks for the decision before the COMMIT is recorded."""
     resolution = decision_log._resolution
 
     def hasty(attempt: Any, epoch: int, decision: Any, was_abandoned: bool) -> ResolutionKind:

@@ -42,7 +42,7 @@ def hands_out_without_leading(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a deposed queue leader dispatches orders that the new leader has already dispatched or completed."""
 
     async def trusting(self: OrderQueueServicer, context: Any) -> None:
-        """Skips the confirmation of leadership."""
+        """Does not confirm that this node is still the leader."""
 
     patch.setattr(OrderQueueServicer, "_confirm_leadership", trusting)
 
@@ -67,7 +67,7 @@ def treats_every_poll_as_the_latest(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_DEQUEUE}a_deposed_executor_is_refused")
 def accepts_polls_of_a_deposed_executor(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a deposed executor's polls are accepted, so two executors get orders concurrently."""
+    """Mutant: the queue accepts polls from a deposed executor, so two executors receive orders concurrently."""
     begin = Claims.begin
 
     def forgiving(self: Claims, executor_id: str, epoch: int, held: Collection[str]) -> int:
@@ -99,7 +99,7 @@ def accepts_any_second_result(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_MACHINE}an_evicted_order_does_not_run_again")
 def runs_an_evicted_order_again(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: an order is executed a second time if it is retried after the queue has evicted it."""
+    """Mutant: retrying an order that the queue has evicted executes the order a second time."""
     known = QueueMachine._known
     patch.setattr(
         QueueMachine, "_known", lambda self, order_id: None if self.is_evicted(order_id) else known(self, order_id)
@@ -108,7 +108,7 @@ def runs_an_evicted_order_again(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_RECORDER}nothing_is_marked_until_postgresql_recovers")
 def marks_before_it_writes(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: an order is marked as recorded while PostgreSQL is down, so it is never written."""
+    """Mutant: an order is marked as recorded before it is written, so a PostgreSQL outage loses its record."""
 
     async def hasty(self: OrderRecorder) -> bool:
         records = self._machine.first_unrecorded(BATCH_MAX)

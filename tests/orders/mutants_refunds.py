@@ -155,7 +155,7 @@ def a_new_leader_knows_of_no_refund(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_QUEUE}a_refunded_order_is_evicted_only_after_postgresql_has_the_completed_refund")
 def evicts_a_pending_refund(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: an order is evicted because of its age, and its pending refund is lost too."""
+    """Mutant: evicting an old order also discards its pending refund."""
     forget = QueueMachine._evict
 
     def forgetful(self: QueueMachine, up_to_index: int, orders_max: int) -> Evicted:

@@ -1,7 +1,7 @@
-"""The real state machines of the queue, the database, payment and the decision log, with labelled crash points.
+"""The real state machines (queue, database, payment service and decision log), with labelled crash points.
 
-A crashed machine sends no response, and recovers from its snapshot or journal. A crashed executor receives nothing
-more, and the next leader has a higher epoch.
+When a state machine crashes, it sends no response and recovers from its snapshot or journal. When an executor crashes,
+it receives no more responses, and a new leader takes over with a higher epoch.
 """
 
 import asyncio
@@ -264,7 +264,7 @@ class Log(Service):
         return LeaderStatus("order_executor_1", self.epoch, "order_executor_1", None, True)
 
     def changed(self) -> Coroutine[Any, Any, Any]:
-        """Waits forever, because the test never deposes an executor. It only replaces one that has crashed."""
+        """Waits forever, because leadership never changes while an executor is alive in this test."""
         return asyncio.Event().wait()
 
     def restart(self) -> None:

@@ -1,8 +1,8 @@
 """Crashes the coordinator, database, payment service, queue and log at every crash point and every pair of points.
 
 The real state machines and the real executor run in virtual time. Each case has five orders: two are approved, one is
-declined, and two compete for the last copy of a book. One of the five arrives only after the first crash. Every
-approved order is refunded immediately, and all copies except the contested one are restocked.
+declined, and two compete for the last copy of a book. One of the five is placed after the first crash. Every approved
+order is refunded immediately. The refunds return all books to stock, except for that last copy.
 """
 
 import asyncio
@@ -29,7 +29,7 @@ STOCK = {"Book A": 10, "The Last Copy": 1}
 ORDERS = {1: "Book A", 2: "Book A", 3: "The Last Copy", 4: "The Last Copy", 5: "Book A"}
 DECLINED = 2
 LATE = 5
-# Refunds restock every title except this one.
+# This is the only title that a refund does not return to stock.
 LOST = "The Last Copy"
 PRICE_CENTS = 1_250
 VIRTUAL_S_MAX = 600
@@ -103,7 +103,7 @@ class System:
         self.refunds_requested = True
 
     def _record(self, number: int) -> OrderRecord:
-        """Returns the order's record, or a pending placeholder if the order (LATE) has not been enqueued yet."""
+        """Returns the order's record. The LATE order may not be enqueued yet, and then gets a pending placeholder."""
         record = self.queue.machine.record(order_id(number))
         return record or OrderRecord(order_id(number), OrderState.PENDING, 0, b"")
 

@@ -43,7 +43,7 @@ def template_address() -> Iterator[str]:
 
 @pytest.fixture(scope="module")
 def browser(system: RunningSystem, template_address: str) -> Iterator[Browser]:
-    """A browser that routes localhost:8081 to the test's orchestrator, and loads the template as the storefront."""
+    """A browser that loads the template in place of the storefront, and sends localhost:8081 to the orchestrator."""
     page_port = system.state.process(PAGE).port
     rules = f"MAP localhost:{page_port} {template_address}, MAP localhost:8081 {system.address(ORCHESTRATOR)}"
     with launched_chromium(f"--host-resolver-rules={rules}") as browser:

@@ -35,7 +35,7 @@ from utils.rpc.transport import CLEAR_TEXT
 pytestmark = pytest.mark.system
 
 BUYERS = 50
-# The number of titles whose last copy the buyers compete for. `make last-copy` sets the number to 100.
+# The number of titles that have only one copy for the buyers to compete for. `make last-copy` uses 100.
 LAST_COPIES = int(os.environ.get("LAST_COPY_ROUNDS", "3"))
 
 

@@ -12,7 +12,7 @@ class Node(Bench):
     """A Raft core with an in-memory disk. Writes to the disk are durable immediately."""
 
     def __init__(self, node_id: str, voters: str, terms: tuple[int, ...], term: int, limits: CoreLimits) -> None:
-        """Starts the node in `term`, with one log entry for each item of `terms`."""
+        """Starts the node in `term`. `terms` gives the term of each entry in its log."""
         # Use the maximum election timeout, so that the test decides which node campaigns.
         timeout, log = 2 * ELECTION_TICKS, entries_of(*terms)
         super().__init__(node_id=node_id, voters=tuple(voters), term=term, log=log, timeout=timeout, limits=limits)
@@ -30,7 +30,7 @@ class Node(Bench):
         return self.core.role is RaftRole.LEADER
 
     def work(self) -> list[RaftMessage]:
-        """Handles each Ready, and returns the messages."""
+        """Processes the core's pending Ready batches, and returns the outgoing messages."""
         sent: list[RaftMessage] = []
         while self.drain():
             sent += self.sent
@@ -75,7 +75,7 @@ class Table:
             self[node_id].restart()
 
     def isolate(self, *node_ids: str) -> None:
-        """Partitions each of these nodes from all others. Their messages in flight are lost."""
+        """Partitions each of these nodes from all others. In-flight messages to and from these nodes are lost."""
         self._isolated = set(node_ids)
 
     def heal(self) -> None:
@@ -103,7 +103,7 @@ class Table:
         self.deliver()
 
     def deliver(self, takes: Callable[[RaftMessage], bool] = lambda _: True) -> None:
-        """Delivers messages until none is in flight. Drops a message if `takes` returns False."""
+        """Delivers messages until none is in flight. Messages for which `takes` returns False are dropped."""
         while self.in_flight:
             message = self.in_flight.pop(0)
             ends = {message.sender, message.recipient}

@@ -29,7 +29,7 @@ def _c_needs_a_snapshot() -> Table:
 
 
 def _three(*, limits: CoreLimits | None = None) -> Table:
-    """Returns three nodes led by node a. All nodes have the leader's no-op and know that it is committed."""
+    """Returns a three-node cluster led by node a. Every node has the leader's no-op and knows that it is committed."""
     table = Table({"a": (), "b": (), "c": ()}, limits=limits)
     table.elect("a")
     table.heartbeat("a")
@@ -192,8 +192,8 @@ def test_a_lost_snapshot_chunk_is_resent_7() -> None:
 
 def test_a_follower_slower_than_compaction_eventually_catches_up_7() -> None:
     table = _c_needs_a_snapshot()
-    # The leader keeps outrunning node c: each time three messages to or from node c are delivered, the leader and node
-    # b commit another entry, and the leader compacts its log.
+    # The leader keeps outrunning node c. In each round, only three messages to or from node c are delivered. Meanwhile,
+    # the leader commits another entry with node b and compacts its log.
     for _ in range(200):
         table.tick("a")
         to_c = [message for message in table.in_flight if "c" in (message.sender, message.recipient)]

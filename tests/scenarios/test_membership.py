@@ -42,8 +42,8 @@ def test_two_leaders_with_uncommitted_changes_cannot_form_disjoint_majorities_4_
     _change(table, "b", Remove("a"))
     table.deliver(lambda message: "c" not in {message.sender, message.recipient})
     assert table["b"].core.commit_index == table["b"].core.last_index
-    # In node a's configuration, node c's vote would complete a majority. But node c refuses to vote, because node a's
-    # log lacks node b's entry.
+    # Under node a's configuration, node a needs only node c's vote to win. But node c refuses, because node a's log
+    # lacks the entry from node b.
     table.restart("a")
     table.time_out("a")
     table.deliver(lambda message: {message.sender, message.recipient} == {"a", "c"})

@@ -37,7 +37,7 @@ def test_a_leader_repairs_a_follower_log_with_missing_or_extra_entries_5_3_figur
 def _figure_8_c() -> Table:
     """Sets up figure 8 (c) of the Raft paper.
 
-    Node a is the leader of term 4 and has an entry from term 2. Node a has not yet replicated any entry from term 4.
+    Node a is the leader in term 4. Its log has an entry from term 2, and it has not yet replicated its term 4 entry.
     """
     table = Table({"a": (1, 2), "b": (1, 2), "c": (1,), "d": (1,), "e": (1,)}, term=2)
     # Figure 8 (b): nodes c and d elect node e in term 3. Node e appends an entry at index 2 and crashes.

@@ -12,7 +12,7 @@ from urllib.parse import quote
 _SEPARATOR = rb"(?:[ .,_+-]|%20|\xc2\xa0|\\u00a0)?"
 # Shorter values would match by chance, because the search covers a lot of data.
 _LENGTH_MIN = 8
-# Numbers with at least this many digits are also searched for as 64-bit binary integers.
+# If a number has at least this many digits, the search also looks for its 64-bit binary encoding.
 _INTEGER_DIGITS_MIN, _INTEGER_MAX = 12, 2**64
 
 
@@ -71,7 +71,7 @@ class ShortMark:
     value: str
 
     def __post_init__(self) -> None:
-        # A value of three characters is only four characters in base64, and so short a pattern would match by chance.
+        # Three characters encode to only four in base64, and a pattern that short would match by chance.
         assert len(self.value) > 3, self.name
 
     @cached_property

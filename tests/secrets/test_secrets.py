@@ -190,7 +190,7 @@ def everything_of(system: RunningSystem, database: list[tuple[str, bytes]]) -> I
 
 
 def secrets_of(data_directory: Path) -> list[Mark]:
-    """Returns search marks for the system's own secrets. A private key is identified by one line of its PEM file."""
+    """Returns a mark for each of the system's own secrets. For a private key, the mark is one line of its PEM file."""
     kept = [path for directory in KEPT_IN for path in sorted((data_directory / directory).rglob("*")) if path.is_file()]
     secrets = [Mark(str(path), path.read_text()) for path in kept if path.parent.name == KEPT_IN[0]]
     keys = [path for path in kept if "PRIVATE KEY" in path.read_text()]

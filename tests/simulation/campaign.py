@@ -18,8 +18,8 @@ _SEEDS_PER_TASK = 5
 # Workers run without garbage collection, because replacing a worker after a few tasks is a cheaper way to free memory.
 _TASKS_PER_PROCESS = 8
 _PROGRESS_EVERY_S = 10.0
-# Seeds that produce too little activity do not count, so a campaign may have to run more seeds than requested. It runs
-# at most this many times the requested number.
+# A seed with too little activity does not count, so a campaign may need extra seeds. The total is capped at this
+# multiple of the requested number.
 _SEEDS_RUN_PER_COUNTED_MAX = 2
 
 
@@ -50,7 +50,7 @@ class Findings:
 
 
 def run(first_seed: int, seeds: int) -> Findings:
-    """Simulates consecutive seeds, starting at `first_seed`, until `seeds` simulations have had enough activity."""
+    """Simulates consecutive seeds, starting at `first_seed`, until `seeds` runs have had enough activity to count."""
     findings = Findings()
     began = shown = time.monotonic()
     cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()

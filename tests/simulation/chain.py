@@ -21,7 +21,7 @@ class HashChain:
         return self.base_index + len(self._hashes) - 1
 
     def begin_at(self, base_index: int, base_hash: int) -> None:
-        """Empties the log and restarts it after `base_index`, as installing a snapshot does."""
+        """Empties the log, as installing a snapshot does. The next entry will follow `base_index`."""
         self.base_index = base_index
         self._hashes = [base_hash]
 
@@ -34,12 +34,12 @@ class HashChain:
             self._hashes.append(hash((self._hashes[-1], entry)))
 
     def at(self, index: int) -> int | None:
-        """Returns None if the log ends before `index`, or begins after `index`."""
+        """Returns the log's hash at `index`, or None if `index` is outside the log."""
         return self._hashes[index - self.base_index] if self.base_index <= index <= self.last_index else None
 
     def holds(self, index: int, prefix: int) -> bool:
         """Returns whether the log's hash at `index` equals `prefix`.
 
-        An index that a snapshot covers always passes, because snapshots are checked when they arrive.
+        Always returns True if `index` has been compacted into a snapshot, because snapshots are checked on arrival.
         """
         return index < self.base_index or self.at(index) == prefix

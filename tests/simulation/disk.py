@@ -46,7 +46,7 @@ class _Inode:
 
 
 class SimulatedFiles:
-    """Implements `utils.raft.io.files.Files`. The contents survive the simulated process."""
+    """Implements `utils.raft.io.files.Files`. The files outlive the simulated process."""
 
     def __init__(self) -> None:
         self._seen: dict[str, _Inode] = {}
@@ -55,7 +55,7 @@ class SimulatedFiles:
         self._unsynced: list[dict[str, _Inode | None]] = []
         self._is_locked = False
         self.is_full = False
-        # The crash points at which to inject a power failure and an I/O error.
+        # A power failure is injected at the crash point `cuts_at`, and an I/O error at `fails_at`.
         self.cuts_at: str | None = None
         self.fails_at: str | None = None
         self.cuts: Counter[str] = Counter()
@@ -126,7 +126,7 @@ class SimulatedFiles:
         return {name: inode.seen for name, inode in self._seen.items()}
 
     def point(self, label: str) -> None:
-        """Marks a crash point. Raises PowerCut or OSError if a fault is scheduled for `label`."""
+        """Raises PowerCut or OSError if a fault is scheduled for the crash point `label`."""
         if self.cuts_at == label:
             self.cuts[label] += 1
             raise PowerCut(label)
@@ -151,7 +151,7 @@ class SimulatedFile:
         self._inode.write(data, position)
 
     def truncate(self, size: int) -> None:
-        """Fills the file with zeros from offset `size` onwards. The storage treats the zeros as the end of the file."""
+        """Zeroes the file from offset `size` onwards. The storage layer treats zeros as the end of the file."""
         self._inode.write(bytes(len(self._inode.seen) - size), size)
 
     def sync(self) -> None:

@@ -35,8 +35,8 @@ class Witness:
         self._node_id = node_id
         self._prefix = prefix
         self._acknowledged = _Log(HardState(), LogBase())
-        # The content of the log if the write in progress completes. After a crash, that write may or may not have
-        # survived.
+        # What the log will contain once the current write completes. If the node crashes first, that write may or may
+        # not survive.
         self._attempted: _Log | None = None
         self._snapshot_index = 0
         self.chain = HashChain()
@@ -64,7 +64,7 @@ class Witness:
         self._snapshot_index = max(self._snapshot_index, snapshot.last_included_index)
 
     def recovered(self, state: StoredState) -> None:
-        """Checks that recovery restored the acknowledged state, with or without the write that was in progress."""
+        """Checks that recovery restored every acknowledged write. An interrupted write may or may not have survived."""
         snapshot_index = state.snapshot.last_included_index
         require(snapshot_index >= self._snapshot_index, "snapshot durability", f"{self._node_id} lost a snapshot")
         self._snapshot_index = snapshot_index
@@ -76,7 +76,7 @@ class Witness:
         self._begin_chain()
 
     def _kept(self, log: _Log, snapshot: RaftSnapshot) -> tuple[LogEntry, ...]:
-        """Returns the entries that should remain after the snapshot. None remain if the log conflicts with it."""
+        """Returns the entries that should remain after the snapshot, or () if the log conflicts with the snapshot."""
         index = snapshot.last_included_index
         contradicts = any(e.index == index and e.term != snapshot.last_included_term for e in log.entries)
         return () if contradicts else log.after(index)

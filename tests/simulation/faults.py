@@ -106,7 +106,7 @@ class Faults:
             node.sync_us_max = self._rng.choice((1_000, 20_000, 200_000))
         self._soon(_LONGEST_CONDITIONS_US, self._change_conditions)
 
-    # Faults of nodes
+    # Node faults
 
     def _cut_power_of_one(self) -> None:
         node = self._victim()
@@ -147,7 +147,10 @@ class Faults:
             spares[0].start()
 
     def _remove_a_node(self) -> None:
-        """Removes a random voter if more than three exist. The removed node keeps running, and must disrupt nothing."""
+        """Removes a random voter if there are more than three.
+
+        The removed node keeps running, and must not disrupt the cluster.
+        """
         for leader in [node for node in self._nodes if node.leads]:
             assert leader.core is not None
             voters = list(leader.core.configuration.voters)
@@ -157,7 +160,7 @@ class Faults:
     def _replace_a_node(self) -> None:
         """Wipes one node's disk.
 
-        A run wipes at most one disk, because losing several disks could lose committed data.
+        This happens at most once per run, because committed data may not survive the loss of several disks.
         """
         if not self._is_any_replaced:
             self._is_any_replaced = True
@@ -170,7 +173,7 @@ class Faults:
             if node.raft is not None and node.core is not None and node.core.leader_id is not None:
                 node.raft._owner.tell(lambda core: core.suspect(core.leader_id or ""))
 
-    # Faults of disks
+    # Disk faults
 
     def _fill_a_disk(self) -> None:
         node = self._victim()
@@ -183,7 +186,7 @@ class Faults:
     def _fail_a_sync(self) -> None:
         self._victim().files.fails_at = self._rng.choice(("sync log", "sync snapshot", "sync names"))
 
-    # Faults of the network
+    # Network faults
 
     def _partition(self) -> None:
         """Partitions the nodes into two groups. Sometimes one node stays connected to both groups."""

@@ -12,7 +12,7 @@ from utils.raft.core.core import RaftCore
 from utils.raft.core.messages import EntryKind, LogEntry, RaftMessage, RequestVoteRequest, RequestVoteResponse
 from utils.raft.core.ready import HardState, RaftRole
 
-# State machines are compared in full once per this many entries. Their digests are compared after every entry.
+# The number of entries between full comparisons of the state machines. Digests are compared after every entry.
 _STATE_EVERY = 64
 
 
@@ -26,7 +26,7 @@ def require(holds: bool, invariant: str, detail: object) -> None:
 
 
 class Invariants:
-    """Observes all nodes, and keeps their history, which the nodes themselves lose in crashes and compaction."""
+    """Observes all nodes and records their history, because the nodes lose theirs when they crash or compact a log."""
 
     def __init__(self, durable_logs: Callable[[], Mapping[str, Iterable[HashChain]]]) -> None:
         """`durable_logs()` returns the durable logs of each node, by node id."""
@@ -37,8 +37,8 @@ class Invariants:
         self._votes: dict[tuple[str, int], str] = {}
         self._votes_of_lost_disks: set[tuple[str, int, str]] = set()
         self._prefixes: dict[tuple[int, int], int] = {}
-        # Holds one item per committed log index. Each item is a pair: the hash of the log up to that index, and the
-        # term in which the commit was first observed.
+        # One pair per committed log index: (hash of the log up to that index, term in which it was first seen
+        # committed).
         self._committed: list[tuple[int, int]] = [(EMPTY, 0)]
         self._index_of_command: dict[int, int] = {}
         self._never: set[int] = set()
@@ -63,7 +63,7 @@ class Invariants:
         require(index <= self.committed_index, "state machine safety", f"{index} is covered, but not committed")
         return self._committed[index][0]
 
-    # Invariants of the logs
+    # Log invariants
 
     def entries_taken(self, log: HashChain, entries: Iterable[LogEntry]) -> None:
         """Checks Log Matching: entries with the same index and term are preceded by the same entries."""
@@ -90,10 +90,12 @@ class Invariants:
                 return
 
     def committed(self, log: HashChain, previous_index: int, voters_before: Collection[str], core: RaftCore) -> None:
-        """Checks that the commit index never decreases, that all nodes agree, and that a majority has each commit.
+        """Checks the commit index and the committed entries.
 
-        `voters_before` is the set of voters at the previous check. It is needed because, within one round, a node may
-        commit under that configuration and then append a new one.
+        The index must never decrease. Each committed entry must be the same on all nodes, and stored on a majority.
+
+        `voters_before` is the set of voters at the previous check. It is needed because, between two checks, a node may
+        commit an entry under that configuration and then append a new configuration.
         """
         index = core.commit_index
         require(index >= previous_index, "commit never regresses", f"{previous_index} to {index}")
@@ -138,16 +140,16 @@ class Invariants:
         require(is_durable, "durable vote", f"{message.sender} says it voted in {term}, its disk: {durable}")
 
     def disk_lost(self, node_id: str) -> None:
-        """Allows the node that replaces `node_id` to vote again in terms in which the old node voted.
+        """Lets the replacement for `node_id` vote in terms in which the old node has already voted.
 
-        This is safe because the replacement votes only after the old node has been removed, and by then the old votes
-        can no longer elect a leader (see utils/raft/README.md). If they ever did, `elected` would detect the second
-        leader. Until the removal, the old votes still count.
+        This is safe because the replacement cannot vote until the old node has been removed, and after that the old
+        votes can no longer elect a leader (see utils/raft/README.md). If they did elect one, `elected` would report two
+        leaders. The old votes remain valid until the removal.
         """
         for term in [term for voter, term in self._votes if voter == node_id]:
             self._votes_of_lost_disks.add((node_id, term, self._votes.pop((node_id, term))))
 
-    # Invariants of the state machines
+    # State machine invariants
 
     def applied(self, node_id: str, index: int, machine: SimulatedMachine) -> None:
         """Checks State Machine Safety. Compares digests of the applied commands, and sometimes the full states."""
@@ -165,7 +167,7 @@ class Invariants:
         state = machine.state
         require(self._states.setdefault(index, state) == state, "state machine safety", f"{node_id}'s state at {index}")
 
-    # Invariants of the outcomes that callers get
+    # Invariants of the results returned to callers
 
     def check_result(self, number: int, result: Applied, committed_before: int) -> None:
         """Checks that the command was committed at the reported index.

@@ -64,7 +64,7 @@ def test_a_damaged_node_is_repaired_by_the_commands_that_it_shows(tmp_path: Path
 def preparing(tmp_path: Path) -> Iterator[tuple[subprocess.Popen[str], list[str]]]:
     """Starts a bookstore whose initdb hangs.
 
-    Yields the process, and the base command to which a test can append a subcommand for this bookstore.
+    Yields the process and a command prefix. Append a subcommand to the prefix to run it against this bookstore.
     """
     programs = tmp_path / "programs"
     programs.mkdir()
@@ -126,5 +126,5 @@ def test_postgres_starts_if_another_process_has_the_pid_in_its_lock_file(tmp_pat
         (tmp_path / "postgres" / "postmaster.pid").write_text(f"{unrelated.pid}\n")
         spec = postgres.prepare(tmp_path, port)
         with running(*spec.command, environment=spec.environment) as server:
-            # If the server exits instead of listening, `running` fails the test at the end of this block.
+            # Also stop waiting if the server exits. In that case, `running` fails the test when this block ends.
             eventually(lambda: ports_in_use({"postgres": port}) or server.poll() is not None, "it listens", WAIT_S)

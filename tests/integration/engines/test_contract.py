@@ -33,9 +33,8 @@ def others_than(nodes: JournalCluster, *members: JournalMember) -> list[JournalM
 async def record(nodes: JournalCluster, command: bytes, *, but: JournalMember | None = None) -> int:
     """Retries the proposal until it is committed, and returns its log index.
 
-    If retries committed the command more than once, the last index is returned.
-
-    `but` is a node to avoid, because it may wrongly believe that it still leads.
+    If the retries commit the command more than once, returns the last index. Never proposes through the node `but`,
+    which may wrongly believe that it is still the leader.
     """
 
     async def committed() -> int | None:

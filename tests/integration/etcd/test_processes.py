@@ -78,7 +78,7 @@ async def test_a_primary_that_was_paused_past_its_lease_does_not_serve_queued_re
     finally:
         database.send_signal(stopped, signal.SIGCONT)
     for waiting in reads:
-        # Either the node redirects the read, or the channel timed out while the node was paused.
+        # The read must fail: either the node redirects it, or it timed out while the node was paused.
         with pytest.raises((NotLeader, Unavailable, DeadlineExceeded)):
             await waiting
     await database.until(lambda status: status.node_id == stopped and not status.is_primary and status.primary_id)

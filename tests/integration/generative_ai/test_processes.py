@@ -1,6 +1,6 @@
-"""Runs the services as real processes.
+"""Tests the verification services as real processes.
 
-They call the model if they have an API key, and otherwise do not even import the model's client.
+A service calls the generative model if it has an API key. Without a key, it does not even import the client library.
 """
 
 import asyncio
@@ -53,7 +53,7 @@ async def test_both_services_call_the_model_and_fall_back_if_it_fails(fake: Fake
     try:
         for service in set(SERVICES) - {SUGGESTIONS}:
             await eventually_async(partial(is_serving, shop.addresses[service]), f"{service} serves")
-        # Without PostgreSQL, the suggestions service reports itself unhealthy but still serves requests.
+        # The suggestions service is unhealthy without PostgreSQL but still serves requests, so accept any status.
         async with asyncio.timeout(20), grpc.aio.insecure_channel(shop.addresses[SUGGESTIONS]) as channel:
             await health_pb2_grpc.HealthStub(channel).Check(health_pb2.HealthCheckRequest(), wait_for_ready=True)
         prompts: set[str] = set()

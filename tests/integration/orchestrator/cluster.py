@@ -118,7 +118,7 @@ class Cluster:
 
 
 class _Servicer:
-    """Routes each RPC through the Cluster. `default_<Method>` responds unless a hook overrides it."""
+    """Passes each RPC to the Cluster, which calls the test's hook if there is one, and otherwise `default_<Method>`."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -237,7 +237,10 @@ async def unavailable(_request: Any) -> Any:
 
 
 class Held:
-    """A hook that blocks a call until `release`, and signals when the call has begun and when it is cancelled."""
+    """A hook that blocks a call until the test calls `release`.
+
+    It sets `begun` when the call arrives, and `cancelled` if the call is cancelled.
+    """
 
     def __init__(self, response: Any) -> None:
         self._respond = response

@@ -84,7 +84,7 @@ def assert_harmless(responses: list[tuple[int, bytes]]) -> None:
             assert error["message"]
 
 
-# JSON
+# Malformed JSON bodies
 
 
 _SCALARS = (
@@ -145,7 +145,7 @@ def test_what_is_accepted_is_what_was_ordered(http: httpx.Client, cluster: Clust
         assert copies == sum(item["quantity"] for item in order["items"])
 
 
-# HTTP
+# Malformed HTTP requests
 
 
 _TOKEN = st.text("abcdefghijklmnopqrstuvwxyz-_ACTE", min_size=1, max_size=20)

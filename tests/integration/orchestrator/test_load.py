@@ -45,7 +45,10 @@ def orders(
 
 @pytest.mark.slow
 def test_idle_connections_are_closed_and_free_their_slots(cluster: Cluster, tmp_path: Path) -> None:
-    """Idle clients hold every connection: some send nothing, some stop mid-header, and some after a response."""
+    """Idle clients use up all connection slots.
+
+    Some send nothing, some stop in the middle of the headers, and some go quiet after their first response.
+    """
     with (
         running_orchestrator(cluster, tmp_path, HTTP_CONNECTIONS="18") as server,
         contextlib.ExitStack() as connections,
@@ -63,7 +66,7 @@ def test_idle_connections_are_closed_and_free_their_slots(cluster: Cluster, tmp_
 
 @needs_linux("TCP_USER_TIMEOUT")
 def test_clients_that_do_not_read_their_responses_are_disconnected(cluster: Cluster, tmp_path: Path) -> None:
-    """The clients hold every connection, and request more data than the socket buffers can hold."""
+    """The clients use up all connection slots, and request more data than fits in the socket buffers."""
     with (
         running_orchestrator(cluster, tmp_path, HTTP_CONNECTIONS="16", ANSWER_TIMEOUT_S="1") as server,
         contextlib.ExitStack() as connections,

@@ -181,7 +181,7 @@ def test_a_second_process_does_not_share_the_port(orchestrator: Orchestrator, cl
 
 
 def _start(variables: dict[str, str]) -> "subprocess.CompletedProcess[str]":
-    """Runs an orchestrator that is expected to exit by itself."""
+    """Runs an orchestrator and waits for it to exit on its own."""
     return subprocess.run(
         [sys.executable, "-m", "orchestrator"],
         cwd=ROOT,

@@ -1,4 +1,4 @@
-"""The crash points of docs/two_phase_commit.md, injected between an executor and its ports."""
+"""Crashes an executor at the points in docs/two_phase_commit.md, by intercepting its calls to other services."""
 
 import asyncio
 import enum
@@ -32,7 +32,7 @@ class CrashPoint(enum.StrEnum):
 
 
 class Trap(ABC):
-    """Crashes the first executor that reaches `point`. `first` is the participant that is contacted first."""
+    """Crashes the first executor that reaches `point`. `first` names the participant to call before the other."""
 
     def __init__(self, point: CrashPoint, first: str) -> None:
         self.point = point

@@ -19,7 +19,10 @@ from utils.rpc.service import run_service
 
 
 class SignalTrap(Trap):
-    """A trap that fires in only one of the executor processes, and writes that executor's name to the marker file."""
+    """A trap that fires only once across all executor processes.
+
+    The executor that triggers it writes its own name to the marker file.
+    """
 
     def __init__(
         self, point: CrashPoint, first: str, signal_number: signal.Signals, marker: Path, node_id: str

@@ -233,7 +233,8 @@ class ElectionCluster:
             chosen[:] = [member for member in members if member.election.status.ready]
             leaders = {member.election.status.leader_id for member in members}
             epochs = {member.election.status.epoch for member in members}
-            # With Bully, a node that led only briefly may have raised the epoch before anyone noticed.
+            # With Bully, a short-lived leader may have raised the epoch unnoticed, so wait until all nodes know the
+            # latest epoch.
             if any(isinstance(member, BullyMember) for member in chosen) and epochs != {self.log.epoch.number}:
                 return False
             return len(chosen) == 1 and leaders == {chosen[0].node_id} and len(epochs) == 1

@@ -169,7 +169,7 @@ def addresses(environments: dict[str, dict[str, str]]) -> list[str]:
 async def resolve_in_doubt(world: World, executor_addresses: list[str]) -> None:
     """Asks the executors to resolve in-doubt attempts.
 
-    A real participant does this itself when a leader crashes after sending Prepare and no decision arrives.
+    A real participant asks on its own when no decision follows a Prepare, for example because the leader has crashed.
     """
     channel = ClusterChannel(executor_addresses)
     stub = CoordinatorServiceStub(channel)

@@ -105,13 +105,13 @@ async def test_an_epoch_raise_whose_response_was_lost_is_recognised(cluster: Ele
     epoch = cluster.log.epoch.number
     await cluster.crash(leader)
     following = await leader_of(cluster)
-    # The node did not repeat its request to raise the epoch. It read the epoch and saw that the request had succeeded.
+    # Instead of retrying after the lost response, the node read the epoch and saw that its request had succeeded.
     assert (following.node_id, two.fenced_log.raises) == (TWO, 1)
     assert following.election.status.epoch == cluster.log.epoch.number == epoch + 1
 
 
 async def test_a_restarted_node_does_not_reuse_its_old_epoch(cluster: ElectionCluster) -> None:
-    """The node id survives a restart, so the node needs its incarnation to tell that the stored epoch is stale."""
+    """A restarted node keeps its id, so only its incarnation shows that the stored epoch is from an earlier run."""
     old = await leader_of(cluster)
     held = cluster.log.epoch
     old.election._ticker.stop()
@@ -161,7 +161,7 @@ async def test_an_isolated_leader_learns_from_the_database_that_it_is_fenced(
 
 
 async def test_in_a_partition_the_two_leaders_alternate_and_never_overlap(cluster: ElectionCluster) -> None:
-    """When two leaders compete, the one that raised the epoch last wins.
+    """When two leaders compete, the one with the higher epoch wins.
 
     The loser backs off before raising the epoch again, which gives the winner time to complete orders.
     """
@@ -191,8 +191,8 @@ async def test_in_a_partition_the_two_leaders_alternate_and_never_overlap(cluste
         )
         for task in busy:
             task.cancel()
-    # The two leaders never share an epoch, and the epochs in the log never decrease. So a replaced leader never wrote
-    # after its successor.
+    # The two leaders never share an epoch, and the epochs in the log never decrease. Together, these checks show that a
+    # deposed leader never wrote after its successor did.
     assert not set(recorded[THREE]) & set(recorded[TWO])
     order = [decision.attempt.epoch for decision in cluster.log.decisions.page(0, 100_000)]
     assert order == sorted(order)
@@ -201,9 +201,9 @@ async def test_in_a_partition_the_two_leaders_alternate_and_never_overlap(cluste
 
 
 class RaisedBetweenPages(Primary):
-    """After the node reads the first page of decisions, a rival leader raises the epoch and deletes old decisions.
+    """Simulates a rival leader that takes over just after the node has read the first page of decisions.
 
-    The deletion shifts the contents of the next page.
+    The rival raises the epoch and deletes old decisions, which shifts the contents of the next page.
     """
 
     rival: pb.Epoch | None = None

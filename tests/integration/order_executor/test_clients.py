@@ -66,9 +66,9 @@ async def test_responses_in_the_wrong_order_are_refused(wrong: str, monkeypatch:
 
 
 async def test_a_call_to_a_frozen_payment_process_waits_for_the_full_timeout(tmp_path: Path) -> None:
-    """The call must fail only at its timeout.
+    """The call must not fail before its timeout.
 
-    If the call failed early, the executor would abandon several attempts per second for each order.
+    If it did, the executor would abandon several attempts per second for each order.
     """
     address, config = payment_of_its_own(tmp_path)
     payment = await asyncio.create_subprocess_exec(sys.executable, "-m", "payment", env={**os.environ, **config})

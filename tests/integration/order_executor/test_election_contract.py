@@ -67,7 +67,7 @@ async def test_the_next_leader_has_every_decision_and_knows_which_are_unacknowle
     assert [known.decision(decision.order_id) for decision in decisions] == decisions
     assert known.unfinished() == decisions[:2] + decisions[5:]
     assert known.finished_count == 3
-    # The decisions that the new leader finds are final.
+    # The new leader cannot overturn a decision that it inherited.
     later = epoch_of(following.election)
     assert list(await following.election.record([RecordDecision(reject(1, later))], epoch=later)) == [decisions[1]]
 
@@ -78,8 +78,7 @@ async def test_all_nodes_garbage_collect_decisions_below_the_watermark(cluster: 
     await leader.election.record([RecordDecision(commit(number, epoch)) for number in (1, 2, 3)], epoch=epoch)
     await leader.election.record([RecordFinished(commit(number).order_id) for number in (1, 3)], epoch=epoch)
     await leader.election.record([PublishFinished(4)], epoch=epoch)
-    # Not every participant has acknowledged the second order's decision, so `finished_below` cannot advance past that
-    # order.
+    # `finished_below` stops at order 2, because not every participant has acknowledged that order's decision.
     assert leader.election.decisions.finished_below == 2
     await cluster.crash(leader)
     following = await cluster.ready()
@@ -88,7 +87,7 @@ async def test_all_nodes_garbage_collect_decisions_below_the_watermark(cluster: 
     assert following.election.decisions.decision(commit(1).order_id) is None
     assert following.election.decisions.unfinished() == [commit(2, epoch)]
     assert following.election.decisions.finished_count == 2
-    # A garbage-collected order cannot be decided again.
+    # An order cannot be decided again, even after its decision has been garbage-collected.
     assert list(await following.election.record([RecordDecision(commit(1, later))], epoch=later)) == [None]
     assert following.election.decisions.decision(commit(1).order_id) is None
 
@@ -111,7 +110,7 @@ async def test_epochs_increase_even_when_a_restarted_node_leads(cluster: Electio
 
 
 async def test_only_one_of_two_partitioned_leaders_records(cluster: ElectionCluster) -> None:
-    """The old leader may still believe that it leads, but its decisions have no effect."""
+    """The old leader may still believe that it is the leader, but its decisions have no effect."""
     leader = await cluster.ready()
     old = epoch_of(leader.election)
     others = others_than(cluster, leader)

@@ -82,7 +82,7 @@ async def test_orders_are_stored_with_all_their_fields_and_can_be_read(
     }
     assert rejected["state"] == "rejected"
     assert [reason["code"] for reason in rejected["reasons"]] == ["out_of_stock"]
-    # An order that failed verification gets a row too, but without items, an amount or an acceptance time.
+    # An order that failed verification also gets a row, but the row has no items, amount or acceptance time.
     assert (refused["state"], refused["reasons"][0]["code"]) == ("rejected", "card_number_invalid")
     assert refused["items"] is refused["amount_cents"] is refused["accepted_at"] is None
 

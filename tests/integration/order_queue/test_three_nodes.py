@@ -32,7 +32,7 @@ from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.rpc.channel import Channel
 from utils.rpc.errors import FailedPrecondition, NotLeader, Unavailable
 
-# The type of `local_queue` after its directory and engine arguments have been bound.
+# `local_queue` with its directory and engine already filled in.
 QueueOn = Callable[..., AbstractAsyncContextManager[LocalQueue]]
 
 
@@ -143,7 +143,7 @@ async def test_old_orders_are_evicted_on_every_node_and_served_from_postgresql(
         later = itertools.count(2)
 
         async def is_evicted() -> bool:
-            # The leader checks for old orders to evict only after another order is completed.
+            # Complete another order, because only a completion makes the leader look for old orders to evict.
             number = next(later)
             await queue.client.enqueue(number)
             await queue.client.complete(approved(number))

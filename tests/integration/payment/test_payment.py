@@ -75,8 +75,8 @@ async def test_in_doubt_it_asks_for_its_exact_attempt(tmp_path: Path) -> None:
         executor.known = {attempt(3, order=1): ResolutionKind.COMMITTED, attempt(order=2): ResolutionKind.ABORTED}
         await process.prepare(*(transaction(of) for of in (attempt(3, order=1), attempt(order=2), attempt(order=3))))
         async with asyncio.timeout(TIMEOUT_S):
-            # The payment service first asks about all three orders, and then only about order 3. This shows that it has
-            # resolved orders 1 and 2.
+            # The payment service first asks about all three orders. When it asks again, only order 3 is left, so it
+            # must have resolved orders 1 and 2.
             asked = [await executor.asked.get() for _ in range(4)]
         assert set(asked[:3]) == {attempt(3, order=1), attempt(order=2), attempt(order=3)}
         assert asked[3] == attempt(order=3)

@@ -26,7 +26,7 @@ _DELIVER = "/bookstore.v1.raft.RaftService/Deliver"
 class Target:
     """The node under test. Its election timeout never expires during a test, so only messages change its state.
 
-    `second` is a listening socket on the second node's port. It accepts connections until the test closes it.
+    `second` is a socket that stands in for the cluster's second node. It listens until the test closes it.
     """
 
     node: RaftNode

@@ -175,7 +175,7 @@ async def test_invalid_messages_are_refused_with_a_reason_and_change_nothing(tar
     code, _ = await refusal(target, batch(GOOD) + bytes(17 * 2**20))
     assert code is grpc.StatusCode.RESOURCE_EXHAUSTED
     assert state_of(target) == before
-    # The node still accepts valid batches, including a valid batch that precedes an invalid batch on the same stream.
+    # The node still accepts a valid batch, even if an invalid batch follows on the same stream.
     code, _ = await refusal(target, batch(GOOD), batch(append(_HUGE, 3)))
     assert code is grpc.StatusCode.INVALID_ARGUMENT
     await has_entries(target, 3)

@@ -51,7 +51,8 @@ def test_snapshots_of_pysyncobj_hold_its_state(tmp_path: Path, monkeypatch: pyte
     runner = Runner(failovers=1, entries=300)
     assert asyncio.run(runner.restart_s(PySyncObjCluster(tmp_path, snapshots=True), "with snapshot")) > 0
     snapshot = next(tmp_path.glob("*/dump"))
-    # Unpickling imports pysyncobj, which replaces `inet_ntop` with a Windows-only version. Restore it after the test.
+    # Unpickling imports pysyncobj, which replaces `inet_ntop` with a Windows-only version. Patching the function with
+    # itself makes pytest restore the original after the test.
     monkeypatch.setattr(socket, "inet_ntop", socket.inet_ntop)
     [_, latest], *_ = pickle.loads(gzip.decompress(snapshot.read_bytes()))
     [commands] = latest.values()

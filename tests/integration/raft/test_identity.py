@@ -75,8 +75,7 @@ async def test_a_node_can_join_only_with_its_own_id(target: Target, identities: 
     stub: Any = raft_pb2_grpc.RaftAdminServiceStub(channel)
     with pytest.raises(PermissionDenied, match="cannot speak for 'order_queue_2'"):
         await stub.Join(pb.JoinRequest(cluster_id=CLUSTER, node_id="order_queue_2", address="h:1"), timeout=10)
-    # A caller that gives its own node id passes the identity check. This request fails only because its cluster id is
-    # wrong.
+    # With the caller's own node id, the request passes the identity check, and fails on the wrong cluster id instead.
     with pytest.raises(InvalidArgument, match="not of 'another'"):
         await stub.Join(pb.JoinRequest(cluster_id="another", node_id="order_queue_3", address="h:1"), timeout=10)
     await channel.close()

@@ -90,9 +90,9 @@ async def test_nodes_are_added_removed_and_replaced_and_a_restart_with_the_old_e
             await first.until(lambda: first.node.status.role is not RaftRole.LEADER)
             await traffic.progresses()
             await cluster.stop(first)
-            # A node loses its disk and restarts with its old id, so it has to catch up from a multi-chunk snapshot.
-            # Because it has lost its vote and its log, it may not vote or rejoin until it has been removed from the
-            # cluster.
+            # A node loses its disk and restarts with its old id. It has lost its log and its record of voting, so it
+            # must be removed from the cluster before it may rejoin and vote. It then catches up from a multi-chunk
+            # snapshot.
             leader = await cluster.leader()
             for number in range(40):
                 await leader.node.propose(bytes([number]) * 30_000, timeout_s=20)

@@ -81,9 +81,9 @@ class MixedCluster:
             await asyncio.sleep(0.01)
 
     async def commit_with_leader(self, leader: str) -> None:
-        """Transfers leadership to `leader`.
+        """Transfers leadership to `leader`, and waits until it has committed several writes in a single term.
 
-        Then waits until that leader has committed several writes in one term, and all nodes have applied them.
+        Returns once all nodes have applied those writes.
         """
 
         async def attempt() -> bool:
@@ -143,8 +143,9 @@ async def test_a_rolling_upgrade_commits_with_every_leader_and_loses_no_acknowle
             lambda: all(psutil.CONN_ESTABLISHED in cluster.direct_port_states(node_id) for node_id in NODE_IDS),
             "the old nodes use direct connections",
         )
-        # Upgrade one node at a time: first a leader that is stopped, then a leader that is killed, then a follower.
-        # While the versions are mixed, every node takes a turn as leader.
+        # Upgrade one node at a time. Stop the first node gracefully while it is the leader, kill the second while it is
+        # the leader, and stop the third while it is a follower. Every node takes a turn as leader of the mixed-version
+        # cluster.
         for node_id, how, leaders in (
             (first, signal.SIGTERM, (third, first, second)),
             (second, signal.SIGKILL, (first, third, second)),

@@ -60,7 +60,7 @@ async def traffic_on(cluster: RaftCluster[Journal]) -> AsyncIterator[Traffic]:
 
 
 def addresses(member: Member[Journal]) -> dict[str, str]:
-    """Returns the voters' addresses in this node's configuration."""
+    """Returns the address of each voter, according to this node's configuration."""
     return {other.node_id: other.address for other in member.node.members if other.is_voter}
 
 

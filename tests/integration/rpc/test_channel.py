@@ -50,7 +50,7 @@ def stub_of(channel: object) -> payment_pb2_grpc.PaymentServiceStub:
 
 
 class Relay:
-    """A TCP proxy in front of a server. After a call of `move`, existing connections silently drop all data."""
+    """A TCP proxy in front of a server. Calling `move` makes all existing connections silently drop their data."""
 
     def __init__(self, port: int) -> None:
         self._port = port
@@ -236,7 +236,7 @@ async def test_channel_reconnects_to_a_restarted_peer(double: PaymentDouble) -> 
 async def test_a_stopping_server_closes_idle_streams_immediately(double: PaymentDouble, server: RpcServer) -> None:
     channel = Channel(f"127.0.0.1:{server.port}")
     await stub_of(channel).GetPayment(Get(), timeout=5)
-    # If `stop` waited for the idle stream, it would use the 60 s grace period and exceed this 10 s timeout.
+    # If `stop` waited for the idle stream, it would take the full 60 s grace period, and this 10 s wait would fail.
     await asyncio.wait_for(server.stop(grace_s=60), 10)
     await channel.close()
 

@@ -66,7 +66,7 @@ async def test_past_purchases_have_half_the_weight_of_the_basket(store: BookStor
     await seed(writer, *BOOKS)
     await save(writer, *BOOKS)
     assert await titles_near(store, bought=A.title) == [B.title, C.title, D.title]
-    # The customer's taste vector is 2C + D, where C and D are those books' vectors. It is closer to B than to A.
+    # With C in the basket and D bought earlier, the query vector is 2C + D, which is closer to B than to A.
     assert await titles_near(store, C.title, bought=D.title) == [B.title, A.title]
     assert await titles_near(store, A.title, bought=C.title) == [B.title, D.title]
     assert await titles_near(store, D.title, bought="no such book", limit=1) == [C.title]
@@ -100,8 +100,8 @@ async def test_books_are_found_by_their_words_in_any_form_and_without_accents(
         assert [book.title for book in await store.by_name(name, 3, timeout_s=5)] == ["Solaris"]
     # by_name does not search descriptions.
     assert await store.by_name("ocean", 3, timeout_s=5) == ()
-    # The misspelling "tolstoi" starts like a known name, so it is corrected. "whale" occurs in a description, so it is
-    # left alone.
+    # "tolstoi" begins like a known name, so it is corrected as a misspelling. "whale" is not corrected, because it
+    # occurs in a description.
     assert "Leo Tolstoy" in await store.names_near("tolstoi", timeout_s=5)
     assert "Frankenstein" in await store.names_near("frankenstien", timeout_s=5)
     assert await store.names_near("whale", timeout_s=5) == await store.names_near("tolstoy", timeout_s=5) == ()

@@ -1,4 +1,4 @@
-"""The indexer brings PostgreSQL up to date with the catalogue after an outage of PostgreSQL or the database cluster.
+"""The indexer copies the catalogue to PostgreSQL, and catches up after PostgreSQL or the database cluster was down.
 
 It never computes the same vector twice.
 """
@@ -32,7 +32,7 @@ KELP = BookDetails(author="Ada Marsh", description="A year among the seaweed.")
 
 
 class FakeWorker(VectorWorker):
-    """Records the texts that it has been given, and blocks until `may_return` is set."""
+    """A worker that records the texts to encode, and blocks until `may_return` is set."""
 
     def __init__(self) -> None:
         self.texts: list[str] = []

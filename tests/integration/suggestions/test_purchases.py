@@ -1,4 +1,4 @@
-"""The book store reads a customer's past purchases from the order records that the order queue writes."""
+"""BookStore finds a customer's past purchases in the order queue's PostgreSQL records."""
 
 import msgspec
 import psycopg

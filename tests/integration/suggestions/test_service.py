@@ -30,7 +30,7 @@ FINAL_CLOCK = {"orchestrator": 1, TRANSACTION_VERIFICATION: 3, FRAUD_DETECTION: 
 async def test_books_come_from_vectors_after_every_other_event(postgres: PostgresServer) -> None:
     catalogue = load_catalogue()
     position = {book.title: index for index, book in enumerate(catalogue)}
-    # All vectors are random, except that the basket's vectors are placed near that of "Solaris".
+    # Start with random vectors, then move the books in the basket close to "Solaris".
     vectors = np.random.default_rng(1).normal(size=(len(catalogue), DIMENSIONS))
     vectors /= np.linalg.norm(vectors, axis=1, keepdims=True)
     missing = position["Solaris"]

@@ -46,7 +46,7 @@ Work = Callable[[], Awaitable[object]]
 
 
 class SuggestionsDouble(suggestions_pb2_grpc.SuggestionsServiceServicer):
-    """A fake suggestions service. Its event F calls `work`, which a test can replace."""
+    """A fake suggestions service. Instead of suggesting books (event F), it calls `work`, which a test can set."""
 
     def __init__(self, verification: VerificationPeer) -> None:
         self._verification = verification
@@ -84,7 +84,7 @@ class Relay(verification_pb2_grpc.VerificationPeerServicer):
 
 
 class Caller:
-    """Makes the orchestrator's calls to the services at `addresses`."""
+    """Calls the services at `addresses`, as the orchestrator would."""
 
     def __init__(self, addresses: Mapping[str, str]) -> None:
         self.addresses = dict(addresses)

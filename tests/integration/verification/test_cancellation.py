@@ -87,7 +87,7 @@ class Shop:
     def wait_until_gone(self) -> None:
         """Waits until the services have dropped all verification runs, model calls and order data.
 
-        The wait is much shorter than the services' own timeouts, so the test cannot pass just because a run expired.
+        The wait is much shorter than the services' own timeouts, so that expiry alone cannot make the test pass.
         """
         eventually(lambda: not self.runtime.run(self._works()), "no service is processing an order", TIMEOUT_S)
         others = {id(thing) for thing in self._others}
@@ -212,7 +212,7 @@ def test_a_client_that_closes_leaves_no_run_behind(
 
 
 class EventDroppingClient:
-    """Wraps the orchestrator's client and removes one event of `service` from every final clock."""
+    """Wraps the orchestrator's client, and decrements the entry for `service` in every final vector clock."""
 
     def __init__(self, client: VerificationClient, service: str) -> None:
         self._client = client

@@ -201,7 +201,7 @@ async def test_slow_work_is_cancelled_and_raises_unavailable(services: Verificat
             ended.set()
 
     services.suggestions.work = work
-    # The deadline must leave time for the other five events, even on a busy machine.
+    # Even on a busy machine, the deadline must be long enough for the five checks that precede the suggestions.
     verified, detected, suggested = await services.all_three(services.start_message(deadline_s=2))
     assert_passed([verified, detected])
     assert isinstance(suggested, Unavailable)
@@ -223,8 +223,8 @@ async def test_forget_with_an_incomplete_final_clock_is_an_error(
     monkeypatch.setattr("utils.verification.peer.log", log)
     start = services.start_message()
     assert_passed(await services.all_three(start))
-    # This final clock counts only one of fraud detection's two events. Only transaction verification is within it,
-    # because that service was never notified of the second event.
+    # This final clock omits the second of fraud detection's two events. Transaction verification was never notified of
+    # that event, so it is the only service whose clock does not exceed the final clock.
     responses = await forget(services, start, {**FINAL, FD: 1})
     assert [(response.within_final, response.clock.entries[FD]) for response in responses] == [
         (True, 1),
@@ -233,7 +233,7 @@ async def test_forget_with_an_incomplete_final_clock_is_an_error(
     ]
     errors = [call.args for call in log.calls if call.method_name == "error"]
     assert errors == [("the clock exceeds the final clock",)] * 2
-    # Repeating the Forget call gives the same result. For an unknown run, `within_final` is true whatever the clock.
+    # Calling Forget again gives the same result. If the run is unknown, `within_final` is true for any clock.
     assert not (await forget(services, start, {**FINAL, FD: 1}))[1].within_final
     unknown = (await forget(services, services.start_message(), {}))[0]
     assert unknown.within_final
@@ -292,7 +292,7 @@ async def test_too_many_notifications_in_one_request_are_refused(services: Verif
 
 
 async def test_a_flood_of_orphan_notifications_is_bounded_and_blocks_no_order() -> None:
-    """Once a service has too many pending runs, it answers further notifications with `send_again`.
+    """Once a service has too many pending verification runs, it responds to more notifications with `send_again`.
 
     Real orders still pass verification, and the pending runs eventually expire.
     """
