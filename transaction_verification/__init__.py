@@ -1,1 +1,1 @@
-"""Checks the items, the user data and the card or account of an order (events A, B and C)."""
+"""Checks an order's items (event A), user data (event B), and card or bank account (event C)."""

@@ -1,4 +1,4 @@
-"""Runs the service that checks an order's data (events A, B and C): `python -m transaction_verification`."""
+"""Runs the service that checks an order's items, user data and payment: `python -m transaction_verification`."""
 
 import asyncio
 from datetime import UTC, date, datetime

@@ -1,6 +1,6 @@
-"""Event C: validates the format of a card or bank account.
+"""Validates the format of a card or bank account (event C of an order's verification).
 
-Messages never include the number. This module does no I/O.
+Error messages never include the card or account number. This module does no I/O.
 """
 
 import re
@@ -23,15 +23,15 @@ from utils.domain.spelling import compact
 
 # The pattern uses [0-9] because int() and \d also accept non-ASCII digits.
 _CARD_NUMBER = re.compile(r"[0-9]{12,19}")
-# Accepts the month first, as printed on cards and autofilled by browsers, with or without a separator. Also accepts a
-# four-digit year first.
+# Accepts month then year, with or without a separator, which is how cards print it and browsers autofill it. Also
+# accepts year then month, if the year has four digits.
 _EXPIRY = (
     re.compile(r"(?P<month>0?[1-9]|1[0-2])\s*[/.\s-]\s*(20)?(?P<year>[0-9]{2})"),
     re.compile(r"(?P<month>0[1-9]|1[0-2])(20)?(?P<year>[0-9]{2})"),
     re.compile(r"20(?P<year>[0-9]{2})\s*[/.\s-]?\s*(?P<month>0[1-9]|1[0-2])"),
 )
 _COUNTING_UP: Final = "0123456789" * 3
-# UTC-12 is the last time zone in which a day ends.
+# Each day ends last in UTC-12.
 _LAST_TIME_ZONE: Final = timezone(timedelta(hours=-12))
 
 # The ISO/IEC 7812 number ranges of common card brands. The first match wins.
@@ -46,7 +46,7 @@ _BRANDS: Final = {
     "maestro": re.compile(r"(50|5[6-8]|6[0-9])[0-9]{10,17}"),
 }
 
-# Payment providers publish these numbers for tests. No real card has such a number.
+# Payment providers publish these test card numbers. None of them belongs to a real card.
 _TEST_CARDS: Final = {
     "4111111111111111": BRAND_TEST_APPROVED,
     "4242424242424242": BRAND_TEST_APPROVED,

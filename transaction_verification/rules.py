@@ -17,7 +17,7 @@ _PHONE_DIGITS = range(6, 16)  # E.164 allows at most 15 digits in a phone number
 
 
 def check_items(items: Sequence[OrderItem], unknown_titles: Sequence[str]) -> Iterator[Reason]:
-    """Event A: yields the reasons to reject the order's items."""
+    """Checks the order's items (event A), and yields a reason for each problem."""
     if not items:
         yield Reason("items_missing", "Your order has no books in it.", "/items")
     unknown = frozenset(unknown_titles)
@@ -32,7 +32,7 @@ def check_items(items: Sequence[OrderItem], unknown_titles: Sequence[str]) -> It
 
 
 def check_user(customer: Customer, billing_address: Address, *, terms_accepted: bool) -> Iterator[Reason]:
-    """Event B: yields the reasons to reject the customer's details."""
+    """Checks the customer's personal data (event B), and yields a reason for each problem."""
     if not customer.name.strip():
         yield Reason("name_missing", "Tell us your name.", "/user/name")
     contact = customer.contact.strip()

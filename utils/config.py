@@ -116,7 +116,7 @@ def _node(name: str, text: str) -> tuple[str, str]:
     node, separator, address = text.partition("=")
     if not separator:
         node, address = text.rpartition(":")[0], text
-        # A dotted name or an IPv6 address cannot double as a node name.
+        # The host also serves as the node name here, so it cannot contain dots or be an IPv6 address.
         if "." in node or ":" in node:
             raise ConfigError(f"{name} must say the name of the node at {text}: <name>={text}")
     if not node or not address:

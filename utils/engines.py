@@ -25,10 +25,10 @@ def consensus_node(engine: str, config: EtcdConfig, machine: StateMachine) -> Co
 
 
 def claim(data_dir: Path, file: str, variable: str, kind: str, advice: str) -> None:
-    """Records `kind`, the value of the setting `variable`, in `file` when a node first starts.
+    """Saves `kind`, the value of the `variable` setting, to `file` when a node first starts.
 
     One engine cannot read another's state, so the setting must not change by accident. If the node later starts with a
-    different `kind`, this function raises ConfigError with `advice` for the operator in its message.
+    different `kind`, this function raises a ConfigError whose message includes `advice` for the operator.
     """
     path = data_dir / file
     has_log = (data_dir / "raft").exists()

@@ -42,10 +42,10 @@ class Process:
         ended: Callable[[int, BaseException], None],
         join: Callable[[], Coroutine[Any, Any, None]],
     ) -> None:
-        """Takes the callbacks that connect the process to the simulation.
+        """The callbacks connect the process to the simulation.
 
-        `point(label)` is called at each crash point, and if it raises PowerCut, `power_failed()` is called.
-        `ended(status, error)` is called if the process exits on its own. `join()` returns once the node is a learner.
+        The process calls `point(label)` at each crash point, and calls `power_failed()` if `point` raises PowerCut. It
+        calls `ended(status, error)` if it exits on its own. `join()` returns once the node has become a learner.
         """
         self.clock_rate = clock_rate
         self.disk_delay_us = disk_delay_us
@@ -56,8 +56,7 @@ class Process:
         self.is_alive = True
         self.is_stopped = False
         self.backlog: list[Handle] = []
-        # Each thread pool executor has a single thread. This maps the executor to the virtual time when it is next
-        # idle.
+        # The virtual time at which each thread pool executor becomes idle. Each executor has one thread.
         self.executors_free_at: dict[Any, int] = {}
         self.context = contextvars.copy_context()
         self.context.run(_PROCESS.set, self)

@@ -201,7 +201,7 @@ def takes_old_confirmations_for_new_reads(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_TRANSFER}proposals_are_refused_during_a_transfer_3_10")
 def takes_proposals_while_it_hands_over(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: the target of a leadership transfer may never catch up, or a proposal is lost when the term changes."""
+    """Mutant: the leader accepts proposals during a transfer, so the target may never catch up or a command is lost."""
     patch.setattr(LeaderState, "is_handing_over", property(lambda _: False))
 
 
@@ -230,7 +230,7 @@ def never_aborts_a_transfer(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer="tests/unit/raft/core/test_follower.py::test_two_leaders_of_one_term_stop_the_process_5_2")
 def obeys_two_leaders_of_one_term(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a violation of Election Safety goes undetected."""
+    """Mutant: a leader steps down instead of stopping the process when it finds another leader in its own term."""
     become_follower = NodeState.become_follower
 
     def step(core: RaftCore, message: object) -> None:

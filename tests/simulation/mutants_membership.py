@@ -23,7 +23,7 @@ _SCENARIOS = "tests/scenarios/test_membership.py::test_"
 
 @mutant(killer=f"{_MEMBERSHIP}a_configuration_is_in_force_as_soon_as_a_leader_has_appended_it_4_1")
 def obeys_a_configuration_only_once_it_is_committed(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a node uses a new configuration only once that configuration is committed (dissertation, 4.1)."""
+    """Mutant: a node waits for a new configuration to be committed before using it (dissertation, 4.1)."""
 
     def configuration(log: RaftLog) -> Configuration:
         first, *later = log._configurations._history
@@ -50,7 +50,7 @@ def forgets_the_configuration_of_a_snapshot(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_SCENARIOS}two_leaders_with_uncommitted_changes_cannot_form_disjoint_majorities_4_1")
 def changes_members_before_it_has_committed_in_its_term(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: two leaders can each have an uncommitted change, with disjoint majorities (Ongaro's 2015 correction)."""
+    """Mutant: two leaders with different uncommitted changes can form disjoint majorities (Ongaro's 2015 erratum)."""
     patch.setattr(LeaderState, "has_committed", True)
 
 

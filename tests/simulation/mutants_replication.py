@@ -66,7 +66,7 @@ def counts_its_own_entries_before_they_are_durable(patch: pytest.MonkeyPatch) ->
 
 @mutant(killer=f"{_LEADER}an_entry_is_committed_once_a_majority_holds_it_5_3")
 def commits_all_that_its_log_holds(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: the leader commits its whole log without a majority. Thousands of random seeds missed this bug."""
+    """Mutant: the leader commits its whole log without a majority. Thousands of random simulations missed this bug."""
     patch.setattr(Replication, "committed_index", lambda self: self._log.last_index)
 
 
@@ -94,7 +94,7 @@ def commits_what_the_fastest_follower_has(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ACCIDENTS}a_follower_commits_no_further_than_the_leader_has_verified_figure_2_rule_5")
 def commits_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a follower commits entries that AppendEntries has not verified, such as those of a deposed leader."""
+    """Mutant: a follower commits entries beyond those that AppendEntries verified, even a deposed leader's entries."""
     append = Follower._append
 
     def eager(follower: Follower, request: AppendEntriesRequest) -> AppendEntriesResponse:
@@ -108,7 +108,7 @@ def commits_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_FOLLOWER}only_what_the_request_verified_is_acknowledged_figure_2")
 def acknowledges_beyond_what_the_leader_verified(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: the leader counts a follower's entries as replicas, although those entries came from another leader."""
+    """Mutant: a follower acknowledges entries left by another leader, so the leader counts its own as replicated."""
     append = Follower._append
 
     def boastful(follower: Follower, request: AppendEntriesRequest) -> AppendEntriesResponse:
@@ -186,7 +186,7 @@ def obeys_leaders_of_older_terms(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_ACCIDENTS}responses_from_an_older_term_are_ignored_5_1")
 def counts_responses_of_older_terms(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: an acknowledgement from an earlier term counts for a different entry in the current term."""
+    """Mutant: the leader mistakes an acknowledgement from an earlier term for an acknowledgement of a current entry."""
     step = RaftCore._step_in_its_term
 
     def credulous(core: RaftCore, sender: str, body: Any) -> None:
@@ -304,7 +304,7 @@ def takes_a_sent_snapshot_for_an_installed_one(patch: pytest.MonkeyPatch) -> Non
 
 @mutant(killer=f"{_COMPACTION}a_log_is_kept_only_if_it_continues_from_the_snapshot_figure_13[deposed]")
 def keeps_the_log_that_a_snapshot_made_obsolete(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: if the power fails while a node installs a snapshot, the node keeps a deposed leader's entries."""
+    """Mutant: a node keeps a deposed leader's entries if the power fails during a snapshot installation."""
 
     def continues_from(snapshot: RaftSnapshot, base: LogBase, entries: Sequence[LogEntry]) -> bool:
         return base.index + len(entries) >= snapshot.last_included_index

@@ -43,7 +43,7 @@ def responds_before_the_write_is_durable(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PROMISES}a_vote_is_sent_only_when_it_is_durable")
 def overtakes_a_write_in_progress(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a response that needs no disk write is sent immediately, although it depends on an unsynced write."""
+    """Mutant: a response that writes nothing itself is sent before the earlier write that it depends on is durable."""
     patch.setattr(LogWriter, "is_idle", property(lambda _: True))
 
 
@@ -60,7 +60,7 @@ def writes_only_the_first_of_a_group(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_WRITER}a_compaction_is_written_in_order_and_after_its_snapshot")
 def groups_a_compaction_with_earlier_writes(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a compaction is skipped when it is grouped into one disk write with earlier Ready batches."""
+    """Mutant: the writer groups a compaction with earlier Ready batches, and so skips the compaction."""
     patch.setattr(writer_module, "_groups", lambda readies: [list(readies)])
 
 
@@ -148,7 +148,7 @@ def ignores_the_required_term(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_PROPOSALS}a_command_whose_caller_has_cancelled_is_not_proposed")
 def proposes_cancelled_commands(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a caller that timed out retries, and both copies of its command are applied."""
+    """Mutant: a command is still proposed after its caller has timed out, so a retry applies the command twice."""
     add = Proposals.add
 
     def shielded(self: Proposals, command: bytes, required_term: int | None) -> Any:
@@ -198,7 +198,7 @@ def serves_reads_on_a_deposed_leader(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_NODE}a_leadership_transfer_to_a_partitioned_node_fails")
 def reports_a_failed_transfer_as_successful(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: an operator shuts down a node that is still the leader."""
+    """Mutant: a failed leadership transfer is reported as successful, so an operator shuts down the current leader."""
     taken_over = RaftNode._taken_over
 
     async def hopeful(self: RaftNode, core: RaftCore, term: int, target: str) -> None:
@@ -255,5 +255,5 @@ def stays_leader_with_a_full_disk(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_CALLERS}a_deposed_leader_soon_reports_an_unknown_outcome")
 def leaves_proposals_of_a_deposed_leader_waiting(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a caller waits until its timeout expires, although the leader has been deposed."""
+    """Mutant: a deposed leader does not fail its pending proposals, so callers wait until they time out."""
     patch.setattr(Proposals, "give_up_before", lambda *_: None)

@@ -51,7 +51,7 @@ def never_syncs_directories(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_CUTS}a_log_recovered_after_a_process_crash_survives_a_later_power_cut")
 def skips_the_directory_sync_at_start(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: recovery does not sync a pre-crash rename, so a later power cut loses the renamed file's new records."""
+    """Mutant: recovery does not sync the directory, so a later power cut can undo a rename and lose newer records."""
     original = FileStorage._read
 
     def read(self: FileStorage) -> StoredState:
@@ -168,7 +168,7 @@ def loses_term_and_vote_at_compaction(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_SNAPSHOTS}an_older_snapshot_does_not_replace_a_newer_one")
 def lets_an_older_snapshot_replace_a_newer_one(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: the entries between the older snapshot and the start of the compacted log are lost."""
+    """Mutant: an older snapshot replaces a newer one, which leaves a gap between the snapshot and the compacted log."""
     original = FileStorage.save_snapshot
 
     def save(self: FileStorage, snapshot: RaftSnapshot) -> None:
@@ -204,7 +204,7 @@ def reads_the_log_of_another_node(patch: pytest.MonkeyPatch) -> None:
 
 @mutant(killer=f"{_CUTS}a_write_to_a_full_disk_leaves_no_gap_in_the_log")
 def counts_a_failed_write_as_written(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: after a full disk, the records' sequence numbers have a gap and the log cannot be read."""
+    """Mutant: a write that fails on a full disk leaves a gap in the sequence numbers, so the log cannot be read."""
 
     def append(self: LogFile, payload: bytes) -> None:
         self.sequence += 1

@@ -69,7 +69,7 @@ class World:
 class _Admission:
     """Tracks the progress of a node that joins the cluster with an empty disk.
 
-    Another disk loss resets the progress.
+    If the node loses its disk again, it starts over.
     """
 
     was_removed: bool
@@ -284,9 +284,9 @@ class SimulatedNode:
             done()
 
     async def _join(self) -> None:
-        """Simulates `join_cluster`: asks each leader to add this node as a learner until one succeeds.
+        """Simulates `join_cluster`: keeps asking the leaders to add this node as a learner until the node is added.
 
-        If the node has lost its disk, the old node is removed first, as an operator would do.
+        If the node has lost its disk, it is first removed from the cluster, as it would be by an operator.
         """
         admission = self._admission
         while not admission.was_added:

@@ -52,7 +52,7 @@ class SimulationFailed(AssertionError):
 
 @dataclasses.dataclass(frozen=True)
 class Report:
-    """Statistics of the safety phase. `trace` and `simulated_s` cover the whole run."""
+    """Statistics of a run. All except `trace` and `simulated_s` cover only the safety phase."""
 
     seed: int
     nodes: int
@@ -186,7 +186,7 @@ class Simulation:
     def _keep_requesting(self) -> None:
         if not self._is_quiet:
             self._request()
-            # Once the run has enough commits, send fewer requests to save CPU time for other seeds.
+            # Once this run has enough commits, send fewer requests, which leaves more CPU time for other runs.
             many = self._is_healed or self.invariants.commands_committed > 2 * COMMITTED_MIN
             longest = _LONGEST_BETWEEN_REQUESTS_US * (5 if many else 1)
             self._loop.schedule(self._rng.randint(1, longest), self._keep_requesting)

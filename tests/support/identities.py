@@ -35,7 +35,7 @@ class Identities:
         distribute(self.authorities, self._members.values(), self.directory)
 
     def replace_authority(self) -> Iterator[str]:
-        """Rotates the CA and yields a description after each step. All processes stay mutually trusted throughout."""
+        """Rotates the CA, and yields a description after each step. The processes trust each other at every step."""
         self.renew()
         yield "certificates are renewed"
         first = self.authorities.signer.name

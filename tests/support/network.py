@@ -19,7 +19,7 @@ _FIRST_RETRANSMISSION_S = 0.2
 
 
 class _Direction:
-    """The traffic in one direction, on all connections between a process and one target address."""
+    """One direction of the traffic between a process and a target address, across all their connections."""
 
     def __init__(self) -> None:
         self._open = asyncio.Event()
@@ -59,7 +59,10 @@ class _Link:
 
 
 class _Proxy:
-    """One process's proxy. `is_bypassed` is True if the process is expected to connect through it but never has."""
+    """The proxy for one process.
+
+    `is_bypassed` is True if the process should connect through this proxy, but has never done so.
+    """
 
     def __init__(self) -> None:
         self._links: dict[str, _Link] = {}
@@ -80,7 +83,7 @@ class _Proxy:
         self.proxy = f"127.0.0.1:{await self._listen(self._open_tunnel)}"
 
     async def entrance(self, target_of: Callable[[], str | None]) -> int:
-        """Returns a port that forwards to the address from `target_of`, for clients without proxy support."""
+        """Opens and returns a port for clients that cannot use a proxy. It forwards connections to `target_of()`."""
 
         async def enter(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             if target := target_of():
@@ -123,7 +126,7 @@ class _Proxy:
     async def _forward(
         self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, target: str, *, greeting: bytes
     ) -> None:
-        """Forwards data until one side closes. During a partition, the other side sees the close only after healing."""
+        """Forwards data until one side disconnects. The other side does not see the disconnect during a partition."""
         link, writers = self.link(target), [writer]
         try:
             await link.opened()
@@ -158,9 +161,9 @@ async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, dire
 
 
 class Network:
-    """Connects all processes in `names`.
+    """Connects the processes in `names`.
 
-    `where` returns the current host:port of each process that listens on a port.
+    The `where` callback maps each listening process to its current host:port.
     """
 
     def __init__(self, names: Collection[str], where: Callable[[], Mapping[str, str]]) -> None:
@@ -189,7 +192,7 @@ class Network:
         return {**inside.SETTINGS, **proxy}
 
     def cut(self, senders: Collection[str], receivers: Collection[str]) -> None:
-        """Blocks data from `senders` to `receivers`, even on connections that a receiver opened."""
+        """Blocks data sent from `senders` to `receivers`, regardless of which side opened the connection."""
         if all(self._proxies[name].is_bypassed for name in (*senders, *receivers) if name in self._proxies):
             raise RuntimeError("these processes bypass their proxies, so they cannot be partitioned")
         addresses = self._where()

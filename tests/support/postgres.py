@@ -96,7 +96,7 @@ class PostgresServer:
 
 @contextmanager
 def running_postgres() -> Iterator[PostgresServer]:
-    # tmp_path is not used, because pytest's nested directories exceed the length limit of a socket path.
+    # Avoid tmp_path, because pytest's nested directories would make the socket path too long.
     fits = len(os.fsencode(f"{tempfile.gettempdir()}/bookstore-12345678")) <= _DIRECTORY_BYTES_MAX
     with tempfile.TemporaryDirectory(prefix="bookstore-", dir=None if fits else "/tmp") as directory:
         server = PostgresServer(Path(directory))

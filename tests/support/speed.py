@@ -13,5 +13,5 @@ def _measured() -> float:
     return (time.perf_counter() - began) / _ORDINARY_S
 
 
-# PATIENCE never shortens a timeout, because a machine that is fast at import time may be busy later.
+# PATIENCE is at least 1, because a machine that is fast at import time may be busy later.
 PATIENCE: Final = max(1.0, _measured())

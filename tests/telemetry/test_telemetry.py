@@ -164,10 +164,7 @@ def test_the_next_leader_continues_the_trace(shop: Shop, http: httpx.Client) -> 
 
 
 def test_every_process_exports_its_metrics(shop: Shop) -> None:
-    """A value that Prometheus accepts can be invalid for the OTLP exporter.
-
-    The exporter then drops all metrics of the process.
-    """
+    """The OTLP exporter can reject a value that Prometheus accepts, and then drops all of the process's metrics."""
     eventually(lambda: set(shop.receiver.measured()) == set(SERVICES), "metrics come from each process")
     clusters = {name for name, metrics in shop.receiver.measured().items() if "bookstore.cluster.leading" in metrics}
     assert clusters == {*DB_NODES, *QUEUE_NODES, *EXECUTOR_NODES}

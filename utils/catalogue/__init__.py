@@ -34,11 +34,11 @@ class CatalogueBook(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     stock: Annotated[int, msgspec.Meta(ge=0, le=QUANTITY_MAX)]
     subjects: Annotated[tuple[_Line, ...], msgspec.Meta(min_length=1, max_length=8)]
     description: Annotated[str, msgspec.Meta(min_length=40, max_length=600)]
-    # Other titles under which the same book is sold, such as the one with its subtitle.
+    # Alternative titles of the same book, such as the full title with its subtitle.
     also_called: tuple[_Line, ...] = ()
     # 13 digits, or empty.
     isbn: str = ""
-    # Defaults to the title. See `utils.db_client.keys`.
+    # The book's permanent identifier (see `utils.db_client.keys`). Defaults to the title.
     key: str = ""
     # See BookDetails for the remaining fields.
     sku: str = ""

@@ -44,8 +44,8 @@ class BookDetails(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     location: str = ""
     # The digest that identifies the cover image, which is stored outside the replicated database.
     cover: str = ""
-    # The stock count given for this book by the most recent import. If a later import repeats the same count, that
-    # count is treated as outdated.
+    # This book's stock count in the most recent import. A later import with the same count is assumed to be outdated,
+    # and does not overwrite the stock level.
     counted: int | None = None
 
 
@@ -55,9 +55,9 @@ _DECODER: Final = msgspec.json.Decoder(BookDetails)
 def encode(details: BookDetails) -> str:
     """Encodes the details as JSON, using format version 1 whenever possible.
 
-    Older readers ignore unknown fields in a version 1 record, but skip a version 2 record entirely. So version 2 is
-    used only if the title differs from the key, where an older reader would show the wrong title. A removed book is
-    always written as version 1, so that orchestrators that have not been upgraded also stop selling it.
+    Older readers ignore unknown fields in a version 1 record, but skip a version 2 record entirely. Version 2 is needed
+    only if the title differs from the key, because an older reader would then show the wrong title. A removed book is
+    always written as version 1, so that older orchestrators also stop selling it.
     """
     version = VERSION if details.title and not details.removed else 1
     return msgspec.json.encode(msgspec.structs.replace(details, version=version)).decode()

@@ -20,8 +20,8 @@ ORDER_EXECUTOR: Final = "order_executor"
 DATABASE: Final = "database"
 PAYMENT: Final = "payment"
 
-# To save space, the hosts listed here are packed as their index in this tuple, and other hosts are packed by name. The
-# indexes are stored in logs, so add new hosts only at the end.
+# To save space, a host in this tuple is stored as its index. Any other host is stored by name. Add new hosts only at
+# the end, because existing logs contain these indexes.
 _NUMBERED: Final = (
     ORCHESTRATOR,
     "transaction_verification",
@@ -39,7 +39,10 @@ EVENTS_MAX: Final = 16
 
 
 class HistoryEvent(msgspec.Struct, frozen=True):
-    """`epoch` and `number` identify the event's commit attempt. Both are 0 for an event outside any attempt."""
+    """An event in an order's history.
+
+    `epoch` and `number` identify the commit attempt that the event belongs to. Both are 0 if there is no such attempt.
+    """
 
     host: str
     name: str
@@ -88,14 +91,17 @@ def unpack_clock(data: PackedClock) -> VectorClock:
 
 
 def last_clock(story: EventHistory) -> VectorClock:
-    """Returns the last event's clock. In a single host's history, that clock also covers all earlier events."""
+    """Returns the last event's clock. If all events are from one host, this clock also covers the earlier events."""
     return unpack(story[-1]).clock if story else VectorClock()
 
 
 def append_event(
     story: EventHistory, host: str, name: str, heard: VectorClock, *, epoch: int = 0, number: int = 0
 ) -> EventHistory:
-    """Returns the history with a new event of `host`. `heard` is the merged clock of the messages that caused it."""
+    """Returns the history with a new event on `host` appended.
+
+    `heard` is the merged clock of the messages that caused the event.
+    """
     clock = last_clock(story).merge(heard).tick(host)
     return (*story, pack(HistoryEvent(host, name, clock, epoch, number)))
 

@@ -22,8 +22,7 @@ from utils.rpc.transport import Credentials
 
 # A stale read tries the next node if the current node takes longer than this to return a response or a page.
 STALE_TRY_TIMEOUT_S = 1.0
-# A stale read also tries the next node if the returned data is staler than this, because the node that returned it may
-# be partitioned.
+# A stale read also tries the next node if the data is older than this, because the current node may be partitioned.
 STALE_MS_ACCEPTED = 5_000
 WRITES_IN_FLIGHT_MAX = 64
 _PAGE = 1_000
@@ -50,7 +49,7 @@ class StaleEntries(msgspec.Struct, frozen=True):
 
 
 class Page(StaleEntries, frozen=True):
-    """One page of keys or changes, current up to the log index `revision`.
+    """One page of keys or changes. The page is up to date as of the log index `revision`.
 
     `revision` is None if the node runs an older release that does not report it.
     """
@@ -103,7 +102,7 @@ class DatabaseClient:
         await self._primary_channel.close()
         await asyncio.gather(*(channel.close() for channel in self._channels.values()))
 
-    # This method exists because contextlib.aclosing calls `aclose`.
+    # This alias lets contextlib.aclosing close the client.
     aclose = close
 
     async def read(self, key: str, *, timeout_s: float) -> DatabaseEntry:
@@ -150,7 +149,7 @@ class DatabaseClient:
         return await self._read_round_robin(ask, timeout_s)
 
     async def read_page_stale(self, prefix: str, after_key: str, *, min_revision: int = 0, timeout_s: float) -> Page:
-        """Returns the next page of the keys that begin with `prefix`, from any node that has `min_revision`."""
+        """Returns the next page of keys that begin with `prefix`, from any node that has reached `min_revision`."""
         request = pb.ReadAllRequest(
             prefix=prefix, after_key=after_key, consistency=pb.CONSISTENCY_STALE, min_revision=min_revision
         )
@@ -162,7 +161,7 @@ class DatabaseClient:
         return await self._read_round_robin(ask, timeout_s)
 
     async def read_changes(self, prefixes: Sequence[str], after_revision: int, *, timeout_s: float) -> Page:
-        """Returns the next page of changed entries from any node. `utils.db_client.watch` handles the errors."""
+        """Returns the next page of changed entries from any node. See `utils.db_client.watch` for error handling."""
         request = pb.ReadChangesRequest(prefixes=prefixes, after_revision=after_revision)
 
         async def ask(node: database_pb2_grpc.DatabaseServiceStub, timeout: float) -> Page:

@@ -1,18 +1,17 @@
 """The names of the keys in the database cluster.
 
-Each book has a key that never changes, and three database entries that are named after it. A new book's key is its
-title, with a suffix if another book already has that key. The title can be edited later, so never show a key to a
-customer.
+Each book has a permanent identifier, called its `key`, which appears in the names of the book's three database entries.
+A new book's `key` is its title, plus a suffix if that `key` is already taken. Never show a `key` to a customer, because
+the title may have been edited since.
 """
 
 STOCK_PREFIX = "stock:"
 PRICE_PREFIX = "price:"
 DETAILS_PREFIX = "book:"
-# Whoever changes a book's details must also write this key, in the same transaction or a later one. The orchestrator
-# relies on this: before it rejects a book as unknown, it checks this key's version to confirm that its cache is
-# current.
+# Any code that changes a book's details must also write this key, in the same transaction or a later one. Before the
+# orchestrator rejects a book as unknown, it checks this key's version to confirm that its cache is current.
 DETAILS_CHANGED = "books:changed"
-# The title prefix of the books that the lab's simulated customers buy. They are not part of the shop's catalogue.
+# The lab's simulated customers buy books whose titles have this prefix. These books are not in the shop's catalogue.
 LAB_EDITION = "Lab Edition"
 
 

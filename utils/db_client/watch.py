@@ -35,8 +35,8 @@ class _FullRead(msgspec.Struct):
 
     prefixes: list[str]
     after_key: str = ""
-    # The revision and freshness of the first page. Later pages are at least as recent, so the scan includes every
-    # change up to this revision.
+    # The revision and freshness of the first page. Later pages are at least as recent, so the whole scan is up to date
+    # as of this revision.
     revision: int | None = None
     fresh_at: float | None = None
     has_begun: bool = False
@@ -51,11 +51,11 @@ class Watcher:
     def __init__(self, database: DatabaseClient, prefixes: Sequence[str]) -> None:
         self._database = database
         self._prefixes = tuple(prefixes)
-        # The reader has all changes up to this revision, so the watcher accepts no older page.
+        # The reader has received all changes up to this revision, so the watcher rejects older pages.
         self._revision = 0
         self._full_read: _FullRead | None = _FullRead(list(prefixes))
-        # The reader has every change that was committed before this `time.monotonic()` value. The value is None until
-        # the reader has caught up for the first time.
+        # The reader has received every change committed before this `time.monotonic()` timestamp. None until the reader
+        # first catches up.
         self.fresh_at: float | None = None
 
     async def changes(self) -> AsyncIterator[Changes]:

@@ -1,4 +1,4 @@
-"""Amounts of money are integer cents of one currency."""
+"""Money is represented as an integer number of cents, in the shop's only currency."""
 
 from typing import Final
 

@@ -34,7 +34,7 @@ class PaymentMethod(enum.StrEnum):
 
 
 class OrderItem(msgspec.Struct, frozen=True, omit_defaults=True):
-    """An item of an order. `title` holds the book's key or, if the shop has no such book, what the customer entered."""
+    """An item of an order. `title` holds the book's key, or the customer's input if the shop has no such book."""
 
     title: str
     quantity: int
@@ -47,15 +47,15 @@ class OrderItem(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class PricedItem(msgspec.Struct, frozen=True, omit_defaults=True):
-    """An item as it was sold. Later edits of the book do not change the item.
+    """An item as it was sold, unaffected by later edits to the book.
 
-    `title` carries the book's key, which participants use to reserve stock. Show `display_title` to people.
+    `title` holds the book's key, which participants use to reserve stock. Use `display_title` in text for people.
     """
 
     title: str
     quantity: int
     unit_price_cents: int
-    # The book's title, with its format and condition if they are set. Empty if that text is the same as the key.
+    # The book's title, plus its format and condition if known. Empty if the label would equal the book's key.
     label: str = ""
     sku: str = ""
     # Customers must never see the shelf location.

@@ -1,4 +1,4 @@
-"""A compact set of order ids, used for example for the orders that the queue has evicted."""
+"""A compact set of order ids. For example, the queue uses one to remember which orders it has evicted."""
 
 from array import array
 from bisect import bisect_left
@@ -6,7 +6,8 @@ from bisect import bisect_left
 # Only the first 16 hexadecimal digits (eight bytes) of an id are kept. Ids are keyed hashes or random, so two orders
 # collide with a probability of 2**-64.
 _DIGITS = 16
-# The ids are split over many small sorted arrays, because an insertion shifts half of an array on average.
+# The ids are spread over many small sorted arrays to keep insertions cheap: on average, an insertion shifts half of its
+# array.
 _BUCKET_DIGITS = 3
 
 

@@ -1,6 +1,6 @@
-"""The queue's record of an order, and the result with which an executor completes the order.
+"""The queue's record of an order, and the result that an executor reports when it completes the order.
 
-RPCs carry only the fields in utils/pb/order_queue.proto. Outside the queue, the other fields have their defaults.
+RPCs carry only the fields in utils/pb/order_queue.proto, so outside the queue all other fields have default values.
 """
 
 import enum
@@ -44,8 +44,8 @@ class Sent(msgspec.Struct, frozen=True, omit_defaults=True):
     sent_at_ms: int
     # The log index at which the order was marked as shipped, or unmarked.
     sent_index: int = 0
-    # True if an operator has since marked the order as not shipped. Only the queue then keeps this struct, because
-    # `OrderRecord.changed_index` needs `sent_index`.
+    # True if an operator has since marked the order as not shipped. The queue still keeps this struct, because
+    # `OrderRecord.changed_index` depends on `sent_index`, but does not pass it to other services.
     taken_back: bool = False
 
 
@@ -53,9 +53,9 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     """The queue's record of an order.
 
     An order is completed exactly once. After that, it can be refunded or shipped, and its personal data can be erased.
-
-    `position` is the log index at which the order arrived. `ended_index` is the index at which it was completed, or 0.
-    An order that verification rejected was never enqueued, so its `order` is None and both indexes are equal.
+    `position` is the log index at which the order arrived, and `ended_index` is the index at which it was completed, or
+    0 until then. An order that failed verification is never enqueued, so its `order` is None and the two indexes are
+    equal.
     """
 
     order_id: str
@@ -67,8 +67,8 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     reasons: tuple[Reason, ...] = ()
     confirmation_code: str = ""
     ended_index: int = 0
-    # The event history. It starts with the events of verification and of the queue. The other services' events are
-    # added when the order is completed.
+    # The order's event history. At first it holds only the events from verification and from the queue. The other
+    # services' events are added when the order is completed.
     story: EventHistory = ()
     refund: Refund | None = None
     # A `utils.domain.delivery.Delivery`, encrypted and bound to the order id. Empty if the order was rejected, if its
@@ -111,9 +111,9 @@ class OrderResult(msgspec.Struct, frozen=True):
     approved: bool
     confirmation_code: str = ""
     reasons: tuple[Reason, ...] = ()
-    # The events of the executors and the participants.
+    # The events that the executors and the participants recorded for this order.
     story: EventHistory = ()
-    # The vector clock after all events in `story`.
+    # A vector clock that covers all events in `story`.
     clock: PackedClock = b""
 
     @property

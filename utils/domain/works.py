@@ -26,7 +26,7 @@ def names_of_work(title: str, author: str, isbn: str) -> list[str]:
 
     Two books that share an identifier are copies or editions of the same work.
     """
-    # An earlier release told editions apart by appending the ISBN to the title.
+    # An earlier release appended the ISBN to the title to distinguish editions, so strip that suffix.
     title = title.removesuffix(f" ({isbn})")
     names = [f"isbn {isbn}"] if isbn else []
     return [*names, f"work {key} {loose_title(title) or title}"] if (key := author_key(author)) else names

@@ -16,7 +16,7 @@ from utils.etcd.errors import EtcdRefusedError, EtcdUnavailableError
 from utils.pb import etcd_pb2 as pb, etcd_pb2_grpc
 from utils.rpc.transport import CHANNEL_OPTIONS, backoff_s, open_channel, own_credentials
 
-# This timeout allows for a healthy member with a slow disk, yet leaves time to retry before a lease expires.
+# Long enough for a healthy member with a slow disk, but short enough to retry before a lease expires.
 TRY_TIMEOUT_S = 1.0
 
 # After these status codes, a call is retried on another member.

@@ -23,7 +23,8 @@ from utils.pb import etcd_pb2 as pb
 VERSION = 1
 _ROOT = b"/bookstore/v"
 
-# A read returns at most this many batches, which fit in one gRPC message, even with the largest commands.
+# A read returns at most this many batches, so that the response fits in one gRPC message even with the largest
+# commands.
 APPENDS_PER_READ = 12
 
 
@@ -74,7 +75,7 @@ class Layout:
         self._snapshot, self._chunks = root + b"snapshot", root + b"snapshots/"
 
     def look(self, after: int) -> pb.TxnRequest:
-        """Reads the leader, the head, the snapshot pointer, and the commands that follow index `after`.
+        """Reads the leader, the last log index, the snapshot pointer, and the commands that follow index `after`.
 
         Decode the response with `view`.
         """
@@ -109,7 +110,7 @@ class Layout:
     def term_won(self, response: pb.TxnResponse, lease_id: int) -> int | None:
         """Decodes the response to `campaign`. Returns the new term, or None if another node is the leader.
 
-        If the request was retried, a win by an earlier try also counts.
+        If the request was retried and an earlier try won the election, this method returns that term.
         """
         if response.succeeded:
             return response.header.revision
@@ -190,8 +191,8 @@ def _get(key: bytes) -> pb.RequestOp:
 
 
 def _first_of_a_later_version() -> pb.RequestOp:
-    # The range covers the keys of all later format versions. In ASCII, "/" sorts before the digits and ":" after them,
-    # so the keys of v1 ("v1/...") come before the range from "v10" to "v:", which includes "v2/...".
+    # This range, from "v10" to "v:", covers the keys of all later format versions, such as "v2/...". It excludes
+    # "v1/...", because in ASCII "/" sorts before the digits, while ":" sorts after them.
     key, end = b"%b%d0" % (_ROOT, VERSION), _ROOT + b":"
     return pb.RequestOp(request_range=pb.RangeRequest(key=key, range_end=end, limit=1))
 

@@ -1,6 +1,6 @@
 """Tests the cells that identify and describe a book.
 
-A flaw in an optional field causes only a note in an imported file, but an error in typed input.
+An invalid optional field is an error if the user typed it, but only produces a note if it came from an imported file.
 """
 
 from decimal import Decimal

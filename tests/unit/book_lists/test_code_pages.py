@@ -1,4 +1,4 @@
-"""The importer guesses a short book list's code page from its words, unless several code pages fit."""
+"""The importer infers a short book list's code page from the words in it, but does not guess if several would fit."""
 
 import pytest
 

@@ -1,4 +1,7 @@
-"""The import never ignores a qualifier of a price, quantity or status. The user must resolve an unclear column."""
+"""The importer never ignores a qualifier, such as a unit, on a price, quantity or status column.
+
+If a column is ambiguous, the user must say what it means.
+"""
 
 import re
 

@@ -1,4 +1,4 @@
-"""Booksellers' own lists and their suppliers' documents are read as their writers meant them, or cause a question."""
+"""Tests typical lists from booksellers and suppliers. The importer either reads a list as intended or asks the user."""
 
 import re
 from pathlib import Path

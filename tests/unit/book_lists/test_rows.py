@@ -34,7 +34,7 @@ BOOKS = [
 
 
 def workbook(text: str) -> bytes:
-    """Returns the list as a workbook with numeric cells and a heading above the header row."""
+    """Converts the list to a workbook that has numeric cells, and a title line above the column headers."""
     book = openpyxl.Workbook()
     sheet = book.active
     assert sheet is not None

@@ -1,4 +1,4 @@
-"""A workbook's cells keep the currency, percent sign or error that the spreadsheet displays."""
+"""Cells read from a workbook include the currency, percent sign or error that the spreadsheet displays."""
 
 import io
 import zipfile
@@ -79,7 +79,7 @@ def test_text_in_a_currency_format_stays_unchanged() -> None:
 
 
 def test_a_currency_format_that_names_no_currency_gives_a_note() -> None:
-    # Openpyxl stores this format as the built-in format 7, without its code.
+    # Openpyxl saves this number format as built-in format 7, so the file has no format string and no currency symbol.
     found = read(workbook(12.5, '"$"#,##0.00_);("$"#,##0.00)'))
     assert found.tables[0].rows[2][1] == Decimal("12.5")
     assert "does not name its currency" in found.notes[0]

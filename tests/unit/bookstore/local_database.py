@@ -40,7 +40,7 @@ async def lose_response(apply: Callable[[], Awaitable[Any]]) -> Any:
 
 
 class LocalDatabase:
-    """Stands in for the gRPC stub of the primary. Each transaction consumes the first of `faults`."""
+    """Stands in for the gRPC stub of the primary. Each transaction pops the next fault from `faults`."""
 
     def __init__(self) -> None:
         self.machine = DatabaseMachine()
@@ -92,7 +92,7 @@ class LocalDatabase:
 
 @contextlib.contextmanager
 def local_shop(local: LocalDatabase) -> Iterator[Shop]:
-    """Connects every Shop to the database, including the one that a command creates."""
+    """Makes every Shop use the `local` database, even a Shop that a CLI command creates."""
     with mock.patch.object(connection, "DatabaseClient", local.client), Shop(database_nodes=["127.0.0.1:1"]) as shop:
         yield shop
 

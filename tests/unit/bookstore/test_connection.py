@@ -1,4 +1,4 @@
-"""Tests how a Shop behaves when it was not given the address of a service, or the customers' keys."""
+"""Tests the errors that a Shop raises when it lacks a service's address or the encryption keys for customer data."""
 
 from collections.abc import Callable
 from pathlib import Path

@@ -20,8 +20,8 @@ from utils.two_phase_commit.messages import Attempt
 SKUS = ("new", "good", "poor")
 FIRST_COUNT = 40
 skus = st.sampled_from(SKUS)
-# Each step applies to one transaction. It is a pair: the fault to inject, and the SKU that a customer buys just before
-# the transaction (or None).
+# A step describes one transaction as a pair: the fault to inject, and the SKU that a customer buys just before the
+# transaction (or None).
 steps = st.lists(st.tuples(st.sampled_from([no_fault, lose_request, lose_response]), st.none() | skus), max_size=4)
 Steps = list[tuple[Fault, str | None]]
 

@@ -1,4 +1,4 @@
-"""An import is applied exactly once, and `bookstore books import` prints what it changes."""
+"""An import is applied exactly once, and `bookstore books import` prints the changes that it makes."""
 
 from collections.abc import Awaitable, Callable
 from pathlib import Path

@@ -135,7 +135,7 @@ def test_an_order_that_is_concurrently_packed_or_refunded_gets_no_slip(shop: Sho
 
     async def list_orders(request: pb.ListOrdersRequest, timeout: float) -> pb.ListOrdersResponse:
         response = await listed(request, timeout)
-        # Another operator marks this order first.
+        # Another operator marks this order as shipped before we do.
         queue.records["second"].sent.CopyFrom(Sent(operator="bob", packing_list="other"))
         return response
 

@@ -1,4 +1,4 @@
-"""The data file has the books that clients of the REST API contract expect."""
+"""The catalogue's data file contains the books that existing clients of the REST API expect."""
 
 import pytest
 

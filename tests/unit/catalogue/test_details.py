@@ -1,4 +1,4 @@
-"""A book is built from its key, its stored details, and the sample book with that key."""
+"""Tests how a book is built from its key, its stored BookDetails and the matching sample book."""
 
 from msgspec.structs import replace
 

@@ -49,7 +49,7 @@ class Node(_Unserved):
     async def ReadAll(self, request: pb.ReadAllRequest, context: Any) -> pb.ReadAllResponse:
         assert request.consistency == pb.CONSISTENCY_STALE
         self.reads += 1
-        # Return one key per page, whatever page size was requested.
+        # Ignore the requested page size, and return one key per page.
         key = "price:b" if request.after_key else "price:a"
         entry = pb.Entry(key=key, value=pb.Value(integer=7), version=1)
         return pb.ReadAllResponse(entries=[entry], more=key == "price:a", stale_ms=self.stale_ms)
@@ -143,7 +143,7 @@ async def test_one_client_id_never_has_two_writes_in_flight(monkeypatch: pytest.
         assert len({client_id for client_id, _ in node.writes}) == len(node.writes) == 2
         node.gate.set()
         await asyncio.gather(*first)
-        # The client has two client ids by now. Sequential writes reuse one id and increase its sequence number.
+        # The client has now used two client ids. Sequential writes share one id, with increasing sequence numbers.
         for _ in range(2):
             await client.write("motd", "x", timeout_s=60)
         (identity, third), (same, fourth) = node.writes[2:]

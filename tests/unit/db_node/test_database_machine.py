@@ -241,7 +241,7 @@ def test_a_restored_database_behaves_like_the_original(db: Database) -> None:
 
 
 def test_a_restored_database_has_the_same_highest_epoch_as_the_original(db: Database) -> None:
-    """The database records an abort, with the attempt's epoch, even if it never prepared the attempt."""
+    """The database records an abort and its epoch even for an attempt that it never prepared."""
     db.prepare(attempt(order=1, epoch=2))
     db.decide(abort(attempt(order=2, epoch=3)))
     again = Database()

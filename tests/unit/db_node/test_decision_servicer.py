@@ -59,10 +59,10 @@ async def test_an_epoch_is_raised_by_compare_and_set_and_read_again(primary: Pri
 
 
 async def test_an_epoch_is_above_every_attempt_that_the_database_has_seen(primary: Primary) -> None:
-    """The executors may previously have used Raft terms as epochs. A new epoch must also exceed those terms."""
+    """A new epoch must exceed any Raft term that the executors previously used as an epoch."""
     primary.db.prepare(attempt(epoch=7))
     primary.db.decide(abort(attempt(epoch=7)))
-    # Raising `finished_below` garbage-collects the first order's record.
+    # A higher `finished_below` makes the database garbage-collect the first order's record.
     primary.db.prepare(attempt(epoch=6, order=2), finished_below=1_000)
     assert (await primary.raise_epoch(0)).number == 8
 

@@ -16,7 +16,7 @@ def services(file: str) -> dict[str, Any]:
 
 def test_all_nodes_with_a_log_are_on_etcd_and_only_they_reach_it() -> None:
     usual, added = services("docker-compose.yaml"), services("docker/etcd.yaml")
-    # Skip the executor that has a Compose profile. That executor runs only with Bully elections, which need no log.
+    # Skip the executor that has a Compose profile, because it runs only with Bully elections, which need no log.
     nodes = {
         name for name, service in usual.items() if service.get("command") in WITH_A_LOG and "profiles" not in service
     }

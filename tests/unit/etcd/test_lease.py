@@ -1,4 +1,4 @@
-"""A node considers its lease expired before etcd does, and the expiry is permanent."""
+"""A node treats its lease as expired before etcd expires it, and never treats that lease as valid again."""
 
 import asyncio
 
@@ -12,7 +12,7 @@ GRANTED_S = 1
 
 
 class EtcdDouble:
-    """Responds after `late_s` seconds, and renews leases for `ttl_s`. If `ttl_s` is None, renewals time out."""
+    """A fake etcd that responds after `late_s` seconds. Renewals grant `ttl_s` seconds, or time out if that is None."""
 
     def __init__(self) -> None:
         self.late_s = 0.0

@@ -1,4 +1,4 @@
-"""The detector's order history: a customer may order often, but not with a new card each time."""
+"""Tests how the detector uses earlier orders: ordering often is fine, but using a new card each time is suspicious."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Tests VelocityWindow, which counts how often a fingerprint occurs in a sliding window, and the fingerprints."""
+"""Tests fingerprints, and the VelocityWindow that counts how often each one occurs in a sliding window."""
 
 from hypothesis import given, strategies as st
 

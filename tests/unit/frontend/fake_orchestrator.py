@@ -82,7 +82,7 @@ class FakeOrchestrator:
     held: dict[str, threading.Event] = field(default_factory=dict)
     # The fake accepts this many checkouts and then closes their connections without responding.
     hang_up: int = 0
-    # The idempotency keys of the checkouts that were accepted without a response.
+    # The idempotency keys of the checkouts that the fake accepted but did not respond to.
     arrived: set[str] = field(default_factory=set)
     # If True, POST /v2/checkout/outcome responds with 503.
     outcome_unavailable: bool = False

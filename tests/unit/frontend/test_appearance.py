@@ -74,7 +74,7 @@ def test_nothing_moves_while_the_page_itself_arrives(browser: Browser, url: str,
     page.goto(f"{url}healthz")
     page.evaluate(WATCH_MOVES)
     html = re.sub(r"<script.*?</script>", "", (PAGE / "index.html").read_text())
-    # Write the page piece by piece, and let the browser draw a frame after each piece, as on a slow network.
+    # Simulate a slow network: write the page in pieces, and let the browser draw a frame after each piece.
     page.evaluate(
         """async (pieces) => {
             for (const piece of pieces) {

@@ -62,7 +62,7 @@ def test_a_book_is_found_by_its_isbn(page: Page, shop: FakeOrchestrator) -> None
 
 
 def type_without_a_pause(page: Page, text: str) -> None:
-    """Types from inside the page, because on a busy machine Playwright's keystrokes would have pauses between them."""
+    """Types with a script in the page, because a busy machine can cause pauses between Playwright's keystrokes."""
     search(page).evaluate(
         """(field, text) => {
             for (const letter of text) {

@@ -93,7 +93,8 @@ def test_container_serves_the_same_page_with_the_same_security_headers() -> None
     sent = dict(re.findall(r'add_header (\S+) "(.*)" always;', NGINX.read_text()))
     # nginx derives connect-src from the request's Host header, in the variable $talks_to.
     assert {name: sent[name] for name in sent.keys() - {"Cache-Control"}} == security_headers("$talks_to")
-    # A second Content-Security-Policy from the orchestrator would block the page's calls to the REST API.
+    # nginx must hide the orchestrator's security headers, because a second Content-Security-Policy would block the
+    # page's calls to the REST API.
     assert set(re.findall(r"proxy_hide_header (\S+);", NGINX.read_text())) == security_headers("").keys()
 
 

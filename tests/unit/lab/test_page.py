@@ -64,8 +64,8 @@ def a_process(page: Page) -> None:
 def an_order(page: Page) -> None:
     page.locator("#latest button").first.click()
     expect(page.get_by_role("dialog")).to_contain_text("Order Approved, confirmed as PAY-7K2Q9XMD")
-    # There are six messages: one to each of the events A, D, C, E and F, and one to the queue. A message is not drawn
-    # if a chain of other messages already implies it.
+    # The diagram shows six messages: one to each verification step except B (the user data check), and one to the
+    # queue. It omits a message if a chain of other messages already implies the same ordering.
     expect(page.locator(".space-time .message")).to_have_count(6)
 
 

@@ -1,4 +1,4 @@
-"""Metrics reach OpenTelemetry with their names, units and labels, even gauges registered before start-up."""
+"""Metrics reach OpenTelemetry with their names, units and labels. This includes gauges registered before start-up."""
 
 import re
 from collections.abc import Iterator

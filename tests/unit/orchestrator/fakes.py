@@ -67,13 +67,13 @@ def passed(service: Service) -> Finding:
 
 
 def rejected(service: Service, *codes: str) -> Finding:
-    """Returns a service's response for a rejected order. Empty `codes` mean that another service rejected the order."""
+    """Returns a service's response for a rejected order. Pass no `codes` if a different service rejected the order."""
     reasons = tuple(Reason(code, f"{code} in words.", "/items") for code in codes)
     return Finding(ServiceResult(VectorClock({str(service): 1}), reasons, stopped=True))
 
 
 class Script:
-    """The behaviour of one fake verification service in one run."""
+    """Describes how one fake verification service behaves while one order is verified."""
 
     def __init__(self, response: Finding | Exception | None = None, *, after_stop: Finding | None = None) -> None:
         # None means that the call hangs.
@@ -83,9 +83,9 @@ class Script:
 
 
 class FakeServices(VerificationClient):
-    """Records its calls. By default, every order passes.
+    """Fake verification services that record their calls. By default, every order passes.
 
-    Scripted responses are held back until `hanging_first` other calls have started to hang.
+    The scripted responses are delayed until at least `hanging_first` other calls are hanging.
     """
 
     def __init__(self, *, hanging_first: int = 0, **scripts: Script) -> None:

@@ -54,7 +54,7 @@ def shop() -> Shop:
 
 @pytest.fixture
 def running(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shop]:
-    """Yields a shop whose cache refreshes only when a request waits for it."""
+    """Yields a shop whose cache refreshes only on demand, never periodically."""
     monkeypatch.setattr("orchestrator.catalogue_follower.REFRESH_INTERVAL_S", 3_600)
     monkeypatch.setattr("orchestrator.book_finder.WAIT_S", TIMEOUT_S)
     first = shop.follower.loaded

@@ -1,4 +1,4 @@
-"""Tests how the catalogue cache follows the database: its book listing, its lookups by id, and its readiness."""
+"""Tests how the catalogue cache tracks the database, including book listings, lookups by id and readiness."""
 
 import json
 from typing import Any
@@ -23,7 +23,7 @@ SAMPLES = tuple(
 
 
 class Shop:
-    """A cache whose third sample book has no price yet."""
+    """A catalogue cache over a fake database in which the third sample book has no price yet."""
 
     def __init__(self) -> None:
         self.database = FakeDatabase(

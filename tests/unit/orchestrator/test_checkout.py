@@ -79,7 +79,7 @@ class Shop:
         )
 
     def use_virtual_time(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        """Patches the deadline clock to advance only by retry delays, so that a slow machine cannot fail the test."""
+        """Makes the deadline clock advance only during retry delays, so that a slow machine cannot fail the test."""
         monkeypatch.setattr("orchestrator.deadline.time", SimpleNamespace(monotonic=lambda: sum(self.pauses)))
 
     def order(self, key: str | None = None, **changes: Any) -> OrderRecord:
@@ -313,7 +313,7 @@ def test_with_a_key_the_checkout_waits_for_the_queue_to_recover() -> None:
 
 @pytest.mark.parametrize(("theirs", "ours"), [(REJECTED, PASSED), (PASSED, REJECTED)], ids=["rejected", "accepted"])
 def test_the_first_recorded_verdict_for_a_key_wins_across_orchestrators(theirs: Verdict, ours: Verdict) -> None:
-    """Two orchestrators reach opposite verdicts for one key. Both must return the verdict that was recorded first."""
+    """If two orchestrators reach opposite verdicts for one idempotency key, both must return the first one recorded."""
     shop, other = Shop(ours), Shop(theirs)
     other.checkout._queue = shop.queue
     result: list[OrderRecord] = []

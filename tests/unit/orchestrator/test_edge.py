@@ -1,4 +1,4 @@
-"""Tests the edge with an application that echoes the request."""
+"""Tests `orchestrator.edge`, the protection against slow clients and floods, in front of an echo application."""
 
 import asyncio
 import gc

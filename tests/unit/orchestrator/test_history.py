@@ -22,7 +22,7 @@ EXECUTOR_COUNTS = 3 << 20
 
 
 def event(host: str, name: str, number: int = 0, **counts: int) -> HistoryEvent:
-    """Builds an event. A nonzero `number` places it in that commit attempt, after the order was enqueued."""
+    """Builds an event. If `number` is nonzero, the event belongs to that commit attempt and follows the enqueue."""
     known = {"orchestrator": 1, "transaction_verification": 1, "order_queue": 1} if number else {}
     return HistoryEvent(host, name, VectorClock(known | counts), epoch=3 if number else 0, number=number)
 

@@ -1,4 +1,4 @@
-"""Requests that the storefront's web server forwards have their own threads."""
+"""The orchestrator uses separate threads for requests forwarded by the storefront's web server."""
 
 import asyncio
 import threading

@@ -1,4 +1,4 @@
-"""A page may read responses if its origin is configured, or is an alias of a configured origin."""
+"""A web page may read the API's responses if its origin is one of the configured origins, or an alias of one."""
 
 import socket
 
@@ -31,7 +31,7 @@ def may_read(origin: str, host: str, origins: tuple[str, ...]) -> bool:
     [
         ("http://localhost:8080", "localhost:8081", DEFAULT, True),
         ("http://127.0.0.1:8080", "localhost:8081", DEFAULT, True),
-        # The browser opened the storefront by this machine's host name or IP address.
+        # The user opened the storefront using this machine's host name or IP address.
         ("http://nuc:8080", "nuc:8081", DEFAULT, True),
         ("http://NUC:8080", "nuc:8081", DEFAULT, True),
         ("http://nuc.local:8080", "nuc.local:8081", DEFAULT, True),
@@ -49,7 +49,7 @@ def may_read(origin: str, host: str, origins: tuple[str, ...]) -> bool:
         ("http://nuc:x", "nuc:8081", DEFAULT, False),
         # An attacker's domain that resolves to this machine (DNS rebinding).
         ("http://rebound.example:8080", "rebound.example:8081", DEFAULT, False),
-        # A configured origin has aliases only if it is a loopback origin.
+        # Aliases are accepted only when the configured origin is a loopback origin.
         ("http://nuc:8080", "nuc:8081", ("http://shop.example.org:8080",), False),
         ("https://shop.example.org", "api.example.org", PUBLIC, True),
         ("https://SHOP.example.org", "api.example.org", PUBLIC, True),

@@ -147,7 +147,7 @@ def test_typed_and_pasted_text_is_normalized(
 ) -> None:
     value = read(parse_checkout(body(**changes)))
     assert value == expected
-    # The value is forwarded and stored, so it must have exactly the plain type, not a subclass.
+    # The value is forwarded and stored, so its type must be the plain type and not a subclass.
     assert type(value) is type(expected)
 
 

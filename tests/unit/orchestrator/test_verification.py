@@ -114,8 +114,8 @@ def test_calls_to_services_that_do_not_stop_are_cancelled(verify: type[_Verify])
     assert [reason.code for reason in verdict.reasons] == ["items_missing"]
     assert services.calls[Service.FRAUD_DETECTION].cancelled()
     assert services.calls[Service.SUGGESTIONS].cancelled()
-    # The final vector clock may lack the events of a service that never responded. The orchestrator therefore does not
-    # send the clock to that service.
+    # The orchestrator does not send the final vector clock to a service that never responded, because the clock may
+    # lack that service's events.
     assert services.forget_calls[0][1] == {Service.TRANSACTION_VERIFICATION}
 
 

@@ -29,8 +29,8 @@ class Status:
     ready: bool
 
 
-# If a proposal's scripted outcome is "late", the caller is first told that the outcome is unknown. The proposal commits
-# when the node next becomes a ready leader, or when the test calls `commit_late`.
+# With the outcome "late", the caller is told that the proposal's outcome is unknown. The proposal commits later, when
+# the node next becomes a ready leader or the test calls `commit_late`.
 Fate = Literal["refused", "lost", "unknown", "late"]
 
 
@@ -83,7 +83,7 @@ class MemoryNode:
         self.become(term=term, ready=False, leads=True)
         self.transfers += 1
         while self.term == term:
-            # Bind `self._change` now: `become` replaces that event, possibly before the new task first runs.
+            # Read `self._change` here and not in the new task, because `become` may replace it before the task runs.
             change = asyncio.create_task(self._change.wait())
             failing = asyncio.create_task(self.transfer_fails.wait())
             await asyncio.wait((change, failing), return_when=asyncio.FIRST_COMPLETED)

@@ -59,7 +59,7 @@ def resolve_in_doubt(executor: Executor, participant: ParticipantDouble) -> None
 
 
 def assert_histories_are_causal(results: Mapping[str, OrderResult]) -> None:
-    """Uses vector clocks to check that each order's events are in sequence: votes, then decision, then completion."""
+    """Uses vector clocks to check that in each order, votes precede the decision, which precedes completion."""
     assert len(results) == ORDERS
     for result in results.values():
         history = [unpack(event) for event in result.story]
@@ -73,8 +73,8 @@ def assert_histories_are_causal(results: Mapping[str, OrderResult]) -> None:
             event for event in attempt if event.name == "declined" or (result.approved and event.name == "prepared")
         ]
         received = [event for event in votes if event.clock.happened_before(decided.clock)]
-        # The leader receives every vote before it decides, with one exception: a participant may respond "busy" to a
-        # Prepare, and then decline a duplicate of that Prepare.
+        # The leader receives every vote before it decides. The one exception is a participant that responds "busy" to a
+        # Prepare, and then declines a duplicate of that Prepare.
         was_busy = {event.host for event in attempt if event.name == "busy"}
         assert all(event.name == "declined" and event.host in was_busy for event in votes if event not in received)
         assert received or not votes
@@ -101,8 +101,7 @@ async def test_all_agree_on_the_decision_despite_lost_duplicated_and_late_messag
     unfinished = 0
     try:
         for term in range(2, TERMS + 1):
-            # Alternate between two moments for deposing the leader: while it delivers a decision, and after it has
-            # received only one vote.
+            # Depose the leader at two points in turn: while it delivers a decision, and when only one vote has arrived.
             moment = (lambda: bool(decisions.unfinished())) if term % 2 else half_prepared
             await eventually_async(
                 lambda moment=moment: moment() or world.queue.is_done, "something is under way", is_brief=True

@@ -48,7 +48,7 @@ async def test_a_proposal_that_times_out_and_commits_later_is_delivered(declined
     world = World(declined=declined)
     setup = Setup(world)
     setup.node.fates.extend(["late"] * 3)
-    # Use a single order, so that all three pending proposals belong to that order.
+    # Use only one order, so that all three pending proposals are for the same order.
     world.queue.put(queued_order(1))
     async with setup.running():
         await eventually_async(lambda: len(setup.node.proposals) == 3, "the proposal is repeated")
@@ -79,11 +79,11 @@ async def test_only_the_leader_resolves_an_inquiry_and_never_too_early() -> None
     async with two_executors(world) as (a, b):
         first, second = Attempt(ORDER, 1, 1), Attempt(ORDER, 2, 1)
         await eventually_async(lambda: world.database.memory.in_doubt == (first,), "the database is in doubt")
-        # Ask the leader between the vote and the COMMIT, and then ask a follower.
+        # After the database has voted but before the COMMIT, ask both the leader and a follower for the outcome.
         assert await ask(a, first) is ResolutionKind.UNDECIDED
         with pytest.raises(NotLeader):
             await ask(b, first)
-        # Executor b is now the leader, but executor a has not noticed. No message from executor a may decide an order.
+        # Executor b is now the leader, but executor a has not noticed. Executor a must not be able to decide an order.
         b.node.become(term=2, ready=True)
         await eventually_async(lambda: world.database.memory.in_doubt == (second,), "it has voted for the new leader")
         for own_and_later in (first, second):

@@ -1,4 +1,4 @@
-"""A leading executor with many concurrent orders, and with a slow or unavailable queue or participant."""
+"""Tests how the executors' leader handles many concurrent orders, and a slow or unavailable queue or participant."""
 
 import asyncio
 from collections.abc import Sequence
@@ -114,7 +114,7 @@ async def test_an_unavailable_queue_gets_the_results_after_it_recovers() -> None
 
 
 async def test_the_last_copy_goes_to_whoever_can_pay() -> None:
-    """An undecided order has reserved the copy. Other orders for that copy must be retried, not rejected."""
+    """While an undecided order has the last copy reserved, other orders for that book must be retried, not rejected."""
     world = World({"Book A": 1}, declined=[1])
     setup = Setup(world)
     declining = asyncio.Event()
@@ -169,7 +169,7 @@ async def test_a_deposed_leader_that_prepares_a_fully_acknowledged_order_raises_
     deposed = asyncio.Event()
 
     async def finished_by_others(method: str, messages: Sequence[Message]) -> None:
-        """While this leader's Prepare is in flight, the next leader completes the order and advances the watermark."""
+        """Simulates a new leader that completes the order and advances the watermark while our Prepare is in flight."""
         if method == "prepare":
             world.database.memory.finish_below(5)
             world.payment.memory.finish_below(5)

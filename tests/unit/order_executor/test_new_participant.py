@@ -83,7 +83,7 @@ async def test_an_order_waits_for_a_participant_that_is_not_configured_any_more(
 
 
 async def test_the_queue_takes_the_result_of_an_order_that_many_participants_tried_many_times() -> None:
-    """Each participant and each try lengthens an order's event history.
+    """An order's event history grows with every participant and every retry.
 
     The history must stay within the queue's limit, or the queue would never accept the result.
     """

@@ -304,7 +304,7 @@ class QueueDouble:
 
 
 class World:
-    """The queue and the participants, with a check that they are consistent."""
+    """Holds the queue and the participants, and can check that they agree."""
 
     def __init__(self, stock: dict[str, int] | None = None, declined: Sequence[int] = ()) -> None:
         self.initial_stock = dict(stock or {"Book A": 1_000})

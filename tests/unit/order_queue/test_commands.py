@@ -1,4 +1,4 @@
-"""The format version of a command decides whether nodes of the previous release can apply the command."""
+"""A command's format version determines whether nodes that run the previous release can apply it."""
 
 import pytest
 from msgspec.structs import replace

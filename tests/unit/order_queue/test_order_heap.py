@@ -29,9 +29,9 @@ def test_removed_orders_do_not_pile_up_in_the_heap() -> None:
 
 
 def test_counting_the_orders_ahead_does_not_look_at_every_order() -> None:
-    """Counting must be cheap.
+    """Counting must be cheap, because it runs on the event loop that sends Raft heartbeats.
 
-    Thousands of customers may poll each second, and the same event loop sends Raft heartbeats.
+    Thousands of customers may poll their orders each second.
     """
     looks = 0
 

@@ -102,7 +102,7 @@ def test_too_many_unrecorded_orders_block_new_orders_but_not_results() -> None:
 
 
 def test_completed_orders_from_an_earlier_version_are_re_encoded() -> None:
-    """Records written by an older version must be re-encoded, so that equal states always give equal snapshots."""
+    """Records from an older release must be re-encoded, so that equal states always produce identical snapshots."""
     machine, restored = words.machine(), words.machine()
     applied(machine, enqueue(1), complete(approved(1)))
     state = SNAPSHOT.decode(machine.snapshot())

@@ -232,7 +232,7 @@ async def test_an_evicted_order_is_served_from_the_archive() -> None:
 
 
 async def test_an_order_evicted_while_leadership_is_confirmed_is_still_found() -> None:
-    """A restarted leader replays old log entries, including evictions, while it confirms its leadership."""
+    """While a restarted leader confirms its leadership, it may still be replaying evictions from its log."""
     queue = Harness()
     queue.consensus.majority.clear()
     call = await started(queue.get(1))

@@ -114,7 +114,7 @@ def test_refunding_a_captured_payment_is_idempotent() -> None:
     changes = core.journal.database.total_changes
     assert core.compensate(compensation()) == first
     assert core.journal.database.total_changes == changes, "refunded twice"
-    # The commit still stands, and a duplicate commit gets the same acknowledgement.
+    # The refund does not undo the commit, so a duplicate commit gets the same acknowledgement as before.
     assert core.decide(commit(attempt())) == acknowledgement
     payment = core.payments.get(order_id(1))
     assert payment is not None

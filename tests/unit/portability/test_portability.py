@@ -1,4 +1,4 @@
-"""The macOS code paths, with mocked system calls. tests/e2e/test_macos.py runs a whole bookstore on these paths."""
+"""Tests the macOS code paths with mocked system calls. See tests/e2e/test_macos.py for the end-to-end test."""
 
 import errno
 import fcntl

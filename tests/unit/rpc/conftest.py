@@ -1,4 +1,4 @@
-"""Runs test_batching.py in virtual time. The other tests here need real time if they use sockets."""
+"""Runs test_batching.py in virtual time. Tests that use sockets need real time."""
 
 import asyncio
 from collections.abc import Callable

@@ -47,7 +47,7 @@ def test_vectors_are_normalised_and_independent_of_the_batch(encoder: MiniLmEnco
     alone = encoder.encode(["a desert planet"])[0]
     together = encoder.encode(["a wizard's school", "a desert planet", ""])
     assert len(alone) == DIMENSIONS
-    # The size of a matrix product affects its rounding.
+    # The vectors match only approximately, because rounding in a matrix product depends on the size of the batch.
     assert together[1] == pytest.approx(alone, abs=1e-6)
     assert [math.hypot(*vector) for vector in together] == pytest.approx([1, 1, 1])
 

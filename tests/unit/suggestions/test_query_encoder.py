@@ -1,4 +1,4 @@
-"""The query encoder loads once, never blocks the event loop, and rejects texts when it is overloaded."""
+"""The query encoder loads its model once, never blocks the event loop, and rejects queries when it is overloaded."""
 
 import asyncio
 import threading

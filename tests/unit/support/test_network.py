@@ -127,8 +127,8 @@ async def test_held_bytes_arrive_when_tcp_would_retransmit_them(pair: Pair) -> N
     pair.network.cut(["caller"], ["server"])
     sent_at = loop.time()
     caller.send(b"late")
-    # The retransmission timer starts only when the proxy reads b"late". Once a later message has crossed the proxy in
-    # the other direction, we know that the timer is running.
+    # The retransmission timer starts only when the proxy reads b"late". To be sure that the timer is running, send a
+    # message in the other direction and wait for it to arrive.
     server.send(b"barrier")
     await caller.receives(b"barrier")
     partition_s = 0.8

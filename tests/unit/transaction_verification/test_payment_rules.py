@@ -1,4 +1,4 @@
-"""Tests event C, which validates card numbers, expiry dates as customers type them, security codes and IBANs."""
+"""Tests the payment checks (event C): card numbers, expiry dates in various formats, security codes and IBANs."""
 
 from datetime import UTC, date, datetime
 

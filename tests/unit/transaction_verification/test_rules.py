@@ -1,4 +1,4 @@
-"""Events A and B report every error in the items and the user data, and accept legitimate input."""
+"""The checks of items (event A) and user data (event B) report every error, and accept legitimate input."""
 
 import pycountry
 import pytest

@@ -41,7 +41,7 @@ def test_an_unknown_outcome_repeats_the_same_proposal_and_nothing_else(driver: D
         action = again
         assert not driver.coordinator.has_abandoned(attempt())
     assert len(driver.coordinator.recorded(committed())) == 2
-    # The coordinator has retried its proposal, and the responses to the earlier tries now arrive late.
+    # The coordinator retried its proposal, so late responses to the earlier tries can still arrive. It ignores them.
     assert driver.coordinator.recorded(committed()) == []
     assert driver.coordinator.failed(action) == []
 
@@ -50,8 +50,8 @@ def test_the_recorded_decision_wins_whichever_leader_proposed_it(driver: Driver)
     driver.vote(DB, VoteKind.COMMIT)
     driver.vote(PAYMENT, VoteKind.COMMIT)
     earlier = rejected(1, EPOCH - 1)
-    # The abort carries the latest attempt, so it also aborts any attempt that was prepared after the earlier leader
-    # rejected the order.
+    # The abort names the latest attempt, so that it also covers any attempt prepared since the earlier leader's
+    # rejection.
     decision_message = Decision(attempt(), commit=False)
     assert driver.coordinator.recorded(earlier) == [
         SendDecision(DB, decision_message),
@@ -170,7 +170,7 @@ def test_a_commit_that_the_log_does_not_know_is_an_alarm_unless_a_later_leader_m
 
 
 def test_a_claim_that_an_order_is_fully_acknowledged_is_checked_with_the_log(driver: Driver) -> None:
-    """Checking first prevents false alarms from a deposed leader, because the decision log never responds to one."""
+    """Checking the claim prevents false alarms, because the decision log never responds to a deposed leader."""
     asks = ConfirmFinished(attempt().order_id)
     assert driver.refuse(DB, None) == [asks]
     assert driver.coordinator.failed(asks) == [ConfirmFinished(attempt().order_id, 1)]

@@ -1,4 +1,4 @@
-"""A participant records one event per change to an order's record, despite duplicate and late messages."""
+"""A participant records exactly one event each time an order's record changes, even if messages repeat or are late."""
 
 import msgspec
 from hypothesis import given, settings, strategies as st

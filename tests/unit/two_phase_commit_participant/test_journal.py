@@ -22,7 +22,7 @@ from utils.two_phase_commit.participant import Phase, Record
 
 
 class HeldJournal(Journal):
-    """A commit proceeds only while the gate is open. If `error` is set, the next commit raises that error instead."""
+    """A journal whose commits block until `gate` is set. If `error` is set, the next commit raises that error."""
 
     def __init__(self, path: Path) -> None:
         super().__init__(path, SCHEMA)

@@ -65,9 +65,9 @@ def test_a_commit_of_an_unknown_order_above_the_watermark_raises_an_alarm(node: 
 
 
 def test_a_hold_below_the_watermark_is_kept_until_its_decision(node: Node) -> None:
-    """No order below the watermark should still hold resources.
+    """An order below the watermark should not hold resources.
 
-    If such an order does, its record must be kept, or the resources would never be released.
+    If one still does, the participant must keep its record, or the resources would never be released.
     """
     node.ask(attempt())
     node.memory.finish_below(11)

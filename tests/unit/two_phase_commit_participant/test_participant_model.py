@@ -1,4 +1,4 @@
-"""For any sequence of duplicated and late messages, a commit is final and no hold is duplicated or lost."""
+"""Even with duplicate and late messages, a commit is final, and resources are never held twice or leaked."""
 
 from hypothesis import given, strategies as st
 

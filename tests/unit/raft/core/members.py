@@ -5,7 +5,7 @@ from utils.raft.core.configuration import AddLearner, Change, Promote
 
 
 def change(bench: Bench, *changes: Change) -> None:
-    """Applies each membership change, and then delivers acknowledgements from the voters of the new configuration."""
+    """Applies each membership change, and has the voters of the new configuration acknowledge it."""
     for one in changes:
         bench.core.change_membership(one)
         bench.drain()

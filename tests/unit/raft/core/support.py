@@ -161,7 +161,7 @@ class Bench:
     # Role changes
 
     def campaign(self) -> None:
-        """Lets the election timeout pass and wins the pre-vote."""
+        """Advances the clock past the election timeout, and makes the node win the pre-vote."""
         self.tick(self.timeout)
         for voter in self.voters[1 : len(self.voters) // 2 + 1]:
             self.receive(voter, PreVoteResponse(self.core.current_term + 1, granted=True))
@@ -178,7 +178,7 @@ class Bench:
             self.accept(voter, self.core.last_index - 1)
 
     def lead_ready(self) -> None:
-        """Becomes leader and commits the no-op."""
+        """Makes the node the leader, and commits its no-op entry."""
         self.lead()
         for voter in self.voters[1:]:
             self.accept(voter, self.core.last_index)

@@ -67,9 +67,9 @@ def test_a_fully_compacted_log_keeps_its_last_index_and_term_5_4_1() -> None:
 
 
 def test_the_base_is_where_a_conflicting_term_may_end_5_3() -> None:
-    """The leader still knows the term of the last compacted entry (the base).
+    """A follower that has the last compacted entry (the base) needs no snapshot.
 
-    A follower that has this entry therefore needs no snapshot.
+    The leader still knows that entry's term, so it can probe from there.
     """
     bench = Bench(term=3, snapshot=RaftSnapshot(5, 2), log=entries_of(3, 3, first_index=6))
     bench.campaign_and_win()

@@ -80,7 +80,7 @@ def test_the_commit_index_never_decreases_5_3() -> None:
     assert bench.committed == [*entries_of(1, 1)]
     bench.append(term=1, prev=(3, 1), commit=1)
     assert bench.core.commit_index == 2
-    # The follower checks a request only from the commit index onwards, so committed entries are never replaced.
+    # The follower skips the part of a request that is already committed, so committed entries are never replaced.
     assert bench.append(term=1, entries=entries_of(1)).match_index == 2
     assert bench.append(term=1, entries=entries_of(1, 1, 1, 1), commit=4).match_index == 4
     bench.append(term=2, entries=entries_of(2, 2))

@@ -157,8 +157,7 @@ def test_the_leader_probes_for_the_match_index_with_one_empty_request_at_a_time(
 @pytest.mark.parametrize(
     ("log_terms", "conflict", "next_prev"),
     [
-        # The leader also has entries of the follower's conflicting term, so the next probe starts at the leader's last
-        # entry of that term.
+        # The leader also has entries from the conflicting term, so it probes next at its own last entry from that term.
         ((1, 2, 2, 4, 4), (1, 2), 3),
         # The leader has no entry of the conflicting term, so it skips that whole term.
         ((1, 1, 2, 4, 4), (3, 3), 2),
@@ -187,9 +186,9 @@ def test_a_late_rejection_changes_nothing() -> None:
 
 
 def test_writes_of_an_earlier_term_do_not_count_for_this_one() -> None:
-    """The leader ignores the completion of a disk write that began in an earlier term.
+    """The leader ignores the completion of a disk write from an earlier term.
 
-    The written entry may have been replaced while the write was in progress.
+    The entry may have been replaced while it was being written.
     """
     bench = Bench(term=1, log=entries_of(1))
     bench.lead()

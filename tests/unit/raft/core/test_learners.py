@@ -56,8 +56,8 @@ def test_a_learner_is_promoted_after_a_round_that_was_shorter_than_an_election_t
     keep_leading(ELECTION_TICKS + 1)
     bench.core.propose([b"x"])
     bench.accept("d", 2)
-    # The learner's first catch-up round took too long. The second round ends at the entry that was appended
-    # during the first round.
+    # The learner's first catch-up round took too long, so it needs a second round to fetch the entry that was appended
+    # in the meantime.
     with pytest.raises(MembershipRefusedError):
         bench.core.change_membership(Promote("d"))
     keep_leading(ELECTION_TICKS)

@@ -25,7 +25,7 @@ def heartbeat(bench: Bench) -> AppendEntriesRequest:
 
 
 def reject(bench: Bench, request: AppendEntriesRequest) -> bool:
-    """Makes node c reject the request as if node c had an empty log. Returns True if the leader reports a lost disk."""
+    """Makes node c reject the request as if its log were empty. Returns True if the leader reports a lost disk."""
     response = AppendEntriesResponse(
         bench.core.current_term,
         success=False,
@@ -76,9 +76,9 @@ def test_a_node_that_joins_with_an_empty_disk_gives_no_vote_before_it_has_a_conf
 
 
 def test_a_rejoined_node_votes_for_no_other_candidate_in_its_leaders_term() -> None:
-    """The leader was elected before the node rejoined, and a rival candidate's RequestVote may still be in flight.
+    """A rejoined node must refuse a late RequestVote from a candidate that lost to the current leader.
 
-    If that request arrives late, the node must refuse it.
+    The election took place before the node rejoined, but such a request may still be in flight.
     """
     bench = Bench(voters=())
     assert bench.tick(10 * ELECTION_TICKS) == []

@@ -1,4 +1,7 @@
-"""Single-server membership changes, rule by rule (dissertation, chapter 4). See also test_learners and test_removal."""
+"""Tests each rule of single-server membership changes (dissertation, chapter 4).
+
+See also test_learners and test_removal.
+"""
 
 from collections.abc import Callable
 
@@ -75,8 +78,8 @@ def leader_with_an_entry_in_flight(bench: Bench, removed: str = "") -> Bench:
     return bench
 
 
-# Each case names two nodes. The majority is still incomplete after the first node responds, and is complete after the
-# second node responds.
+# Each case names two nodes. A response from the first is not enough for a majority, but a response from the second
+# completes the majority.
 majorities = pytest.mark.parametrize(
     ("make", "too_few", "decisive"),
     [

@@ -144,7 +144,8 @@ def test_compaction_does_not_wait_for_an_unavailable_follower() -> None:
     bench.core.compact(8)
     bench.drain()
     assert bench.base.index == 8
-    # The leader has compacted its log past the end of the snapshot in transit, so the follower needs a newer snapshot.
+    # The leader has compacted entries that the in-flight snapshot does not cover, so the follower needs a newer
+    # snapshot.
     assert bench.needs_snapshot
     newer = RaftSnapshot(8, 1, b"", b"abcdef")
     bench.core.provide_snapshot(newer)

@@ -57,9 +57,9 @@ def files_up_to(bytes_max: int) -> Iterator[None]:
 
 
 def break_call(monkeypatch: pytest.MonkeyPatch, call: str, number: int) -> None:
-    """Makes the `os` function named `call` fail with the given errno.
+    """Makes the `os` function named `call` fail with the errno `number`.
 
-    On macOS, syncs go through fcntl instead of `os`.
+    For a sync function on macOS, it patches `fcntl` instead, because syncs use `fcntl` there.
     """
     module, name = (fcntl, "fcntl") if call.endswith("sync") and not portability.is_linux() else (os, call)
     monkeypatch.setattr(module, name, mock.Mock(side_effect=OSError(number, "injected disk error")))

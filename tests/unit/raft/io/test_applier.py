@@ -55,8 +55,8 @@ async def test_one_snapshot_at_a_time_is_saved_and_then_the_log_may_be_compacted
     assert not harness.is_saving()
     harness.apply(1)
     assert harness.is_saving()
-    # A second snapshot becomes due while the first is being saved. The applier waits for the save to finish, and takes
-    # the second snapshot after the next entry.
+    # A second snapshot becomes due while the first is being saved. The applier postpones it until the first entry that
+    # is applied after the save.
     harness.apply(30)
     held.let.release()
     assert await harness.core_calls.get() == 18

@@ -1,4 +1,4 @@
-"""RaftNode's restarts, timeouts and shutdown. tests/scenarios/test_callers.py has more cases."""
+"""Tests RaftNode's restarts, timeouts and shutdown. See tests/scenarios/test_callers.py for more cases."""
 
 import asyncio
 import contextlib

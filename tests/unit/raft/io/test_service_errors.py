@@ -1,4 +1,4 @@
-"""Each error of a proposal maps to an RPC error."""
+"""Every error that a proposal can raise maps to an RPC error."""
 
 import pytest
 

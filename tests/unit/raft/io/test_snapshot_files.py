@@ -1,4 +1,4 @@
-"""Snapshot files and log compaction. tests/simulation/test_power_cuts.py adds a power cut at every step."""
+"""Tests snapshot files and log compaction. For power cuts at every step, see tests/simulation/test_power_cuts.py."""
 
 import tracemalloc
 from pathlib import Path

@@ -28,8 +28,7 @@ def test_a_snapshot_is_due_at_the_entry_or_byte_threshold(schedule: SnapshotSche
 def test_a_tenth_stays_in_the_log_for_followers_that_lag(schedule: SnapshotSchedule) -> None:
     apply(schedule, 30)
     assert schedule.kept_entries == 2
-    # After a snapshot, the retained log entries may take up at most a tenth of the byte threshold that triggers
-    # snapshots.
+    # The entries kept after a snapshot are also limited by size, to a tenth of the byte threshold for snapshots.
     apply(schedule, 1, 100)
     assert schedule.kept_entries == 1
     apply(schedule, 20, 101)

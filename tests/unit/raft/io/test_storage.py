@@ -35,8 +35,8 @@ def test_an_entry_replaces_those_from_its_index_on(storage: Storage) -> None:
     storage.open()
     storage.append(HardState(1), [entry(1), entry(2), entry(3)])
     storage.append(HardState(2), [entry(2, 2)])
-    # The last entry of this write replaces earlier entries of the same write. Such a write occurs when two Ready
-    # batches are written together.
+    # Within this one write, the last entry replaces the earlier ones. This can happen when two Ready batches are
+    # written together.
     storage.append(None, [entry(3, 2), entry(4, 2), entry(3, 3)])
     storage.close()
     assert storage.open().entries == (entry(1), entry(2, 2), entry(3, 3))
@@ -99,7 +99,7 @@ def test_a_flipped_bit_keeps_the_node_from_starting(tmp_path: Path, where: str) 
     storage.close()
     path = only_file(tmp_path)
     flip_bit(path, 30 if where == "header" else path.read_bytes().index(b"data"))
-    # Opening the storage again shows that the first attempt released the lock and did not repair the file.
+    # Open the storage twice, to check that the first attempt releases the lock and does not repair the file.
     for _ in range(2):
         with pytest.raises(LogDamagedError, match=where) as caught:
             reopened(tmp_path)

@@ -1,4 +1,4 @@
-"""When a peer's stream closes, the peer is suspected to be down only if no server is running at the peer's port."""
+"""When a peer's stream closes, the node probes the peer's port, and suspects the peer only if no server is running."""
 
 import asyncio
 
@@ -26,7 +26,7 @@ async def test_a_peer_at_whose_address_nobody_listens_is_suspected() -> None:
 
 
 async def test_a_peer_that_dies_during_the_probe_is_suspected() -> None:
-    """The kernel closes a dead process's sockets one by one, so its port may still accept a connection."""
+    """A dying peer's port may still accept a connection, because the kernel closes a process's sockets one by one."""
     suspected: asyncio.Queue[str] = asyncio.Queue()
     suspicion = Suspicion(suspected.put_nowait)
     async with await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0) as dying:

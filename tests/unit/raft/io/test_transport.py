@@ -131,9 +131,9 @@ class Counted(RaftServicer):
 
 @pytest.mark.parametrize("responds", [True, False])
 async def test_only_an_unresponsive_peer_gets_a_new_connection(monkeypatch: pytest.MonkeyPatch, responds: bool) -> None:
-    """Every pause but one is shorter than the silence timeout.
+    """A peer must not be considered unresponsive just because its stream was idle.
 
-    The long pause checks that a peer is not considered unresponsive just because the stream was idle.
+    To check this, one pause between messages is longer than the silence timeout. All other pauses are shorter.
     """
     monkeypatch.setattr(module, "_SILENCE_S_MAX", 60.0)
     loop = asyncio.get_running_loop()
@@ -151,7 +151,7 @@ async def test_only_an_unresponsive_peer_gets_a_new_connection(monkeypatch: pyte
 
 
 async def test_a_peer_that_refuses_again_and_again_is_logged_once() -> None:
-    """A peer that was started without RAFT_JOIN forms a cluster of its own, and then keeps refusing messages."""
+    """A peer started without RAFT_JOIN forms its own cluster, so it refuses every message from ours."""
     inbox = Inbox()
     servicer = Counted(inbox, cluster_id="c", node_id="node_2")
     async with _served(servicer) as port, _transport(port) as transport:
@@ -206,7 +206,7 @@ async def test_the_receiver_learns_the_senders_address_and_that_its_stream_has_e
 
 
 async def test_the_first_message_to_a_restarted_peer_is_not_lost(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The stream between two followers is idle until an election, and a lost vote would cost an election timeout."""
+    """Losing that message could delay an election by a full timeout, because followers send each other only votes."""
     streams: list[Any] = []
 
     class RecordingStub(raft_pb2_grpc.RaftServiceStub):
@@ -237,7 +237,7 @@ async def test_the_first_message_to_a_restarted_peer_is_not_lost(monkeypatch: py
         ("c", _message(1, sender="node_2"), "'node_2' is not a peer"),
         ("c", _message(1, recipient="node_3"), "for 'node_3'"),
         ("c", RaftMessage("node_1", "node_2", PreVoteResponse(1, granted=True)), ""),
-        # The sender may be a newly added candidate. This node may not have received the new configuration yet.
+        # The sender may be a candidate that was added in a configuration this node has not received yet.
         ("c", _message(1, sender="node_9"), ""),
     ],
 )
