@@ -1,4 +1,4 @@
-"""Runs the lab in a container (the profile `lab` of docker-compose.yaml), without fault injection."""
+"""Runs the lab in a container (the `lab` profile in docker-compose.yaml), without fault injection."""
 
 import asyncio
 import contextlib

@@ -28,7 +28,7 @@ class Process(Protocol):
         """Does nothing if the process is not running."""
 
     def wrapped(self, module: str, environment: Mapping[str, str]) -> AbstractContextManager[None]:
-        """Wraps the service in `module` if the process is restarted inside the `with` block.
+        """Within the `with` block, any restart of the process runs the service through the wrapper `module`.
 
         The command becomes `python -m <module> <service module>`, and `environment` adds environment variables.
         """

@@ -71,8 +71,8 @@ class Promises:
         customers = self._customers
         if not customers.stocked:
             return Promise("nothing sold yet")
-        # Copy the counts before reading the stock. Orders approved by now must show in the stock, whereas any other
-        # order may or may not.
+        # Copy the counts before reading the stock. The stock must then reflect every order in the copy. It may or may
+        # not reflect orders that are still open or are approved later.
         approved, stocked = customers.sold.copy(), customers.stocked.copy()
         try:
             entries = await self._database.read_all(STOCK_PREFIX + customers.edition, timeout_s=_TIMEOUT_S)

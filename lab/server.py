@@ -22,7 +22,7 @@ _PAUSE_AFTER_ERROR_S: Final = 1.0
 
 
 class Lab:
-    """The lab's server. The socket listens at `link` as soon as the object is created."""
+    """The lab's server. As soon as the object is created, it listens for connections at the URL in `link`."""
 
     def __init__(self, processes: Mapping[str, Process], *, on_free_port: bool) -> None:
         self._processes = processes
@@ -42,7 +42,7 @@ class Lab:
         self._board.put("faults", tuple(self._faults.active.values()))
 
     async def run(self) -> None:
-        """Serves until cancelled, and then ends all faults. After an error, the lab restarts at the same link."""
+        """Serves until cancelled, and then ends all faults. After an error, the lab restarts at the same URL."""
         while True:
             await _readable(self._listening)
             try:

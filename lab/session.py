@@ -22,7 +22,8 @@ from utils.observe.logging import get_logger
 log = get_logger()
 
 CLUSTERS: Final = ("order_queue", "order_executor", "db_node")
-# Faults and order streams end when no page has been open for this long. The delay allows for a page reload.
+# Once no lab page has been open for this long, the lab ends all faults and stops placing orders. The delay allows for a
+# page reload.
 RELOAD_GRACE_S: Final = 3.0
 
 Watch = Callable[[], Coroutine[Any, Any, None]]

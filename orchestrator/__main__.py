@@ -97,7 +97,7 @@ def _check_port(host: str, port: int) -> None:
 
 
 async def _time_out_stalled_clients(port: int, timeout_s: float) -> None:
-    """Makes the kernel close connections whose client stops reading the response. Granian has no such timeout.
+    """Tells the kernel to close a connection if the client stops reading, because Granian has no timeout for that.
 
     Granian does not expose its listening socket, so this function polls until the socket exists.
     """

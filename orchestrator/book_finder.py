@@ -46,7 +46,7 @@ class BookFinder:
             ) from error
 
     def has_namesake(self, entry: Entry) -> bool:
-        """Returns whether another book on sale has the same title."""
+        """Returns whether the shop sells another book with the same title."""
         loaded = self._follower.loaded
         others = loaded.catalogue.with_title(entry.title, 2) if loaded else []
         return any(other.key != entry.key and not other.removed for other in others)
@@ -61,8 +61,8 @@ class BookFinder:
         loaded = self._follower.loaded
         matches = _with_id_or_title(loaded.catalogue, name) if loaded else []
         if len(matches) > 1 and all(match.key != name for match in matches):
-            # Raise BookAmbiguous now. Otherwise `name` would be read as a database key below, and that key may belong
-            # to a book that has since been renamed.
+            # Raise BookAmbiguous now. Otherwise the code below would treat `name` as a database key, and could return
+            # the stock of a book that once had this title but has been renamed.
             _only(matches, "")
         try:
             stock = self._database.stock(matches[0].key if len(matches) == 1 else name)
@@ -95,7 +95,10 @@ class BookFinder:
         return catalogue
 
     def _match_on_primary(self, catalogue: Catalogue, items: Sequence[RequestedItem]) -> list[list[Entry]]:
-        """Finds matches even among books that were added a moment ago. Raises ServiceError, ComponentUnavailable."""
+        """Matches items against the primary's data, so that newly added books are found too.
+
+        Raises ServiceError, ComponentUnavailable.
+        """
         try:
             catalogue = self._catalogue(self._database.details_version())
             return [_exact(catalogue, item) or self._uncached_key(item) or _loose(catalogue, item) for item in items]
@@ -107,9 +110,10 @@ class BookFinder:
             raise
 
     def _uncached_key(self, item: RequestedItem) -> list[Entry]:
-        """Treats the item's name as a database key, and asks the primary for its price.
+        """Treats the item's name as a database key, and asks the primary for the price stored under that key.
 
-        The cache may have missed such a book, because adding a key without details does not update DETAILS_CHANGED.
+        The cache may not have such a book yet, because DETAILS_CHANGED is not updated when a book is added with only a
+        price or stock.
         """
         price_cents = None if item.book_id else self._database.price_cents(item.name)
         return [] if price_cents is None else [Entry(item.name, price_cents=price_cents)]
@@ -132,7 +136,10 @@ def _exact(catalogue: Catalogue, item: RequestedItem) -> list[Entry]:
 
 
 def _is_certain(item: RequestedItem, matches: Sequence[Entry]) -> bool:
-    """Returns whether the match can be trusted. A match on a former title cannot: a new book may have that title."""
+    """Returns whether the match can be trusted.
+
+    A match on a book's former title cannot be trusted, because a new book may now have that title.
+    """
     return bool(matches) and (bool(item.book_id) or matches[0].title in {item.name, ""})
 
 
@@ -145,7 +152,10 @@ def _with_id_or_title(catalogue: Catalogue, name: str) -> list[Entry]:
 
 
 def _only(matches: Sequence[Entry], field: str) -> Entry | None:
-    """Returns the first match or None. Raises BookAmbiguous if several books match, unless all have been removed."""
+    """Returns the first match, or None if there is none.
+
+    Raises BookAmbiguous if several books match and at least one of them is still for sale.
+    """
     candidates = [entry for entry in matches if not entry.removed]
     if len(matches) > 1 and candidates:
         books = [entry.book() for entry in candidates[:CANDIDATES_MAX]]

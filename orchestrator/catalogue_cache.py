@@ -22,7 +22,11 @@ class CatalogueCache:
         self._follower = follower
 
     def component(self) -> Component:
-        """Reports the cache as ready once it can serve orders and all sample books on sale have a price and stock."""
+        """Reports the cache's readiness.
+
+        The cache is ready once it has loaded current data, and every sample book that is for sale has a price and a
+        stock level.
+        """
         loaded = self._follower.loaded
         if loaded is None or loaded.fresh_at is None:
             return Component(ready=False, detail=_LOADING)

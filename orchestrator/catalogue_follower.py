@@ -71,9 +71,10 @@ class CatalogueFollower:
                 self._refreshed.notify_all()
 
     def wait_for(self, details_version: int, *, timeout_s: float) -> Catalogue | None:
-        """Returns the catalogue once DETAILS_CHANGED has reached `details_version` in it, or None on timeout.
+        """Waits until the cached catalogue is at least as new as `details_version`, and returns it.
 
-        One refresh serves all waiting threads.
+        `details_version` is a version of the key DETAILS_CHANGED. Returns None on timeout. All waiting threads share
+        one refresh.
         """
         deadline = time.monotonic() + timeout_s
         with self._refreshed:

@@ -125,9 +125,9 @@ class Checkout:
     def accept(self, ticket: Ticket, body: Mapping[str, Any]) -> OrderRecord:
         """Returns the queue's record of the accepted or rejected order. An earlier request may have created the record.
 
-        RequestInvalid, KeyReused, BookAmbiguous, TotalRaised and QueueFull mean that nothing was ordered.
-        ComponentUnavailable means only that this particular request ordered nothing. OrderUnconfirmed means that the
-        outcome is unknown.
+        The errors RequestInvalid, KeyReused, BookAmbiguous, TotalRaised and QueueFull mean that nothing was ordered.
+        ComponentUnavailable means that this request ordered nothing, although an earlier one may have. OrderUnconfirmed
+        means that the outcome is unknown.
         """
         request = parse_checkout(body)
         fingerprint = self._identities.fingerprint(body)
@@ -141,8 +141,8 @@ class Checkout:
                 try:
                     return self._run(ticket, request, fingerprint)
                 except (RequestInvalid, BookAmbiguous, TotalRaised, ComponentUnavailable, QueueFull):
-                    # These errors tell the client that nothing was ordered. Before raising one, check that no earlier
-                    # request with this idempotency key placed an order.
+                    # These errors tell the client that nothing was ordered. That would be wrong if an earlier request
+                    # with this idempotency key placed an order, so check before re-raising.
                     earlier = self._earlier(ticket, may_be_stale=False)
                     if earlier is None:
                         raise
@@ -152,13 +152,14 @@ class Checkout:
         return self._flights.run(ticket.order_id, fingerprint, accept_once, timeout_s=ticket.accept_by.remaining_s())
 
     def outcome(self, idempotency_key: str) -> OrderRecord:
-        """Returns the outcome of the checkout with this key. A checkout that has not been accepted yet is withdrawn.
+        """Returns the outcome of the checkout with this idempotency key.
 
-        A withdrawal is recorded in the queue as a rejection, so a request that arrives later cannot place the order.
-        Raises KeyInvalid, ComponentUnavailable.
+        If the queue has not accepted the order yet, the checkout is withdrawn. The withdrawal is recorded in the queue
+        as a rejection, so a request that arrives later cannot place the order. Raises KeyInvalid, ComponentUnavailable.
         """
         order_id = self._identities.order_id(idempotency_key)
-        # Let a checkout that is still in flight in this process finish: the customer wants the order, not a withdrawal.
+        # If this process is still handling the checkout, wait for it to finish. The customer would rather have the
+        # order placed than withdrawn.
         self._flights.wait_for(order_id, timeout_s=Deadline(_POLL_S, self._shutdown).remaining_s())
         try:
             record = self._queue.record_rejection(
@@ -205,7 +206,7 @@ class Checkout:
         return self.wait_for_completion(record, Deadline(wait_s, self._shutdown)) if wait_s > 0 else record
 
     def _earlier(self, ticket: Ticket, *, may_be_stale: bool) -> OrderRecord | None:
-        """Returns the order of an earlier request with the same key, so that a retry can skip verification.
+        """Returns the order from an earlier request with this idempotency key, so that a retry can skip verification.
 
         A stale read is cheaper, but can miss an order that was just accepted. A miss is safe, because the order is
         verified again, and Enqueue returns the earlier record. Raises ComponentUnavailable.
@@ -280,7 +281,8 @@ class Checkout:
                         order, delivery, fingerprint, history, wait_s=wait_s, timeout_s=timeout_s
                     )
                 except ResourceExhausted as error:
-                    # Report a full queue only on the first attempt: an unanswered attempt may have enqueued the order.
+                    # QueueFull means that nothing was ordered, which is certain only on the first attempt. On a retry,
+                    # an earlier attempt may have enqueued the order even though no response arrived.
                     if attempt == 0:
                         raise QueueFull(
                             "We have too many orders right now; nothing was ordered. Please try again later."

@@ -13,7 +13,8 @@ class OrchestratorConfig:
     """Addresses are host:port. A cluster's setting lists the addresses of all its nodes."""
 
     order_id_key: str = variable("ORDER_ID_KEY", secret=True)
-    # Whitespace-separated encryption keys for names and addresses. The first one encrypts; the default is ORDER_ID_KEY.
+    # The keys that encrypt customers' names and addresses, separated by whitespace. New data is encrypted with the
+    # first key. If this setting is empty, ORDER_ID_KEY is used.
     delivery_key: str = variable("DELIVERY_KEY", default="", secret=True)
     transaction_verification: str = variable("TRANSACTION_VERIFICATION")
     fraud_detection: str = variable("FRAUD_DETECTION")
@@ -39,7 +40,7 @@ class OrchestratorConfig:
     http_connections: int = variable("HTTP_CONNECTIONS", default=2048, minimum=16, maximum=65536)
     # This timeout must be shorter than the drain timeout at shutdown (DRAIN_S).
     body_timeout_s: float = variable("BODY_TIMEOUT_S", default=5.0, minimum=0.1, maximum=6)
-    # The connection is closed if the client reads nothing of the response for this long.
+    # The connection is closed if the client stops reading the response for this long.
     response_timeout_s: float = variable("ANSWER_TIMEOUT_S", default=30.0, minimum=1, maximum=600)
     verification_timeout_s: float = variable("VERIFICATION_TIMEOUT_S", default=5.0, minimum=0.1, maximum=60)
     # How long POST /checkout waits until the order is approved or rejected.

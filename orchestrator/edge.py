@@ -31,7 +31,7 @@ DISCARDED_BYTES_MAX: Final = 16 * 1024 * 1024
 # Few orders exceed 16 KB. At most 64 larger bodies are read concurrently, which bounds memory use in a flood.
 _LARGE_BODY_BYTES: Final = 16 * 1024
 _LARGE_BODIES_MAX: Final = 64
-# Concurrent streams are limited, because each stream buffers about a megabyte until its client has read the data.
+# The maximum number of concurrent streamed responses. Each one buffers about a megabyte until its client reads it.
 STREAMS_MAX: Final = 32
 _REFUSAL_PAUSE_S: Final = 0.2
 _LOG_INTERVAL_S: Final = 1.0
@@ -72,7 +72,7 @@ class Edge:
         metrics.watch("http.server.active_requests", lambda: self._open)
 
     async def drained(self) -> None:
-        """Waits until every request in flight has been responded to. Does not wait for the rest of a stream."""
+        """Waits until all requests in flight have a response. Does not wait for streamed responses to finish."""
         await self._is_idle.wait()
 
     async def close(self) -> None:
@@ -164,7 +164,10 @@ class Edge:
             return await self._refusal(scope, problem)
 
     async def _refusal(self, scope: dict[str, Any], problem: Problem) -> WsgiResponse:
-        """Lets the application format the refusal like any other error. This call does not block the event loop."""
+        """Has the application build the error response, so that refusals look like any other error.
+
+        This call does not block the event loop.
+        """
         if not self._refused:
             asyncio.get_running_loop().call_later(_LOG_INTERVAL_S, self._log_refused)
         self._refused[problem.code] += 1

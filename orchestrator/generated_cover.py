@@ -39,7 +39,7 @@ def draw_cover(title: str, author: str) -> bytes:
     palette = dice.choice(_PALETTES)
     background, title_colour, author_colour, _ = palette
     cover = Image.new("RGB", (WIDTH, HEIGHT), background)
-    # Strip accents only from the author's name. Without its accents, a word in a title could mean something else.
+    # Strip accents from the author's name but not from the title, where removing them could change a word's meaning.
     title, author = drawable(title), drawable(without_accents(author))
     pattern = _pattern(dice, palette, rows=_TILE_ROWS if title or author else HEIGHT // _TILE)
     cover.paste(pattern, (0, HEIGHT - pattern.height))

@@ -105,7 +105,7 @@ def _attempt(history: OrderHistory, attempt: AttemptKey) -> dict[str, Any]:
 
 
 def _pending(history: OrderHistory) -> list[str]:
-    """Returns the steps that the order has yet to go through, as reported by the services that responded."""
+    """Returns the steps that remain for the order, based on the services that responded."""
     if history.record.state is not OrderState.PENDING:
         refund = history.record.refund
         return ["an executor processes the refund"] if refund is not None and not refund.refund_code else []

@@ -33,7 +33,10 @@ class Identities:
         return self._hash("order id", idempotency_key.encode()).hex()[:32]
 
     def fingerprint(self, body: Mapping[str, Any]) -> bytes:
-        """Returns a 32-byte hash of the body without the CVV, to detect a key that is reused for another order."""
+        """Returns a 32-byte hash of the body, excluding the CVV.
+
+        The hash reveals when an idempotency key is reused for a different order.
+        """
         named = dict(body)
         if isinstance(card := named.get("creditCard"), dict):
             named["creditCard"] = {name: value for name, value in card.items() if name != "cvv"}

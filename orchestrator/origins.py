@@ -1,4 +1,4 @@
-"""Lets the pages in CORS_ORIGINS call the REST API under any host name of this machine.
+"""Extends CORS_ORIGINS so that a page can call the REST API whichever of this machine's names it was opened with.
 
 flask-cors allows only the configured origins, which are usually on localhost. But another device, such as a phone,
 opens the page by the machine's name or IP address. `accept_host_aliases` treats such an origin as the configured one.

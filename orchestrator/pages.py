@@ -30,7 +30,7 @@ class Pages:
 
     def blueprint(self) -> Blueprint:
         routes = Blueprint("pages", __name__)
-        # Match every path below /book/, so that a damaged link also gets the page for an unknown book.
+        # Match every path under /book/, so that a mangled URL also gets the page that says the book was not found.
         routes.get("/book/", defaults={"book_id": ""})(self.get_book)
         routes.get("/book/<path:book_id>")(self.get_book)
         routes.get("/sitemap.xml")(self.get_sitemap)

@@ -1,4 +1,4 @@
-"""The books that GET /books should return: a range of the catalogue, or specific books."""
+"""Describes which books a GET /books request asks for: a range of the catalogue, or specific books."""
 
 from collections.abc import Sequence
 from typing import Final

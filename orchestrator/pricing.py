@@ -46,8 +46,8 @@ def price_items(items: Sequence[RequestedItem], books: Books) -> PricedItems:
         if entry and entry.key in sold:
             name = entry.key
         else:
-            # Choose the name that the rejection message will quote. It must not be the key of a book on sale, or
-            # verification would wrongly report that book as unknown too.
+            # Choose the name to quote in the rejection message. The name must differ from the key of any book that is
+            # for sale. Otherwise verification would wrongly report that book as unknown too.
             name = item.name or (entry.title[:TITLE_LENGTH_MAX] if entry else item.book_id)
             if entry and name in sold:
                 name = entry.book_id

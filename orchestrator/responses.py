@@ -29,7 +29,7 @@ def order_location(order_id: str) -> str:
 
 
 def order_response(record: OrderRecord) -> dict[str, Any]:
-    """Follows the OpenAPI schema Order, and also EndedOrder if the order has completed."""
+    """Returns a body that conforms to the OpenAPI schema `Order`, and also to `EndedOrder` for a completed order."""
     order = record.order
     body: dict[str, Any] = {
         "orderId": record.order_id,

@@ -28,9 +28,10 @@ class SingleFlight:
     def run(
         self, order_id: str, fingerprint: bytes, accept: Callable[[], OrderRecord], *, timeout_s: float
     ) -> OrderRecord:
-        """Calls `accept`, or shares the result or exception of a request for the same order that is in flight.
+        """Calls `accept`, unless another request for the same order is already in flight.
 
-        Raises KeyReused if that request has a different body, and ComponentUnavailable after `timeout_s`.
+        In that case, waits for the other request and shares its result or exception. Raises KeyReused if the two
+        requests have different bodies, and ComponentUnavailable after `timeout_s`.
         """
         own = _Flight(fingerprint)
         with self._lock:
@@ -50,7 +51,7 @@ class SingleFlight:
                 del self._flights[order_id]
 
     def wait_for(self, order_id: str, *, timeout_s: float) -> None:
-        """Waits up to `timeout_s` until this process has finished any in-flight request for the order."""
+        """If this process is handling a request for the order, waits up to `timeout_s` for that request to finish."""
         with self._lock:
             flight = self._flights.get(order_id)
         if flight is not None:

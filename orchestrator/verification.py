@@ -32,7 +32,11 @@ _REQUIRED: Final = (Service.TRANSACTION_VERIFICATION, Service.FRAUD_DETECTION)
 
 @dataclass(frozen=True)
 class Verdict:
-    """The order passed if `reasons` is empty: events A to E happened, and F too unless suggestions were unavailable."""
+    """The result of verification. The order passed if `reasons` is empty.
+
+    In that case all five checks (events A to E) succeeded, and books were suggested (event F) unless the suggestions
+    service was unavailable.
+    """
 
     reasons: tuple[Reason, ...]
     risk_score: int

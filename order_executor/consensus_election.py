@@ -28,7 +28,7 @@ class ConsensusElection:
         return self._node.changed()
 
     async def record(self, commands: Sequence[Command], *, epoch: int) -> Sequence[OrderDecision | None]:
-        """Proposes the commands only if the term is still `epoch`, so they are never appended in a later term."""
+        """Proposes the commands only if the current term equals `epoch`, so they cannot be appended in a later term."""
         try:
             with raft_errors():
                 results: Sequence[OrderDecision | None] = await self._node.propose(

@@ -33,7 +33,7 @@ class Executor:
                 if status.epoch <= self._epoch_ended:
                     # If the disk was briefly full, this node can become ready again in an epoch that it has already
                     # stopped leading. It no longer knows which attempt numbers it used, and reusing one would break
-                    # fencing. So crash: after a restart, the epoch will be higher.
+                    # fencing. The node therefore crashes, so that it can only lead again in a higher epoch.
                     raise RuntimeError(f"epoch {status.epoch} had already ended on this node, and cannot be led again")
                 await self._lead(status.epoch)
                 self._epoch_ended = status.epoch
@@ -49,7 +49,7 @@ class Executor:
     def resolve(self, attempt: Attempt) -> Resolution:
         """Responds to a participant that is in doubt about an order.
 
-        Call this method only while this node is the ready leader.
+        Call this method only while this node is the leader and is ready.
         """
         was_abandoned = self.leading is not None and self.leading.has_abandoned(attempt)
         epoch, decisions = self._election.status.epoch, self._election.decisions
@@ -72,9 +72,9 @@ class Executor:
         log.info("no longer leading", epoch=epoch, leader=self._election.status.leader_id)
 
     async def _until_deposed(self, leading: LeaderEpoch) -> None:
-        """Waits until this node loses the epoch.
+        """Waits until this node stops being the leader of its epoch.
 
-        During a handover the node is not ready, but it keeps the epoch in case the handover fails.
+        A handover in progress does not end the wait, even though the node is not ready, because the handover may fail.
         """
         while True:
             status = self._election.status

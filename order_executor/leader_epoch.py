@@ -50,8 +50,8 @@ log = get_logger()
 # leader holds HELD_FACTOR * `in_flight_max` orders in total, it stops dequeuing, because more orders would only make
 # the outage worse.
 HELD_FACTOR = 16
-# Decisions are garbage-collected once this many queue positions can be freed. A position is an index in the queue's
-# log, where each order takes up to three entries.
+# Old decisions are garbage-collected in batches that span at least this many queue positions. A position is an index in
+# the queue's log, and each order adds up to three entries to that log.
 PUBLISH_POSITIONS = 256
 
 
@@ -134,7 +134,7 @@ class LeaderEpoch:
             if not self._is_retiring:
                 self._polling = tasks.create_task(self._poll())
             tasks.create_task(Refunds(self._queue, self._participants, tasks).run())
-            # Even after polling has stopped, the leader keeps serving its orders until the epoch ends.
+            # Even after polling has stopped, the leader keeps processing the orders it holds until the epoch ends.
             await asyncio.Event().wait()
 
     async def retire(self) -> None:
@@ -166,7 +166,7 @@ class LeaderEpoch:
         publishable = self._decisions.all_finished_below(ended_below) - self._decisions.finished_below
         if publishable >= PUBLISH_POSITIONS:
             with contextlib.suppress(ServiceError):
-                # If this proposal fails, the leader proposes it again after its next poll of the queue.
+                # If this command fails, the leader submits it again after its next poll of the queue.
                 await self._records.submit(PublishFinished(ended_below))
 
     async def _rotate(self) -> None:
@@ -301,7 +301,8 @@ class LeaderEpoch:
                 count("executor.orders_finished")
                 return coordinator.finished()
             case ConfirmFinished():
-                # Only the current leader may raise an alarm, so confirm leadership first by submitting a no-op.
+                # Only the current leader may raise an alarm, so first submit a no-op to confirm that this node is still
+                # the leader.
                 await self._records.submit(PublishFinished(0))
                 following = coordinator.confirmed(self._decisions.finished_below)
                 if coordinator.is_finished:

@@ -43,8 +43,9 @@ def _elect(config: ExecutorConfig, database: ClusterChannel) -> tuple[Election, 
 class ExecutorNode:
     def __init__(self, config: ExecutorConfig) -> None:
         queue = ClusterChannel(config.order_queue)
-        # A rejection's reasons appear in the same sequence as these participants. A single-process participant is
-        # treated as a one-node cluster, so that a call to it keeps reconnecting until the call's deadline.
+        # When an order is rejected, the reasons are listed in the same sequence as the participants below. A
+        # participant that runs as one process is treated as a one-node cluster, so that calls to it keep reconnecting
+        # until their deadline.
         participants = {
             DATABASE: ClusterChannel(config.db_nodes),
             PAYMENT: ClusterChannel([config.payment_service]),

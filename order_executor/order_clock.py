@@ -20,7 +20,7 @@ from utils.clocks.vector_clock import VectorClock
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.messages import Attempt
 
-# Each epoch gets its own range of clock values, which is larger than a leader can use up on one order.
+# Each epoch gets its own range of clock values. The range is so large that a leader cannot exhaust it on one order.
 COUNTS_PER_EPOCH = 1 << 20
 # An order's history has at most this many events. The queue never accepts a result with a longer history
 # (utils.rpc.convert).
@@ -58,7 +58,7 @@ class OrderClock:
         self._clock = self._clock.merge(clock)
 
     def prepare(self, attempt: Attempt) -> PackedClock:
-        """Returns the clock for a Prepare. An attempt is one event, however often its Prepare is retried."""
+        """Returns the clock to send with a Prepare. An attempt counts as one event, even if its Prepare is retried."""
         if attempt != self._preparing:
             self._preparing = attempt
             self._append("prepare", attempt)

@@ -40,7 +40,10 @@ class OrderQueue(Protocol):
     """Every method may raise ServiceError."""
 
     async def dequeue(self, epoch: int, held_order_ids: Sequence[str], max_orders: int, wait_s: float) -> Claimed:
-        """Claims new orders, waiting up to `wait_s` for some. Releases earlier claims, except for `held_order_ids`."""
+        """Claims new orders, waiting up to `wait_s` if there are none.
+
+        Also releases the earlier claims on all orders that are not in `held_order_ids`.
+        """
 
     async def complete(self, results: Sequence[OrderResult]) -> Sequence[None]:
         """Stores the results. The queue keeps only the first result for each order."""

@@ -21,7 +21,7 @@ from utils.two_phase_commit.io.participant_service import Participant
 
 log = get_logger()
 
-# The limit on concurrent refunds is high, so that stuck refunds, which keep their slots, do not block others.
+# The maximum number of concurrent refunds. A stuck refund keeps its slot, so a low limit could block other refunds.
 REFUNDS_MAX = 1_000
 
 

@@ -1,7 +1,7 @@
 """The executors' timeouts and retry policy.
 
-These timeouts are not the failure detector. A refused connection, a redirect or a missed heartbeat reveals a failed
-node sooner, and the call then fails over to another node within its deadline.
+The executors do not rely on these timeouts to detect a failed node. A refused connection, a redirect or a missed
+heartbeat reveals the failure sooner, and the call then fails over to another node before its deadline.
 """
 
 import asyncio

@@ -31,7 +31,7 @@ class Rotation:
         return self._after is not None and self._taken >= self._after and self._slow.isdisjoint(held)
 
     def room(self, free: int) -> int:
-        """Returns how many more orders the leader may take before the next rotation, up to `free`."""
+        """Returns how many more orders the leader may dequeue before the next rotation, capped at `free`."""
         if self._after is None or self._taken >= self._after:
             return free
         return min(free, self._after - self._taken)
@@ -40,6 +40,9 @@ class Rotation:
         self._taken += orders
 
     def tried(self, held: Iterable[str]) -> None:
-        """Records a failed rotation. Resets the count, and postpones the next try until the `held` orders are done."""
+        """Records a failed rotation.
+
+        Resets the order count, and postpones the next attempt until the orders in `held` have finished.
+        """
         self._taken = 0
         self._slow = frozenset(held)

@@ -3,13 +3,13 @@
 Claims exist only on the queue's leader, and are not replicated. A new leader rebuilds them from the next poll.
 
 - Only the executor with the highest epoch holds claims. A poll with a lower epoch is refused.
-- Each poll lists the orders that its executor holds, and this list replaces all earlier claims, also those of an
-  earlier epoch. The orders that the poll hands out are then claimed too. If the response is lost, the next poll does
-  not list those orders, so their claims are released.
-- Only the latest poll hands out orders. An earlier poll that is still waiting returns an empty response.
-- A delayed duplicate of an earlier poll also becomes the latest, and can release orders that the executor holds. Such a
-  duplicate is harmless: nobody reads its response, the waiting poll returns immediately, and the next poll restores the
-  claims.
+- Each poll lists the orders that its executor holds, and this list replaces all earlier claims, including those from an
+  earlier epoch. The orders returned in the poll's response are then claimed too. If the response is lost, the next poll
+  does not list those orders, so their claims are released.
+- Only the latest poll receives orders. An earlier poll that is still waiting returns an empty response.
+- A delayed duplicate of an earlier poll also counts as the latest poll, and can release the claims on orders that the
+  executor holds. Such a duplicate is harmless: nobody reads its response, the waiting poll returns immediately, and the
+  next poll restores the claims.
 """
 
 from collections.abc import Collection, Iterable

@@ -42,7 +42,7 @@ class RecordRejection(msgspec.Struct, frozen=True, tag=True):
     story: EventHistory = ()
 
 
-# The stored tag differs from the name of the class, and must not change.
+# The tag is part of the on-disk format, so it must not be changed to match the class name.
 class CompleteOrders(msgspec.Struct, frozen=True, tag="Complete"):
     results: tuple[OrderResult, ...]
 
@@ -57,7 +57,7 @@ class MarkRecorded(msgspec.Struct, frozen=True, tag=True):
 class Evict(msgspec.Struct, frozen=True, tag="Forget"):
     """Evicts the orders that completed at or before log index `up_to_index` and are already in PostgreSQL.
 
-    The queue keeps their ids. One command evicts at most `orders_max` orders, oldest first.
+    The queue remembers the ids of evicted orders. One command evicts at most `orders_max` orders, oldest first.
     """
 
     up_to_index: int
@@ -78,7 +78,7 @@ class RequestRefund(msgspec.Struct, frozen=True, tag=True):
 
 
 class CompleteRefund(msgspec.Struct, frozen=True, tag=True):
-    """Records that payment has refunded the order, and that the database has restocked it if that was requested."""
+    """Marks a refund as complete: the payment was refunded, and the books were restocked if that was requested."""
 
     order_id: str
     refund_code: str
@@ -125,7 +125,7 @@ _VERSION_WITHOUT_LABELS: Final = 6
 
 
 def encode(command: Command) -> bytes:
-    """Uses format version 6 where possible, so that older nodes can still follow an upgraded leader."""
+    """Encodes in format version 6 where possible, so that nodes not yet upgraded can read the leader's commands."""
     order = _order_in(command)
     needs_labels = order is not None and any(item.label or item.sku or item.location for item in order.items)
     return COMMAND.encode(command, version=None if needs_labels else _VERSION_WITHOUT_LABELS)
@@ -158,7 +158,10 @@ class Full(msgspec.Struct, frozen=True):
 
 
 class ResultAlarm(msgspec.Struct, frozen=True):
-    """A reported result contradicts the order's record. `kept` is None if the queue never had the order."""
+    """An executor reported a result that contradicts the queue's record of the order.
+
+    `kept` is that record, or None if the queue never had the order.
+    """
 
     result: OrderResult
     kept: OrderRecord | None
@@ -174,7 +177,10 @@ class Evicted(msgspec.Struct, frozen=True):
 
 
 class RefundCompleted(msgspec.Struct, frozen=True):
-    """`is_alarm` is True if nobody requested the refund, or if the refund already has a different refund code."""
+    """The result of CompleteRefund.
+
+    `is_alarm` is True if the refund was never requested, or was already completed with a different refund code.
+    """
 
     order_id: str
     is_new: bool

@@ -20,17 +20,17 @@ class QueueConfig(EtcdConfig):
     unrecorded_max: int = variable("QUEUE_UNRECORDED_MAX", default=100_000, minimum=1)
     # How long the recorder collects completed orders before it writes them as one batch.
     record_interval_ms: int = variable("QUEUE_RECORD_INTERVAL_MS", default=500, minimum=1, maximum=60_000)
-    # How long a completed order stays in memory to answer retries of its Idempotency-Key. Later retries are answered
-    # from PostgreSQL.
+    # How long a completed order stays in memory, so that a retry with the same Idempotency-Key can be answered from
+    # there. Later retries are answered from PostgreSQL.
     keys_remembered_s: float = variable("IDEMPOTENCY_WINDOW_S", default=86_400.0, minimum=1, maximum=31_536_000)
     # At most this many completed orders stay in memory. An order takes 1.6 KB, or three times as much during a
     # snapshot.
     remembered_max: int = variable("QUEUE_REMEMBERED_MAX", default=50_000, minimum=1)
-    # Ageing prevents starvation of small orders. Each time the log grows by this many entries, a waiting order gains as
-    # much priority as one extra book would give it. With 0, larger orders always come first.
+    # Ageing prevents starvation of small orders. Each time the log grows by this many entries, a waiting order is
+    # ranked as if it contained one more book. The value 0 disables ageing, so larger orders always come first.
     ageing: int = variable("QUEUE_AGEING", default=0, minimum=0, maximum=1_000_000)
-    # An order's personal data is erased this many days after its completion and shipping. The value 0 disables
-    # automatic erasure.
+    # An order's personal data is erased this many days after the order was completed or, if it was shipped, after
+    # shipping. The value 0 disables automatic erasure.
     personal_data_days: float = variable("PERSONAL_DATA_DAYS", default=0.0, minimum=0, maximum=36_500)
     # The longest backoff before the recorder retries PostgreSQL.
     record_backoff_ms_max: int = variable("QUEUE_RECORD_BACKOFF_MS_MAX", default=10_000, minimum=1, maximum=600_000)

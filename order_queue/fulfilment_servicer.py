@@ -92,7 +92,10 @@ class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
     async def erase(
         self, order_id: str, context: CallContext | None = None
     ) -> commands.Changed | commands.ChangeRefused:
-        """Erases the order's personal data if its state allows that. Raises ServiceError."""
+        """Erases the order's personal data, unless the order is pending or has yet to be shipped.
+
+        Raises ServiceError.
+        """
 
         def command(archived: OrderRecord | None) -> commands.Change:
             # Strip the personal data so that it does not enter the log. An order that awaits shipping is left intact,

@@ -29,7 +29,7 @@ from utils.rpc.server import RpcServer
 log = get_logger()
 
 _CANCEL_AGAIN_AFTER_S = 1.0
-# Advice for an operator who changes QUEUE on a node that already has data.
+# The advice shown to an operator who changes the QUEUE setting on a node that already has data.
 _ENGINE_CHANGE_ADVICE = (
     "only a bookstore without orders can switch, because a new queue restarts its positions at 1, so its orders would "
     "be mistaken for completed ones; if there are no orders, stop the queue's nodes"
@@ -107,7 +107,8 @@ class QueueNode:
                 await self.consensus.changed()
                 continue
             seen = now
-            # A new leader keeps its claims, because an executor may have polled this node before it became ready.
+            # Do not release the claims when this node has just become the leader, because an executor may already have
+            # polled it before it became ready.
             if status.leader_id != status.node_id:
                 self.claims.release_all()
             self.wakeups.wake_all()

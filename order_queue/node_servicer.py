@@ -67,7 +67,7 @@ class NodeServicer:
     async def _change(
         self, order_id: str, command: Callable[[OrderRecord | None], commands.Change], context: CallContext | None
     ) -> commands.Changed | commands.ChangeRefused:
-        """Proposes `command(archived)`, where `archived` is PostgreSQL's record if the order was evicted.
+        """Proposes `command(archived)`. `archived` is None, or the record from PostgreSQL if the order was evicted.
 
         `context` is None for background work. Raises ResourceExhausted if the queue is full.
         """

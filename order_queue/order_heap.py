@@ -15,8 +15,8 @@ _REMOVED_SURPLUS_MAX = 64
 class OrderHeap:
     """Orders with the most books come first, and ties go to the earliest arrival. Thread-safe.
 
-    With `ageing`, arriving that many log positions earlier makes up for having one book fewer. All orders age at the
-    same rate, so the relative priority of two orders never changes.
+    If `ageing` is set, an order is ranked as if it gained one book for every `ageing` log positions that it waits. All
+    orders age at the same rate, so the relative priority of two orders never changes.
 
     Deletion is lazy: an entry stays in the heap until it reaches the top or the heap is rebuilt, so removal takes
     amortised O(log n) steps. A sorted list beside the heap speeds up `ahead_of`, which is called for every waiting
@@ -47,7 +47,10 @@ class OrderHeap:
                 self._heap = self._sorted.copy()
 
     def first(self, count: int, *, excluding: Collection[str] = ()) -> list[str]:
-        """Returns up to `count` order ids by priority, without removing any. Skips the ids in `excluding`."""
+        """Returns up to `count` order ids, highest priority first, without removing them.
+
+        Skips the ids in `excluding`.
+        """
         chosen: list[str] = []
         with self._lock:
             popped: list[_HeapEntry] = []
@@ -64,7 +67,10 @@ class OrderHeap:
         return chosen
 
     def ahead_of(self, order_id: str, *, excluding: Collection[str] = ()) -> int:
-        """Counts the orders ahead of the given order, except `excluding`. Raises KeyError for an unknown order."""
+        """Counts the orders ahead of the given order, ignoring those in `excluding`.
+
+        Raises KeyError for an unknown order.
+        """
         with self._lock:
             own = self._present[order_id]
             excluded = sum(self._present.get(other, own) < own for other in excluding)

@@ -1,14 +1,19 @@
 """The queue's replicated state machine. Every node applies the same commands in the same order.
 
-- For each order id, the first Enqueue or RecordRejection wins, and so does the first result. The winners are final.
-- An order's position is the log index of its Enqueue. Orders with the most books come first, then the lowest position.
-- Handing out an order does not change the state. The order stays pending until its result is committed (claims.py).
-- An approved order can be refunded once. The first request wins, and is handed out until the refund is complete.
+- For each order id, the first Enqueue or RecordRejection wins, and so does the first result. Neither can be replaced.
+- An order's position is the log index of its Enqueue. Orders with more books come first, and ties go to the lower
+  position.
+- Dispatching an order to an executor does not change the state. The order stays pending until its result is committed
+  (claims.py).
+- An approved order can be refunded once. The first request wins, and polls keep returning it until the refund is
+  complete.
 - An approved order can be marked as shipped once, unless it was refunded first. A mistaken mark can be undone.
-- A completed order's personal data can be erased, unless it awaits shipping. A rejected order keeps no address.
+- A completed order's personal data can be erased, unless the order has yet to be shipped. The address of a rejected
+  order is dropped.
 - A completed order stays in memory until PostgreSQL has it and the recorder evicts it (recorder.py). The id of an
   evicted order is kept, because an order must never run twice.
-- When too many orders are pending or unrecorded, new orders and refunds are refused. Results are always accepted.
+- When too many orders are pending or not yet in PostgreSQL, new orders and refunds are refused. Results are always
+  accepted.
 """
 
 import itertools
@@ -31,9 +36,9 @@ from utils.formats import Format
 class _QueueState(msgspec.Struct, frozen=True):
     # The records of the pending orders, sorted by position.
     pending: list[OrderRecord]
-    # The encoded records of completed orders, in order of completion or of reloading from PostgreSQL.
+    # The encoded records of completed orders, in the sequence in which they completed or were reloaded from PostgreSQL.
     ended: list[bytes]
-    # Each entry has the log index and the order id of a change that PostgreSQL may not have yet.
+    # A (log index, order id) pair for each change that may not have been written to PostgreSQL yet.
     unrecorded: list[tuple[int, str]]
     # The ids of evicted orders, from OrderIds.dump.
     forgotten: bytes = b""
@@ -48,7 +53,8 @@ class QueueMachine:
     def __init__(self, *, ageing: int = 0) -> None:
         self._heap = OrderHeap(ageing=ageing)
         self._pending: dict[str, OrderRecord] = {}
-        # Completed orders are stored encoded, which takes a third of the memory and spares the garbage collector.
+        # Completed orders are kept as encoded bytes, which take a third of the memory of objects and which the garbage
+        # collector does not have to traverse.
         self._completed: dict[str, bytes] = {}
         # A (log index, order id) pair for each order's latest change, kept until that change is known to be in
         # PostgreSQL.
@@ -121,7 +127,7 @@ class QueueMachine:
         return order_id in self._pending
 
     def first_pending(self, count: int, *, excluding: Collection[str] = ()) -> list[OrderRecord]:
-        """Returns up to `count` pending orders by priority."""
+        """Returns up to `count` pending orders, highest priority first."""
         return [self._pending[order_id] for order_id in self._heap.first(count, excluding=excluding)]
 
     def ahead_of(self, order_id: str, *, excluding: Collection[str] = ()) -> int:
@@ -133,10 +139,10 @@ class QueueMachine:
         return next((record.position for record in self._pending.values()), None)
 
     def first_unrecorded(self, count: int) -> list[OrderRecord]:
-        """Returns the first `count` completed orders with changes that may not be in PostgreSQL, oldest change first.
+        """Returns the next `count` completed orders to write to PostgreSQL, oldest change first.
 
-        Orders that changed at the same log index are never split up, because MarkRecorded covers a whole index. The
-        result may therefore be longer than `count`.
+        Orders that changed at the same log index are always returned together, because MarkRecorded marks all of them
+        as written. The result may therefore be longer than `count`.
         """
         chosen: list[OrderRecord] = []
         for index, order_id in self._unrecorded:
@@ -314,7 +320,7 @@ class QueueMachine:
 
 
 def _changed(record: OrderRecord, command: commands.Change, index: int) -> OrderRecord | None:
-    """Returns the changed record. Returns `record` if nothing changes, and None if the change is not allowed."""
+    """Applies the change and returns the new record: `record` itself for a no-op, or None if the change is refused."""
     match command:
         case commands.RequestRefund():
             if record.refund is not None:

@@ -101,7 +101,8 @@ WHERE EXCLUDED.changed_index > EXCLUDED.ended_index AND order_records.changed_in
     SQL(", ").join(SQL("{0} = EXCLUDED.{0}").format(Identifier(name)) for name in _CHANGING),
 )
 
-# The query uses WITH TIES because orders can share a position: a queue that lost its data counts from 1 again.
+# The query uses WITH TIES because two orders can have the same position. That happens if the queue loses its data and
+# restarts its positions at 1.
 _LIST: Final = SQL("""
 SELECT * FROM order_records
 WHERE position > %(after)s
@@ -110,8 +111,8 @@ WHERE position > %(after)s
 ORDER BY position FETCH FIRST %(count)s ROWS WITH TIES
 """).format(_TO_BE_SENT)
 
-# Selects orders that still hold personal data, more than `age_s` seconds after they were completed and (if applicable)
-# shipped.
+# Selects the orders whose personal data is due for erasure. An order qualifies `age_s` seconds after it was completed
+# or, if it was shipped, `age_s` seconds after shipping.
 _ERASABLE: Final = SQL("""
 SELECT order_id FROM order_records
 WHERE recorded_at < now() - make_interval(secs => %(age_s)s)
@@ -171,13 +172,19 @@ class RecordStore:
         return [_record(row) for row in rows]
 
     async def erasable(self, age_s: float, count: int) -> list[str]:
-        """Returns the ids of orders older than `age_s` that hold personal data and are not waiting to be shipped."""
+        """Returns the ids of orders whose personal data is due for erasure.
+
+        These orders are more than `age_s` seconds old, and are not waiting to be shipped.
+        """
         async with self._cursor() as cursor:
             rows = await (await cursor.execute(_ERASABLE, {"age_s": age_s, "count": count})).fetchall()
         return [row["order_id"] for row in rows]
 
     async def recorded_before(self, age_s: float) -> int:
-        """Returns the log index up to which all orders have been in PostgreSQL for over `age_s` seconds, or 0."""
+        """Returns a log index: all orders completed up to it were written to PostgreSQL over `age_s` seconds ago.
+
+        Returns 0 if no order is that old.
+        """
         async with self._cursor() as cursor:
             row = await (await cursor.execute(_RECORDED_BEFORE, (age_s,))).fetchone()
         return 0 if row is None else int(row["ended_index"])
@@ -233,7 +240,8 @@ def _json_list(values: Sequence[Reason | PricedItem | Book]) -> Jsonb:
 
 
 def _record(row: dict[str, Any]) -> OrderRecord:
-    # Rows from earlier versions have NULL in newer columns. Dropping the NULLs gives those fields their defaults.
+    # Rows written by earlier versions have NULL in the newer columns. Omit those values, so that the fields get their
+    # defaults.
     values = {name: value for name, value in row.items() if value is not None}
     if "items" in values:
         values["order"] = values | {

@@ -2,13 +2,13 @@
 
 The recorder runs only on the queue's leader.
 
-The recorder follows the outbox pattern. The state machine keeps a result until a MarkRecorded command covers it, and
-the recorder proposes that command only after PostgreSQL has the result. If the leader crashes in between, the next
-leader writes the same rows again, which is idempotent.
+The recorder follows the outbox pattern. The state machine keeps each result until a MarkRecorded command confirms that
+it was written, and the recorder proposes that command only after the write to PostgreSQL has succeeded. If the leader
+crashes in between, the next leader writes the same rows again, which is idempotent.
 
 An order is evicted once it has been in PostgreSQL for `keys_remembered_s`, or earlier if the queue holds more than
-`remembered_max` completed orders. Age is measured by PostgreSQL's clock, because leaders change. A wrong clock only
-makes eviction happen earlier or later than intended.
+`remembered_max` completed orders. Age is measured by PostgreSQL's clock, because that clock stays the same when the
+leader changes. A wrong clock only makes eviction happen earlier or later than intended.
 """
 
 import asyncio
@@ -71,7 +71,7 @@ class OrderRecorder:
             # A PostgreSQL error that coincides with a cancellation hides the CancelledError, so check explicitly.
             while not task.cancelling():
                 if not self._node.status.ready:
-                    # This wait also ends when the node becomes the leader, because that wakes all waiting tasks.
+                    # Becoming the leader wakes all waiting tasks, so it ends this wait too.
                     await self._wakeups.wait(UNRECORDED)
                 elif not self._machine.unrecorded_count:
                     await self._wakeups.wait(UNRECORDED)

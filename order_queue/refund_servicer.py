@@ -30,8 +30,9 @@ class RefundServicer(NodeServicer, refund_pb2_grpc.RefundServiceServicer):
         while record.refund is not None and not record.refund.done_index and (left_s := remaining_s(deadline)) > 0:
             self._leading_term()
             await self._wakeups.wait(refund_of(record.order_id), left_s)
-            # If the order was evicted during the wait, its refund must be complete. Return the stale record anyway: the
-            # caller's retry will get the current one from PostgreSQL.
+            # The order may have been evicted during the wait, which happens only after its refund is complete. In that
+            # case, return the stale record. The caller will retry, and the retry reads the current record from
+            # PostgreSQL.
             record = self._machine.record(record.order_id) or record
         return pb.RequestRefundResponse(record=order_record_to_proto(record))
 

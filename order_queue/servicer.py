@@ -1,4 +1,4 @@
-"""OrderQueueService: enqueues orders, hands them out to the executors, and reports their outcomes."""
+"""OrderQueueService: enqueues orders, dispatches them to the executors, and reports their outcomes."""
 
 import contextlib
 from collections.abc import Iterable, Sequence
@@ -49,7 +49,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         return pb.RecordRejectionResponse(record=order_record_to_proto(record))
 
     async def GetOrder(self, request: pb.GetOrderRequest, context: Any) -> pb.GetOrderResponse:
-        """Any node can return a completed order, whose outcome is final. All other lookups need the leader."""
+        """Any node can return a completed order, because its outcome is final. All other lookups need the leader."""
         order_id = validation.order_id(request.order_id)
         deadline = poll_deadline(request.wait_ms, context)
         is_known = self._machine.record(order_id) is not None or self._machine.is_evicted(order_id)
@@ -156,7 +156,8 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
     async def _register(
         self, order_id: str, command: commands.Enqueue | commands.RecordRejection, context: CallContext
     ) -> OrderRecord:
-        # Refuse a new order before it reaches the log if the queue is full. Only the leader's count is up to date.
+        # If the queue is full, refuse a new order before it reaches the log. Only the leader makes this check, because
+        # a follower's count of orders may be stale.
         full = self._machine.full(self._bounds) if self._node.status.ready else None
         if full is None or self._machine.record(order_id) is not None or self._machine.is_evicted(order_id):
             result = await self._propose(command, context)
@@ -173,7 +174,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         raise queue_full(full)
 
     def _poll_response(self, records: Sequence[OrderRecord]) -> pb.DequeueResponse:
-        """Builds the response to a poll. Every order at a position below its `ended_below` is completed.
+        """Builds the response to a poll. Its `ended_below` field says that all orders at lower positions are completed.
 
         `ended_below` is correct even on a deposed leader: completion is final, and new orders get higher positions.
         """

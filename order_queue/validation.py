@@ -28,7 +28,7 @@ from utils.pb import order_pb2, order_queue_pb2
 from utils.rpc import convert
 from utils.rpc.errors import InvalidArgument
 
-# ORDER_BYTES_MAX and HANDED_OUT_MAX keep the largest poll response below the message size limit.
+# Together, ORDER_BYTES_MAX and HANDED_OUT_MAX ensure that a poll response never exceeds the message size limit.
 ORDER_BYTES_MAX: Final = 96 * 1024
 HANDED_OUT_MAX: Final = 128
 HELD_MAX: Final = 10_000
@@ -121,7 +121,7 @@ def held_order_ids(values: Sequence[str]) -> frozenset[str]:
 
 
 def handed_out_max(name: str, value: int) -> int:
-    """Returns how many orders to hand out: the requested number, capped at what fits into one response."""
+    """Returns how many orders to dispatch: the requested number, capped at what fits into one response."""
     _require(value > 0, f"{name} must be at least 1")
     return min(value, HANDED_OUT_MAX)
 

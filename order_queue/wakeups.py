@@ -54,7 +54,7 @@ class Wakeups:
 
 
 class WakingMachine:
-    """Wraps the queue's state machine, and wakes the waiting calls after each applied command."""
+    """Wraps the queue's state machine. After applying a command, it wakes any calls waiting for that change."""
 
     def __init__(self, machine: QueueMachine, wakeups: Wakeups) -> None:
         self._machine = machine

@@ -148,7 +148,7 @@ def _decode(data: bytes) -> Payment:
 
 
 class _Entry(msgspec.Struct):
-    """An order's row in journal formats 1 to 3."""
+    """The row that versions 1 to 3 of the journal format stored for each order."""
 
     record: Record[Charge]
     payment: Payment | None

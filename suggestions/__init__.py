@@ -1,1 +1,1 @@
-"""Suggests books with an order (event F), recommends books for a basket, and searches the catalogue."""
+"""Suggests further books during checkout (event F), recommends books for a basket, and searches the catalogue."""

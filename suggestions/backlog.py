@@ -12,7 +12,8 @@ class Backlog:
 
     def __init__(self) -> None:
         self._waiting: dict[str, None] = {}
-        # A queued book is postponed if it is sold out when it reaches the front of the queue.
+        # Books that were sold out when they reached the front of the queue. They wait here until the other books are
+        # done.
         self._postponed: dict[str, None] = {}
         self._taken = 0
         self._reported = 0

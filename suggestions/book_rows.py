@@ -46,7 +46,7 @@ def row_of(book: CatalogueBook) -> BookRow:
 
 
 def plain_sku(sku: str) -> str:
-    """Normalises case and spaces only, because the SKUs "1-12" and "11-2" differ."""
+    """Normalises only case and whitespace. Punctuation is kept, because "1-12" and "11-2" are different SKUs."""
     return " ".join(_storable(sku).casefold().split())[:_INDEXED_LENGTH_MAX]
 
 

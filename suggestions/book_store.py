@@ -15,7 +15,8 @@ from utils.domain.spelling import without_accents
 
 # Recommendations use only this many of a customer's latest orders, because older orders barely improve them.
 _ORDERS_MAX: Final = 50
-# Spelling correction requires this many correct first letters, because those letters are rarely misspelt.
+# Spelling correction assumes that at least this many letters at the start of a word are correct, because typos there
+# are rare.
 _PREFIX_LENGTH_MIN: Final = 3
 _PREFIX_LENGTH_MAX: Final = 8
 
@@ -67,7 +68,7 @@ class BookStore:
         return await self._books(queries.BY_WORDS, parameters, timeout_s)
 
     async def names_near(self, word: str, *, timeout_s: float) -> tuple[str, ...]:
-        """Returns titles and authors that may contain the correct spelling of `word`.
+        """Returns the titles and author names in which a correctly spelt version of `word` may appear.
 
         The result is empty if any book contains `word` itself. `word` must consist of at least three letters.
         """
@@ -77,7 +78,10 @@ class BookStore:
         return tuple(name for row in rows for name in row)
 
     async def bought(self, customer_hash: str, *, timeout_s: float) -> frozenset[str]:
-        """Returns the book keys in a customer's latest approved orders. Orders not yet in PostgreSQL are left out."""
+        """Returns the keys of the books in a customer's latest approved orders.
+
+        Orders that are not in PostgreSQL yet are left out.
+        """
         parameters = {"customer_hash": customer_hash, "orders": _ORDERS_MAX}
         try:
             return frozenset(key for (key,) in await self._postgres.fetch(queries.BOUGHT, parameters, timeout_s))

@@ -99,7 +99,7 @@ class BookWriter:
         await self._postgres.run(lambda connection: migrate(connection, COMPONENT, STEPS), WRITE_TIMEOUT_S)
 
     async def epoch(self) -> str | None:
-        """Returns a value that changes whenever PostgreSQL may have lost books, or None if it has no tables."""
+        """Returns a value that changes whenever PostgreSQL may have lost books, or None if the tables are missing."""
         try:
             rows = await self._postgres.fetch(_EPOCH, {}, CHECK_TIMEOUT_S)
         except StoreUnavailableError as error:
@@ -130,7 +130,10 @@ class BookWriter:
         return await self._execute("DELETE FROM books WHERE book_id = ANY(%(book_ids)s)", {"book_ids": list(book_ids)})
 
     async def keys_after(self, book_id: str) -> dict[str, str]:
-        """Returns up to IDS_PER_PAGE books whose ids follow `book_id`, as a mapping from id to key, sorted by id."""
+        """Returns the next page of books after `book_id`, as a mapping from id to database key.
+
+        A page has up to IDS_PER_PAGE books, sorted by id.
+        """
         return dict(await self._postgres.fetch(_IDS, {"after": book_id, "limit": IDS_PER_PAGE}, WRITE_TIMEOUT_S))
 
     async def merge_pending_words(self) -> None:
@@ -138,7 +141,7 @@ class BookWriter:
         await self._execute(_MERGE_PENDING, {})
 
     async def texts_without_vector(self, book_ids: Iterable[str]) -> dict[str, str]:
-        """Maps book id to text for each of these books that is stored but has no up-to-date vector."""
+        """Returns the texts, keyed by book id, of the given books that are stored but have no up-to-date vector."""
         stored = await self._stored(list(book_ids))
         texts = ((book_id, text_of(row), digest) for book_id, (row, digest) in stored.items())
         return {book_id: text for book_id, text, digest in texts if digest != digest_of(text)}

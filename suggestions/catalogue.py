@@ -17,11 +17,11 @@ CURRENT_S: Final = 10.0
 
 @dataclass
 class Update:
-    """Holds the books that may have changed, and the keys of the books that are no longer sold."""
+    """A catalogue update: the books that may have changed, and the keys of those that are no longer for sale."""
 
     books: list[CatalogueBook] = field(default_factory=list)
     removed: list[str] = field(default_factory=list)
-    # True if a full re-read of the catalogue starts here. Any book that the re-read does not yield is no longer sold.
+    # True if this update starts a full reload of the catalogue. Any book missing from the reload is no longer for sale.
     starts_over: bool = False
     changes_listings: bool = False
 
@@ -52,7 +52,7 @@ class LiveCatalogue:
 
     @property
     def unedited_samples(self) -> list[CatalogueBook]:
-        """Returns the sample books that have no details in the database. Updates never include these books."""
+        """Returns the sample books that have no details in the database. `updates` never yields these books."""
         return [sample for key, sample in self._samples.items() if key not in self._edited_samples]
 
     def id_of(self, key: str) -> str:

@@ -44,10 +44,11 @@ class Indexer:
         on_vectors: Callable[[bool], Awaitable[None]],
         on_changes: Callable[[], None],
     ) -> None:
-        """`on_books` receives a flag: whether PostgreSQL can serve queries. An import does not prevent that.
+        """The callbacks report the indexer's state.
 
-        After each check of PostgreSQL, `on_vectors` receives a flag: whether PostgreSQL is available and has a vector
-        for every book. `on_changes` is called when books change, so that caches can be invalidated.
+        `on_books` is told whether PostgreSQL can serve queries, which it can even during an import. After each check of
+        PostgreSQL, `on_vectors` is told whether PostgreSQL is available and has a vector for every book. `on_changes`
+        is called when books change, so that caches can be invalidated.
         """
         self._writer = writer
         self._catalogue = catalogue
@@ -60,7 +61,8 @@ class Indexer:
         self._epoch: str | None = None
         # True if an update from the catalogue may not have been written to PostgreSQL.
         self._missed_updates = False
-        # True once PostgreSQL has the sample books and no longer has any book that is missing from the catalogue.
+        # True once the sample books have been written to PostgreSQL, and any books that are no longer in the catalogue
+        # have been deleted from it.
         self._reconciled = False
         self._has_pending_words = False
 
@@ -87,7 +89,7 @@ class Indexer:
         except StoreUnavailableError as error:
             await self._report(False, str(error))
         else:
-            # A write may have failed during the check.
+            # Test the epoch again, because a write that failed during the check would have reset it to None.
             await self._report(self._epoch is not None)
         await self._on_vectors(bool(self._has_books) and not self._backlog)
 
@@ -144,7 +146,7 @@ class Indexer:
             self._missed_updates = True
             return
         await self._write(update.books)
-        # Deleting a book also deletes its vector, so nothing is deleted before the whole catalogue has been read.
+        # Delete nothing until the whole catalogue has been read. Deleting a book by mistake would also lose its vector.
         if self._catalogue.is_known:
             await self._delete([self._catalogue.id_of(key) for key in update.removed])
 

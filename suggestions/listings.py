@@ -97,7 +97,7 @@ class Listings:
             return islice(filterfalse(sold_out.__contains__, keys), COMPARED_PER_SUBJECT_MAX)
 
         subjects = sorted({subject for book in books for subject in book.subjects} & self._by_subject.keys())
-        # A rare subject says more about a reader than a common one.
+        # Put the rarest subjects first, because they say more about a reader's taste than common ones do.
         subjects.sort(key=lambda subject: len(self._by_subject[subject]))
         shared: Counter[str] = Counter()
         for subject in subjects[:SUBJECTS_COMPARED_MAX]:

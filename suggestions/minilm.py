@@ -50,7 +50,8 @@ class MiniLmEncoder:
         self._layers: int = config["num_hidden_layers"]
         self._epsilon: float = config["layer_norm_eps"]
         self._tokenizer: Any = Tokenizer.from_file(str(directory / "tokenizer.json"))
-        # Use the token limit of sentence-transformers. tokenizer.json would pad and truncate every text to 128 tokens.
+        # Use the same token limit as sentence-transformers. The settings in tokenizer.json would pad or truncate every
+        # text to 128 tokens.
         limit = json.loads((directory / "sentence_bert_config.json").read_bytes())["max_seq_length"]
         self._tokenizer.enable_truncation(limit)
         self._tokenizer.no_padding()

@@ -12,7 +12,7 @@ from suggestions.encoder import EncoderError
 
 REPOSITORY: Final = "sentence-transformers/all-MiniLM-L6-v2"
 REVISION: Final = "1110a243fdf4706b3f48f1d95db1a4f5529b4d41"
-# The last six files are needed only by sentence-transformers.
+# The built-in encoder needs only the first four files. The other six are for sentence-transformers.
 FILES: Final = (
     "model.safetensors",
     "config.json",

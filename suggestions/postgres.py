@@ -48,7 +48,8 @@ class Postgres:
             max_size=connections_max,
             # When this many callers are waiting for a connection, further ones fail immediately.
             max_waiting=100,
-            # The pool reconnects with exponential backoff. A short timeout resets the backoff, so recovery is quick.
+            # The pool reconnects with exponential backoff, and starts over after this timeout. A short timeout keeps
+            # the backoff small, so the pool reconnects soon after PostgreSQL recovers.
             reconnect_timeout=2.0,
             open=False,
         )

@@ -9,8 +9,9 @@ together.
 
 from typing import Final
 
-# WHERE filters rows after the HNSW index scan. iterative_scan continues that scan until LIMIT rows match. Starting
-# parallel workers or compiling a query would take longer than any of these queries.
+# PostgreSQL applies the WHERE clause after the HNSW index scan, so iterative_scan is needed to keep scanning until
+# enough rows match. Parallel workers and JIT compilation are disabled, because their start-up takes longer than any of
+# these queries.
 SESSION: Final = (
     "-c hnsw.iterative_scan=strict_order -c statement_timeout=5s -c max_parallel_workers_per_gather=0 -c jit=off"
     # With synchronized scans, a scan would start wherever another scan stopped, so its first rows would vary.
@@ -73,7 +74,7 @@ EXACTLY: Final = f"""
 
 # Weight A marks the words of titles, authors and ISBNs. This expression has its own index.
 _NAMES: Final = "ts_filter(words, '{a}')"
-# Replacing & with | matches any of the words.
+# The tsquery `every` requires all the words. Replacing & with | gives `some`, which requires at least one of them.
 _QUERY: Final = """
     query AS MATERIALIZED (
         SELECT every, replace(every::text, '&', '|')::tsquery AS some
@@ -94,10 +95,10 @@ BY_NAME: Final = f"""
 
 
 def _anywhere(query: str, condition: str) -> str:
-    """Selects the books that match `query` and `condition`.
+    """Returns SQL that selects the books matching both `query` and `condition`.
 
-    If the first FEW_BOOKS books contain enough matches, only those books are searched. A GIN scan would be slow for
-    such a common word, because it collects all matches before it returns any.
+    If the first FEW_BOOKS books contain enough matches, the search terms are common and only those books are searched.
+    A GIN index scan would be slow for common terms, because it collects all matches before it returns any.
     """
     is_common = f"(SELECT count(*) >= greatest(%(limit)s, {FEW_BOOKS // 20}) FROM few WHERE words @@ {query})"
     return f"""
@@ -107,8 +108,8 @@ def _anywhere(query: str, condition: str) -> str:
     """
 
 
-# Matches fall into four disjoint groups, which are read from most to least relevant until there are enough matches. If
-# `lacked_model` is set, books that already have a vector from that model are skipped.
+# Matches are split into four disjoint groups. The query reads the most relevant group first, and stops once it has
+# enough matches. If `lacked_model` names a model, the query skips books that already have a vector from that model.
 BY_WORDS: Final = f"""
     WITH {_QUERY}, few AS MATERIALIZED (
         SELECT book_id, title, author, words FROM books LIMIT {FEW_BOOKS}
@@ -130,9 +131,9 @@ BY_WORDS: Final = f"""
     LIMIT %(limit)s
 """
 
-# Finds books whose title or author has a word that starts with one of the `beginnings`, longest prefix first. The
-# result is empty if any book contains `word`. That check scans a few books first, because for a common word a scan is
-# faster than the index.
+# Finds books whose title or author contains a word with one of the prefixes in `beginnings`, trying the longest prefix
+# first. The result is empty if any book contains `word` itself. To test for that, the query first scans a few books,
+# because a scan finds a common word faster than the index does.
 NAMES_NEAR: Final = f"""
     WITH query AS MATERIALIZED (SELECT plainto_tsquery('english', %(word)s) AS every)
     SELECT title, author

@@ -8,14 +8,14 @@ from typing import Final
 from suggestions.listings import Listing
 from utils.domain.works import names_of_work
 
-# Only this many books per author keep their rank. The author's other books move behind those of other authors.
+# An author's top books keep their rank, up to this many. Any others move to the end of the list.
 BOOKS_BY_AUTHOR_MAX: Final = 2
 
 _BETWEEN_AUTHORS: Final = re.compile(r", | and ")
 
 
 def arranged(candidates: Iterable[Listing], owned: Iterable[Listing], sold_out: Container[str]) -> list[Listing]:
-    """Keeps one candidate for each work: the first one in stock. Skips the works in `owned`.
+    """Keeps only the first in-stock edition of each work, and skips any work that has an edition in `owned`.
 
     If an author has more than BOOKS_BY_AUTHOR_MAX books, the extra books move to the end.
     """

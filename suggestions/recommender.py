@@ -27,7 +27,7 @@ log = get_logger()
 # fetched than needed. If too few remain, the query is repeated with the next count.
 NEAR_COUNTS: Final = (40, 160, 640)
 ENTRIES_CACHED_MAX: Final = 4_096
-# Each count in NEAR_COUNTS has its own cache. A cache holds at most this many books, which take about 10 MB.
+# There is a separate cache for each value in NEAR_COUNTS. Each cache holds at most this many books (about 10 MB).
 NEAR_CACHED_MAX: Final = 25_600
 # Cached nearest-neighbour results expire, because another replica may have stored new vectors.
 NEAR_AGE_S_MAX: Final = 60.0
@@ -133,8 +133,8 @@ class Recommender:
             except GenerativeAiError:
                 return Suggestions.of(near[:limit], source)
             chosen = [by_book[book] for book in books]
-            # A choice made from fallback candidates is cached only briefly, so that it is replaced soon after
-            # PostgreSQL recovers.
+            # If the model had to choose from fallback candidates, cache its choice only briefly, so that a better one
+            # replaces it soon after PostgreSQL recovers.
             age_s_max = CHOICE_AGE_S_MAX if source == "vectors" else NEAR_AGE_S_MAX
             choices.put((taste, limit), chosen, loop.time() + age_s_max)
         return Suggestions.of(chosen, "ai")

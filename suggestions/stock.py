@@ -14,12 +14,12 @@ from utils.rpc.errors import ServiceError
 log = get_logger()
 
 REFRESH_INTERVAL_S: Final = 2.0
-# Inventory data older than this limit is ignored, because sold-out books may have been restocked since.
+# Inventory data is ignored once it is older than this, because sold-out books may have been restocked in the meantime.
 AGE_S_MAX: Final = 30.0
 
 
 class StockWatcher:
-    """Follows the changes of the inventory in one background task."""
+    """Tracks inventory changes in a single background task."""
 
     def __init__(self, database: DatabaseClient, on_restock: Callable[[str], None] = lambda _key: None) -> None:
         """`on_restock` receives the key of each sold-out book that becomes available again."""
@@ -30,7 +30,7 @@ class StockWatcher:
         self._failing = False
 
     def sold_out(self) -> Container[str]:
-        """Returns the keys of the books whose copies are all sold or reserved.
+        """Returns the keys of the books that have no unreserved copies left.
 
         The result is empty if the data is stale.
         """

@@ -82,7 +82,7 @@ class Vectoriser:
         # Check the queued books again. Some may have been removed, or another replica may have stored their vectors.
         texts = await self._writer.texts_without_vector(map(self._id_of, keys))
         if texts:
-            # Copies of one book often have the same text.
+            # Encode each distinct text once, because copies of the same book often have identical texts.
             distinct = list(dict.fromkeys(texts.values()))
             vectors = dict(zip(distinct, await self._worker.encode(distinct), strict=True))
             await self._save(texts, [vectors[text] for text in texts.values()])

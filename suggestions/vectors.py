@@ -20,7 +20,8 @@ from suggestions.minilm import TEXTS_PER_PASS, MiniLmEncoder
 from utils import portability
 
 NICENESS: Final = 19
-# The niceness of this process's session relative to other sessions. At 19, indexing would starve on a busy machine.
+# The scheduling priority (niceness) of the worker's Linux session relative to other sessions. It is less than 19,
+# because at 19 indexing would get almost no CPU time on a busy machine.
 SESSION_NICENESS: Final = 10
 # The threads share one copy of the model, but each thread adds up to 50 MB of memory.
 THREADS_MAX: Final = 4

@@ -20,9 +20,10 @@ from utils.topology import PAYMENT, cluster_of
 
 
 class Point(NamedTuple):
-    """A crash point in one call.
+    """A crash point in an RPC.
 
-    `moment` is before or after the call. `victim` is the calling executor or the called service.
+    `moment` says whether the crash happens before or after the call. `victim` says which side crashes: the calling
+    executor or the called service.
     """
 
     service: str
@@ -65,7 +66,10 @@ _ADDRESSES = {"queue": "ORDER_QUEUE", "database": "DB_NODES", "payment": "PAYMEN
 
 
 def points_of(cluster: str) -> list[Point]:
-    """Returns the crash points of a cluster or the payment service. Decision log calls belong to the executors."""
+    """Returns the crash points of a cluster or of the payment service.
+
+    Calls to the decision log count as crash points of the executors.
+    """
     if cluster == "order_executor":
         return [point for point in POINTS if point.victim == "executor"]
     return [point for point in POINTS if point.victim == "service" and _SERVICES.get(point.service) == cluster]
@@ -165,7 +169,10 @@ def _wrap_log(trap: _Trap) -> None:
 
 
 def _wrap_service(trap: _Trap, service: str) -> None:
-    """Adds crash points around a service's RPC handlers. A redirect to the leader skips the "after" point."""
+    """Adds crash points before and after a service's RPC handlers.
+
+    The crash point after a handler is skipped if the handler redirects the caller to the leader.
+    """
     from utils.rpc import server  # noqa: PLC0415
 
     _trap_call(trap, server, "run_unary", "service", lambda method, *_: (service, _name(method)))
@@ -182,7 +189,7 @@ def _trap_call(
 ) -> None:
     """Adds crash points around `owner.function`. `call_of` maps the function's arguments to (service, call).
 
-    A poll that returns no work skips the "after" point.
+    The crash point after the call is skipped if the call is a poll that returned no work.
     """
 
     call = getattr(owner, function)

@@ -202,7 +202,7 @@ async def _slow_disk(process: Process, others: list[Process], show: _Show) -> No
 def _end_at(point: str, end: signal.Signals) -> _Injection:
     async def end_at(process: Process, others: list[Process], show: _Show) -> None:
         async with _restarted_with_hooks(process) as folder:
-            # Only a leader reaches the crash points.
+            # Make the process the leader, because followers never reach the crash points.
             await _transfer_leadership(process, others)
             pid = process.pid
             process.may_run.clear()
@@ -238,7 +238,10 @@ async def _is_leader(process: Process) -> bool:
 
 
 async def _transfer_leadership(process: Process, others: list[Process]) -> None:
-    """Transfers leadership to the process and waits for it. Does nothing with etcd or Bully, which cannot transfer."""
+    """Transfers leadership to the process, and waits until it is the leader.
+
+    Does nothing with etcd or Bully, which do not support such a transfer.
+    """
     cluster = cluster_of(process.name)
     peers = [f"{HOST}:{other.port}" for other in others if cluster_of(other.name) == cluster]
     if not peers:

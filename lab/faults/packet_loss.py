@@ -27,7 +27,7 @@ _ALL: Final = 0xFFFFFFFF
 
 
 class PacketLoss:
-    """Drops the fraction `share` of the packets sent to process `pid`, and of the packets from `pid` to `others`."""
+    """Drops packets sent to process `pid`, and packets that it sends to `others`. `share` is the fraction to drop."""
 
     def __init__(self, pid: int, others: Iterable[int], *, share: float) -> None:
         self._pid = pid
@@ -89,7 +89,10 @@ def _filter(share: float) -> bytes:
 
 
 def _tcp_sockets(pid: int, known: set[str]) -> Iterator[socket.socket]:
-    """Yields a duplicate of each TCP socket of the process that is not in `known`, and adds the socket to `known`."""
+    """Yields a duplicate of each TCP socket that the process has open.
+
+    Skips the sockets that are already in `known`, and adds the others to it.
+    """
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
         process = portability.open_pidfd(pid)
         try:

@@ -50,7 +50,7 @@ class BlockingDatabase:
             yield page
 
     def details_version(self) -> int:
-        """Reads the version of DETAILS_CHANGED linearizably. That key is written whenever book details change."""
+        """Returns the version of the key DETAILS_CHANGED (linearizable). It increases whenever book details change."""
         entry = self._read(DETAILS_CHANGED)
         return 0 if entry is None else entry.version
 

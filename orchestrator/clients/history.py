@@ -24,7 +24,10 @@ class HistoryClient:
     def __init__(
         self, runtime: BlockingRuntime, clusters: Mapping[str, Sequence[str]], participants: Mapping[str, str]
     ) -> None:
-        """Both mappings are keyed by the host names in events. The database goes in `clusters`, not `participants`."""
+        """The keys of both mappings are the host names that appear in events.
+
+        Although the database is a participant, pass it in `clusters`.
+        """
         self._runtime = runtime
         runtime.run(self._open(clusters, participants))
 
@@ -44,7 +47,8 @@ class HistoryClient:
             self._runtime.run(channel.close())
 
     async def _history(self, order_id: str) -> OrderHistory:
-        # Query the queue first. The other services are then sure to have every event that precedes the queue's events.
+        # Query the queue first. Any event that happened before one of the queue's events is then already recorded by
+        # the time the other services are queried.
         response = await self._query(self._queue, order_id)
         if isinstance(response, NotFound):
             raise OrderNotFound("There is no order with this id.")

@@ -64,7 +64,8 @@ class ServiceResult(msgspec.Struct, frozen=True):
 
     clock: VectorClock
     reasons: tuple[Reason, ...] = ()
-    # Whether the service stopped before its last event. If it did and `reasons` is empty, another service stopped it.
+    # Whether the service stopped before finishing all its steps. If so and `reasons` is empty, the cause was a failure
+    # in another service.
     stopped: bool = False
     # The events that happened at the service, in order.
     events: tuple[HistoryEvent, ...] = ()
@@ -126,7 +127,7 @@ class VerificationClient:
         self._runtime.submit(self._stop(run, cause))
 
     def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[Service]) -> None:
-        """Tells all three services to evict the run's state. Returns immediately and never raises.
+        """Tells all three services to discard their state for this run. Returns immediately and never raises.
 
         `services` lists the services whose results were merged into the final clock. Each listed service checks its own
         clock against the final clock.

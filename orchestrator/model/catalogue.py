@@ -49,7 +49,7 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
         return bool(self.title) and not self.removed and self.price_cents is not None and self.stock_version > 0
 
     def book(self) -> CatalogueBook:
-        """Decodes the book's attributes. The returned price and stock are not current."""
+        """Decodes the book's attributes. The price and stock in the result may be out of date."""
         if self.details:
             return _decoded(self.key, self.details, self.sample)
         return self.sample or book_of(self.key, BookDetails())
@@ -104,11 +104,11 @@ class Catalogue:
         return self._find(1, f"id {book_id}")
 
     def with_title(self, title: str, limit: int) -> list[Entry]:
-        """Returns up to `limit` books with exactly this title, followed by up to `limit` removed books with it."""
+        """Returns the books with exactly this title: up to `limit` current ones, then up to `limit` removed ones."""
         return self._find(limit, f"title {title}", f"removed title {title}")
 
     def with_spelling(self, name: str, limit: int) -> list[Entry]:
-        """Works like `with_title`, but ignores spelling differences and matches the samples' alternative titles."""
+        """Works like `with_title`, but tolerates spelling variants and also finds sample books by alternative title."""
         loose = loose_title(name)
         return self._find(limit, f"spelling {loose}", f"removed spelling {loose}")
 
@@ -178,7 +178,11 @@ class Catalogue:
 
 @functools.lru_cache(maxsize=1_000)
 def _decoded(key: str, details: bytes, sample: CatalogueBook | None) -> CatalogueBook:
-    """Every visitor requests the first page, and decoding its books would take most of that request's time."""
+    """Decodes a book, with caching.
+
+    Every visitor requests the first page of the catalogue, and without the cache that request would spend most of its
+    time decoding.
+    """
     return book_of(key, _DETAILS.decode(details), sample)
 
 

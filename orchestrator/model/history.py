@@ -10,7 +10,7 @@ from utils.domain.order_record import OrderRecord
 
 # Maps a participant's event to its vote.
 VOTES: Final = {"prepared": "commit", "declined": "abort", "busy": "busy"}
-# Maps the coordinator's decision event to the event that participants record when they apply that decision.
+# For each of the coordinator's decisions, the event that a participant records when it applies that decision.
 DECISIONS: Final = {"commit decided": "committed", "reject decided": "aborted"}
 
 # Identifies a two-phase commit attempt by its epoch and its number.
@@ -26,7 +26,7 @@ class OrderHistory(msgspec.Struct, frozen=True):
     record: OrderRecord
     events: tuple[HistoryEvent, ...]
     claim: Claim | None = None
-    # The current two-phase commit attempt, if an executor has the order and has not decided yet.
+    # The current two-phase commit attempt, if an executor is processing the order and has not reached a decision.
     under_way: AttemptKey | None = None
     # Maps each service that did not respond to its error message. For a completed order, only the queue is queried.
     missing: Mapping[str, str] = {}
@@ -46,7 +46,7 @@ class OrderHistory(msgspec.Struct, frozen=True):
         if (decided := self.decided) is None:
             return ""
         ends = [event for event in self.events if event.host == participant and event.name == DECISIONS[decided.name]]
-        # An abort also covers all earlier attempts, so the abort of a later attempt counts too.
+        # Aborting an attempt also aborts all earlier ones, so an abort of a later attempt applies this decision too.
         return ends[-1].name if ends and attempt_of(ends[-1]) >= attempt_of(decided) else ""
 
 

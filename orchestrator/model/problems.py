@@ -47,7 +47,10 @@ class QueryInvalid(Problem, status=400, code="query_invalid"):
 
 
 class OrderRejected(Problem, status=400, code="order_rejected"):
-    """Verification rejected an order from POST /v2/checkout. POST /checkout returns a rejected order with 200."""
+    """Verification rejected the order.
+
+    Only POST /v2/checkout reports this as an error. POST /checkout reports a rejection with status 200.
+    """
 
 
 class OrderNotFound(Problem, status=404, code="order_not_found"):
@@ -59,7 +62,10 @@ class BookNotFound(Problem, status=404, code="book_not_found"):
 
 
 class BookAmbiguous(Problem, status=409, code="book_ambiguous"):
-    """Nothing was ordered, because a name matches several books. `candidates` lists the matches that are on sale."""
+    """Nothing was ordered, because an item's name matches several books.
+
+    `candidates` lists the matching books that are for sale.
+    """
 
     def __init__(self, candidates: Sequence[CatalogueBook], *, has_more: bool, field: str) -> None:
         described = [
@@ -93,7 +99,7 @@ class BodyTooLarge(Problem, status=413, code="body_too_large"):
 
 
 class UnsupportedMediaType(Problem, status=415, code="unsupported_media_type"):
-    """The body is not plain JSON in UTF-8."""
+    """The body has an unsupported media type or charset, or is compressed."""
 
 
 class KeyReused(Problem, status=422, code="idempotency_key_reused"):

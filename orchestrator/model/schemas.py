@@ -1,8 +1,8 @@
-"""Parses a checkout request, and defines the stages of an order before the queue: requested, priced, accepted.
+"""Parses a checkout request, and defines an order's stages before it is enqueued: requested, priced and accepted.
 
 Customers type and paste text in many forms, so `parse_checkout` normalizes each field (utils/domain/spelling.py) before
-it validates it. It refuses only a malformed body, such as one with a field of the wrong type. A missing text field
-becomes an empty string, which the verification services judge later.
+validating it. The parser refuses a body only if it is malformed, for example if a field has the wrong type. A missing
+text field becomes an empty string, which the verification services judge later.
 """
 
 import re

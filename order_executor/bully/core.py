@@ -35,7 +35,7 @@ class Message:
     sender: str
     recipient: str
     kind: Kind
-    # Only a PONG sets this field, which says whether the sender is the leader.
+    # Whether the sender is the leader. This field is set only in a PONG.
     leads: bool = False
 
 
@@ -50,8 +50,8 @@ class Timing:
     takeover: int
     # How often a leader repeats COORDINATOR.
     repeat: int
-    # How long a leader backs off after another node has raised the epoch. Without this backoff, the two leaders of a
-    # partition would take the epoch from each other faster than either could use it.
+    # How long a leader backs off after another node has raised the epoch. Without this backoff, the leaders on the two
+    # sides of a partition would keep deposing each other, and neither would get any work done.
     fenced: int
 
 

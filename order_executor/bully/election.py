@@ -156,7 +156,8 @@ class BullyElection:
     async def _begin(self, incarnation: str) -> Epoch | None:
         """Raises the epoch and reads all decisions. Returns None if another node raises the epoch meanwhile."""
         epoch = await self._fenced_log.epoch()
-        # An earlier try may have raised the epoch and lost the response. In that case, do not raise the epoch again.
+        # An earlier attempt may have raised the epoch even though its response was lost. If so, do not raise the epoch
+        # again.
         if epoch.incarnation != incarnation:
             epoch = await self._fenced_log.raise_epoch(epoch.number, self._core.node_id, incarnation)
         if epoch.incarnation == incarnation:

@@ -23,16 +23,16 @@ class FencedLogClient:
         return convert.epoch_from_proto(response.epoch)
 
     async def raise_epoch(self, expected_number: int, node_id: str, incarnation: str) -> Epoch:
-        """Tries to raise the epoch, and returns the current epoch.
+        """Tries to raise the epoch, and returns the epoch that is current afterwards.
 
-        The caller holds that epoch if the result carries the caller's `incarnation`.
+        The caller holds the returned epoch if its `incarnation` matches the one passed in.
         """
         request = pb.RaiseEpochRequest(expected_number=expected_number, node_id=node_id, incarnation=incarnation)
         response = await self._stub.RaiseEpoch(request, timeout=OPERATION_TIMEOUT_S)
         return convert.epoch_from_proto(response.epoch)
 
     async def record(self, epoch: Epoch, commands: Sequence[Command]) -> Sequence[OrderDecision | None]:
-        """Raises FailedPrecondition if `epoch` is stale, in which case this call has recorded nothing."""
+        """Raises FailedPrecondition, without recording anything, if `epoch` is stale."""
         request = pb.RecordDecisionsRequest(
             epoch=convert.epoch_to_proto(epoch), commands=[convert.command_to_proto(command) for command in commands]
         )
@@ -45,7 +45,10 @@ class FencedLogClient:
         ]
 
     async def read_into(self, log: DecisionLog) -> None:
-        """Overwrites `log` with the database's decisions. The copy is complete unless the caller loses the epoch."""
+        """Overwrites `log` with the database's decisions.
+
+        The copy may be incomplete if another node raises the epoch during the read.
+        """
         decisions: list[OrderDecision] = []
         while True:
             request = pb.ReadDecisionsRequest(after=len(decisions))

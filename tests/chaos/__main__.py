@@ -32,8 +32,8 @@ def main() -> int:
     directory = Path(tempfile.mkdtemp(prefix="bookstore-chaos-"))
     plan = Plan(seed, arguments.seconds, arguments.cycles, gap_s_max=GAP_S_MAX)
     if arguments.containers:
-        # Gaps between completed orders are not checked in containers, because Docker takes seconds to disconnect or
-        # start a container, and stalls the others meanwhile.
+        # When running in containers, do not limit the gaps between completed orders. Docker takes seconds to disconnect
+        # or start a container, and stalls the other containers meanwhile.
         plan = replace(plan, where="--containers", gap_s_max=math.inf)
     with _machines(directory, in_containers=arguments.containers) as machines:
         verdict = run(plan, machines, directory, lambda line: print(line, flush=True))

@@ -198,9 +198,9 @@ def _reads_are_linearizable(case: _Case) -> Iterator[Violation]:
 
 
 def _outcomes_are_justified(case: _Case) -> Iterator[Violation]:
-    """The outcome must follow from the payment method and the stock.
+    """Checks that each order's outcome is explained by its payment method and by the stock.
 
-    Limited editions stay sold out, because they are never restocked.
+    Limited editions are never restocked, so an edition that was sold out during the run is still sold out at the end.
     """
     for key, end in case.ends.items():
         purchase = case.history.purchases[key]
@@ -328,10 +328,11 @@ def _records_agree(case: _Case) -> Iterator[Violation]:
 
 
 def _larger_orders_come_first(case: _Case) -> Iterator[Violation]:
-    """The queue must hand out the largest waiting order first, and the earliest among equals.
+    """The queue must dispatch the largest waiting order first. Among orders of equal size, the oldest must go first.
 
-    The check uses log indexes instead of a clock. A leader applies every committed entry before it hands out orders.
-    The leader skips orders that an executor holds, but those orders were handed out at an earlier index.
+    The check compares log indexes instead of timestamps, which works because a leader applies every committed entry
+    before it dispatches orders. The leader does skip orders that an executor already holds, but those were dispatched
+    at an earlier index.
     """
     given_ever = {order_id for hand_out in case.evidence.hand_outs for order_id in hand_out.order_ids}
     ranks = {

@@ -31,17 +31,19 @@ class Record(msgspec.Struct, frozen=True):
 
 
 class HandOut(msgspec.Struct, frozen=True):
-    """A batch of orders that the queue handed to an executor, highest priority first."""
+    """A batch of orders that the queue dispatched to an executor, highest priority first."""
 
     order_ids: tuple[str, ...]
-    # The index of the last log entry that the queue had applied when it chose this batch.
+    # The queue's last applied log index at the time when it chose this batch.
     applied: int
 
 
 class Evidence(msgspec.Struct):
-    """`stock` is keyed by title. `reservations` and `holds` are the ids of orders still in doubt at a participant.
+    """The final state of the services.
 
-    `hand_outs` is chronological for each node. `alarms` are log lines.
+    `stock` is keyed by title. `reservations` and `holds` list the ids of the orders that are still in doubt at the
+    database and the payment service, respectively. `hand_outs` lists each queue node's batches in chronological order.
+    `alarms` contains log lines.
     """
 
     stock: dict[str, StockLevel]

@@ -51,8 +51,8 @@ def gaps(history: History) -> list[Gap]:
     since_s = 0.0
     for at_s, is_end, key in moments:
         if is_end:
-            # Nothing is pending if the order's first response already reported its outcome. Its waiting time is then
-            # unknown, so record no gap.
+            # If an order's first response already reported the outcome, the order was never seen as pending. With no
+            # other order pending, the start of the gap is unknown, so no gap is recorded.
             if pending:
                 found.append(_gap(history, since_s, at_s))
             pending.discard(key)

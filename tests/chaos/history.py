@@ -158,7 +158,10 @@ class Recorder:
             return len(self.history.purchases), len(self.history.exchanges)
 
     def wait_for_outcomes(self, count: int, timeout_s: float) -> bool:
-        """Waits until `count` purchases that start after this call have completed. Returns False on timeout."""
+        """Waits until `count` new purchases have completed. Returns False on timeout.
+
+        Purchases that started before this call do not count.
+        """
         with self._guard:
             old = set(self.history.purchases)
             looked_at = len(self.history.exchanges)

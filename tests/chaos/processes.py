@@ -22,7 +22,7 @@ from tests.support.network import NetworkThread
 from tests.support.waiting import eventually
 
 _END_TIMEOUT_S = 60.0
-# Reaching a crash point can take long, because a cluster may have to elect a leader before any order proceeds.
+# It can take a long time to reach a crash point, because orders may have to wait for a cluster to elect a leader.
 _CRASH_TIMEOUT_S = 120.0
 _POLL_S = 0.05
 

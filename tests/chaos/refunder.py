@@ -13,8 +13,8 @@ RETRY_S = (0.1, 0.5)
 ASK_AGAIN_SHARE = 0.3
 RESTOCK_SHARE = 0.6
 
-# Takes an order id and whether to restock. Returns the refund code, or "" if the refund is still pending. Raises
-# ServiceError, or RuntimeError during a full restart.
+# A function that requests a refund, given an order id and a restock flag. It returns the refund code, or "" if the
+# refund is still pending. It can raise ServiceError, or RuntimeError while the whole system is restarting.
 Ask = Callable[[str, bool], str]
 
 

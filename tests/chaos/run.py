@@ -32,7 +32,7 @@ SECONDS_PER_CYCLE_MAX = 30.0
 WARM_UP_S = 3.0
 # How long clients may take to finish: the time allowed for an order to complete, plus time for one last response.
 FINISH_S = END_S_MAX + 60.0
-# How long to wait for new orders to complete after a fault. The timeout exceeds the deadline of any order.
+# How long to wait for new orders to complete after a fault. This is longer than any order is allowed to take.
 CALM_TIMEOUT_S = END_S_MAX + 10.0
 EDITIONS_PER_MINUTE = 12
 # The longest allowed gap between completed orders while only a single cluster node is down.

@@ -57,8 +57,8 @@ class Kind(enum.StrEnum):
     FULL_DISK = "full disk"
 
 
-# For each kind of fault that targets specific nodes, this table gives the weight in the random draw and the range of
-# durations in seconds.
+# The kinds of fault that target specific nodes. Each value is (weight in the random draw, range of durations in
+# seconds).
 _TARGETED = {
     Kind.KILL: (3, (0.0, 0.0)),
     Kind.CRASH: (2, (0.0, 0.0)),
@@ -103,7 +103,7 @@ class Fault:
 
     @property
     def one_node(self) -> bool:
-        """Whether a single cluster node is the only unavailable process during this fault."""
+        """Whether this fault affects exactly one cluster node while all other processes are available."""
         return not self.into_recovery and len(self.targets) == 1 and self.targets[0].cluster in CLUSTERS
 
 
@@ -128,7 +128,10 @@ def schedule(seed: int, possible: Collection[Kind]) -> Iterator[Fault]:
 
 
 def _one_node(random_source: random.Random, possible: Collection[Kind]) -> Iterator[Fault]:
-    """Kinds of fault are drawn without replacement, so that every cluster soon suffers every kind."""
+    """Yields single-node faults.
+
+    The kinds are drawn without replacement, so that every cluster is soon hit by every kind of fault.
+    """
     while True:
         pack = [
             (kind, cluster)
@@ -145,7 +148,7 @@ def _one_node(random_source: random.Random, possible: Collection[Kind]) -> Itera
 def _node_of_each_cluster(random_source: random.Random, possible: Collection[Kind]) -> Fault:
     """Returns a fault that targets one node of each cluster, so that every cluster keeps a majority.
 
-    In a SPLIT the targets form the minority side, with or without the orchestrator.
+    In a SPLIT, the targeted nodes form the minority side of the partition, and the orchestrator may be on either side.
     """
     targets = [_node(random_source, cluster) for cluster in CLUSTERS]
     with_them = _draw(random_source, {None: 5, PAYMENT: 3, ORCHESTRATOR: 2})
