@@ -62,8 +62,8 @@ class ImportPreview(msgspec.Struct, frozen=True):
     notes: Sequence[str]
     # Warnings about the list as a whole, for example that it has already been imported.
     warnings: Sequence[str]
-    # True if the import needs `again`: the list was imported before, and repeating it would change the stock or put a
-    # book on sale.
+    # True if the option `again` is required. The list was imported before, and repeating the import would change the
+    # stock or make a book available.
     needs_again: bool
     plan: _Plan
 

@@ -194,7 +194,7 @@ class World:
                 yield Step("elect", -1), state._replace(leaders=(*deposed, leader)), None
 
     def _deposed(self, leaders: tuple[int, ...]) -> Iterator[tuple[int, ...]]:
-        """Yields each possible choice of which deposed leaders keep running, up to the scenario's `deposed_max`."""
+        """Yields every subset of the deposed leaders that may keep running. A subset has at most `deposed_max`."""
         dead = self._states["leader"].number(Dead())
         places = range(len(leaders))
         for living in itertools.combinations(places, min(len(leaders), self.scenario.deposed_max)):

@@ -209,7 +209,7 @@ class _StreamCalls:
         self.outbox: Outbox[multiplex_pb2.Outcome | int] = Outbox()
 
     async def read(self, batches: AsyncIterator[multiplex_pb2.CallBatch]) -> None:
-        """Starts each incoming call, until the caller closes the stream."""
+        """Reads calls from the stream and starts a handler for each, until the caller closes the stream."""
         async for batch in batches:
             count("rpc.server.messages")
             for call in batch.calls:

@@ -30,7 +30,7 @@ class RunOutcome:
     clock: VectorClock
     # The events that happened, in order, each with its vector clock.
     events: dict[Event, VectorClock]
-    # All of this service's reasons to reject the order, including those from checks whose event never happened.
+    # All of this service's reasons to reject the order, even from checks that were not recorded as events.
     reasons: tuple[Reason, ...]
     stopped: bool
 

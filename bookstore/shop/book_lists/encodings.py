@@ -70,7 +70,7 @@ def _validate(data: bytes, encoding: str) -> None:
 
 
 def _sample(data: bytes) -> bytes:
-    """Returns the first non-ASCII lines of a large file, because guessing the encoding decodes the input many times."""
+    """Returns only the first non-ASCII lines of a large file, because guessing from the whole file would be slow."""
     if len(data) <= _SAMPLE_BYTES:
         return data
     sample, file = bytearray(), io.BytesIO(data)

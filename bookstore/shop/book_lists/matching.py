@@ -27,9 +27,9 @@ class BookIndex:
         self._states_conditions = any(row.condition for row in rows)
         self.by_key: dict[str, ShopBook] = {}
         self._by_sku: dict[str, ShopBook] = {}
-        # Books are put into separate buckets depending on whether they have an SKU and an ISBN. A row with an unknown
-        # SKU can then skip all books that have an SKU, and likewise for ISBNs. Matching thus stays fast even if many
-        # copies share a title.
+        # Books are grouped by the identifiers they have: an SKU, an ISBN, both or neither. A row with a new SKU cannot
+        # match a book that has a different SKU, so the row skips those groups. The same holds for ISBNs. Matching thus
+        # stays fast even if many copies share a title.
         self._buckets: dict[str, list[ShopBook]] = {}
         for book in books:
             self.put(book)

@@ -45,7 +45,7 @@ class Record:
         return self.parse(self.cells[role][0], parse, is_optional=is_optional) if role in self.cells else None
 
     def each(self, role: str, parse: Callable[[Cell], _T], *, is_optional: bool = False) -> Iterator[_T]:
-        """Parses all cells of the role, and yields the valid values."""
+        """Parses the cell of every column that has this role, and yields the valid values."""
         for entry in self.cells.get(role, ()):
             if (value := self.parse(entry, parse, is_optional=is_optional)) is not None:
                 yield value

@@ -26,7 +26,7 @@ from tests.support.fake_generative_ai import FakeGenerativeAi, hangs
 from tests.support.waiting import eventually
 from utils.catalogue import load_catalogue
 from utils.clocks.vector_clock import VectorClock
-from utils.domain.order import PricedItem
+from utils.domain.order import OrderItem, PricedItem
 from utils.generative_ai.client import GenerativeAi
 from utils.pb import fraud_detection_pb2, suggestions_pb2, transaction_verification_pb2
 from utils.rpc.blocking import BlockingRuntime
@@ -126,6 +126,7 @@ def order(**changes: Any) -> PricedCheckout:
     return PricedCheckout(
         order_id=secrets.token_hex(16),
         request=parse_checkout(order_body(("1984", 1), **changes)),
+        requested=(OrderItem("1984", 1),),
         items=(PricedItem("1984", 1, 1000),),
         unknown_titles=(),
         shipping_cents=0,

@@ -84,7 +84,7 @@ def _table(sheet: python_calamine.CalamineSheet, marks: SheetMarks) -> FileTable
 def _cell(value: object) -> Cell:
     match value:
         case str():
-            # Calamine decodes the escapes of control characters, but not those of these two noncharacters.
+            # Calamine decodes escaped control characters, but leaves these two Unicode noncharacters escaped.
             return value.replace("_xFFFE_", "\ufffe").replace("_xFFFF_", "\uffff") if "_xFFF" in value else value
         case bool():
             return str(value).lower()

@@ -1,4 +1,4 @@
-"""Finds the errors and units (see marks.py) in an Excel 97-2003 workbook.
+"""Finds the cells of an Excel 97-2003 workbook that hold an error or are formatted with a unit (see marks.py).
 
 Such a workbook holds records ([MS-XLS]) in a compound file ([MS-CFB]).
 """
