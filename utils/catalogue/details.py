@@ -44,7 +44,8 @@ class BookDetails(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     location: str = ""
     # The digest that identifies the cover image, which is stored outside the replicated database.
     cover: str = ""
-    # This book's stock count in the most recent import. If the next import repeats this count, the count probably misses the sales since then, so the stock level is kept.
+    # This book's stock count in the most recent import. If the next import repeats this count, the count probably
+    # misses the sales since then, so the stock level is kept.
     counted: int | None = None
 
 
