@@ -133,7 +133,7 @@ SNAPSHOT: Format[_State] = Format("a snapshot of the database", _State, version=
 # A version 5 snapshot is a sequence of parts. The first part is a version 4 snapshot that holds only the first batch of
 # keys. Each further part is a dictionary with the next batch.
 _IN_PARTS = bytes((5,))
-# The number of keys per part. Encoding this many holds the GIL for about two milliseconds.
+# Encoding a part holds the GIL, so parts are kept small.
 _PART_KEYS = 1_000
 _PART = msgspec.msgpack.Decoder(dict[str, Stored])
 

@@ -39,7 +39,7 @@ TEXT_LENGTH_MAX = 16_384
 ENTRIES_MAX = 1_000
 # A page is cut short at this many characters, so that the response fits in a gRPC message.
 PAGE_TEXT_MAX = 1_000_000
-# Applying a transaction of this size blocks the event loop for about 10 ms.
+# Applying a transaction blocks the event loop, so its size is limited to keep heartbeats on time.
 OPERATIONS_MAX = 2_000
 RESERVATIONS_MAX = 1_000
 CLIENT_ID_LENGTH_MAX = 64

@@ -18,8 +18,8 @@ from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unimplemented
 # Every transaction that adds a book or assigns an SKU also updates this key by compare-and-set. This prevents two
 # concurrent writers from adding the same book or assigning the same SKU.
 _IDENTITIES_KEY: Final = "books:identities"
-# Older versions of the services reload book details only when this key is written. Every command must therefore include
-# this operation in its last transaction.
+# Every command that changes a book must include this operation in its last transaction. The orchestrator uses the key's
+# version to check that its cache is current, and older services reload book details only when the key is written.
 PUBLISH: Final = Operation(keys.DETAILS_CHANGED, put=1)
 _READ_ALL_TIMEOUT_S: Final = 120.0
 _WRITE_TIMEOUT_S: Final = 30.0

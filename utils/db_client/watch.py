@@ -16,7 +16,6 @@ from typing import Final
 import msgspec
 
 from utils.db_client.client import DatabaseClient, DatabaseEntry
-from utils.observe.counters import count
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unimplemented
 
 PAGE_TIMEOUT_S: Final = 5.0
@@ -102,7 +101,6 @@ class Watcher:
             read.after_key = page.entries[-1].key if page.more else ""
             if not page.more:
                 del read.prefixes[0]
-        count("database.full_reads")
         if read.revision is None:
             self._full_read = _FullRead(list(self._prefixes))
         else:
