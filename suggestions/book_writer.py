@@ -75,10 +75,10 @@ _IDS: Final = "SELECT book_id, coalesce(key, title) FROM books WHERE book_id > %
 _MERGE_PENDING: Final = "SELECT gin_clean_pending_list('books_by_words'), gin_clean_pending_list('books_by_name')"
 
 
-class Written(NamedTuple):
-    """`rows` is the number of rows that changed. `without_vector` has the keys of the books that need a vector."""
+class Difference(NamedTuple):
+    """`changed` has the books that differ from their stored rows. `without_vector` has the keys that need a vector."""
 
-    rows: int
+    changed: list[CatalogueBook]
     without_vector: list[str]
 
 
@@ -109,21 +109,23 @@ class BookWriter:
         # If the table books_epoch is empty, the empty string serves as the epoch.
         return str(rows[0][0]) if rows else ""
 
-    async def write_books(self, books: Sequence[CatalogueBook]) -> Written:
-        """Upserts the books that differ from their stored rows, in one statement. Stored vectors are preserved."""
-        rows = [row_of(book) for book in books]
-        stored = await self._stored([row.book_id for row in rows])
-        changed: list[dict[str, Any]] = []
-        without_vector: list[str] = []
-        for book, row in zip(books, rows, strict=True):
-            stored_row, digest = stored.get(row.book_id, (None, None))
+    async def compare(self, books: Sequence[CatalogueBook]) -> Difference:
+        """Compares the books with their stored rows and vectors."""
+        stored = await self._stored([book.book_id for book in books])
+        difference = Difference([], [])
+        for book in books:
+            row = row_of(book)
+            stored_row, digest = stored.get(book.book_id, (None, None))
             if row != stored_row:
-                changed.append(_with_words(row))
+                difference.changed.append(book)
             if digest != digest_of(text_of(row)):
-                without_vector.append(book.key)
-        if changed:
-            await self._execute(_UPSERT_BOOKS, {"rows": msgspec.json.encode(changed).decode()})
-        return Written(len(changed), without_vector)
+                difference.without_vector.append(book.key)
+        return difference
+
+    async def write_books(self, books: Sequence[CatalogueBook]) -> None:
+        """Upserts the books in one statement. Stored vectors are preserved."""
+        rows = [_with_words(row_of(book)) for book in books]
+        await self._execute(_UPSERT_BOOKS, {"rows": msgspec.json.encode(rows).decode()})
 
     async def delete_books(self, book_ids: Collection[str]) -> int:
         """Deletes the books with their vectors, and returns how many there were."""

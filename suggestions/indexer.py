@@ -65,6 +65,9 @@ class Indexer:
         # have been deleted from it.
         self._reconciled = False
         self._has_pending_words = False
+        # The number of books that need a vector and are still being written. They join the backlog after the write,
+        # because the vectoriser skips books that are not stored.
+        self._unqueued = 0
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
@@ -91,7 +94,7 @@ class Indexer:
         else:
             # Test the epoch again, because a write that failed during the check would have reset it to None.
             await self._report(self._epoch is not None)
-        await self._on_vectors(bool(self._has_books) and not self._backlog)
+        await self._on_vectors(bool(self._has_books) and not self._backlog and not self._unqueued)
 
     async def _prepare_store(self) -> None:
         """Raises StoreUnavailableError."""
@@ -170,13 +173,20 @@ class Indexer:
 
     async def _write(self, books: Sequence[CatalogueBook]) -> None:
         for start in range(0, len(books), BOOKS_PER_BATCH):
-            written = await self._writer.write_books(books[start : start + BOOKS_PER_BATCH])
-            self._backlog.add(written.without_vector)
-            if written.without_vector:
-                await self._on_vectors(False)
-            if written.rows:
-                self._has_pending_words = True
-                self._on_changes()
+            changed, without_vector = await self._writer.compare(books[start : start + BOOKS_PER_BATCH])
+            self._unqueued += len(without_vector)
+            try:
+                # Report before the write. A search would miss the new rows if it assumed that every book has a vector.
+                if without_vector:
+                    await self._on_vectors(False)
+                if changed:
+                    await self._writer.write_books(changed)
+                    self._has_pending_words = True
+                    self._on_changes()
+            finally:
+                # The books are queued after an error too, because a write that timed out may have been committed.
+                self._backlog.add(without_vector)
+                self._unqueued -= len(without_vector)
 
     async def _delete(self, book_ids: Collection[str]) -> None:
         if book_ids and await self._writer.delete_books(book_ids):

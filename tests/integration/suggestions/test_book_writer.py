@@ -1,4 +1,4 @@
-"""BookWriter updates only the rows that have changed, and the previous release can still use its tables."""
+"""BookWriter finds the rows that have changed, and the previous release can still use its tables."""
 
 import asyncio
 from typing import Any
@@ -27,17 +27,19 @@ def write_as_previous_version(connection: psycopg.Connection[Any], book: Catalog
     connection.execute(PREVIOUS_UPSERT, row)
 
 
-async def test_only_books_that_differ_are_written_and_only_new_texts_need_a_vector(writer: BookWriter) -> None:
+async def test_only_books_that_differ_need_a_write_and_only_new_texts_need_a_vector(writer: BookWriter) -> None:
     await writer.create_tables()
-    assert await writer.write_books(BOOKS) == (4, [book.key for book in BOOKS])
+    assert await writer.compare(BOOKS) == (list(BOOKS), [book.key for book in BOOKS])
+    await writer.write_books(BOOKS)
     await save(writer, *BOOKS)
-    assert await writer.write_books(BOOKS) == (0, [])
+    assert await writer.compare(BOOKS) == ([], [])
     edited = (
         msgspec.structs.replace(A, location="Shelf 3", cover="abc"),
         msgspec.structs.replace(B, sku="B-1"),
         msgspec.structs.replace(C, description="Another description."),
     )
-    assert await writer.write_books(edited) == (2, [C.key])
+    assert await writer.compare(edited) == (list(edited[1:]), [C.key])
+    await writer.write_books(edited)
     assert await writer.texts_without_vector(book.book_id for book in BOOKS) == {C.book_id: text_of(edited[2])}
 
 
@@ -45,13 +47,13 @@ async def test_the_vector_of_a_deleted_book_is_skipped(writer: BookWriter) -> No
     await seed(writer, *BOOKS)
     assert await writer.delete_books([D.book_id, "unknown"]) == 1
     await save(writer, *BOOKS)
-    assert await writer.write_books(BOOKS) == (1, [D.key])
+    assert await writer.compare(BOOKS) == ([D], [D.key])
 
 
 async def test_details_that_postgres_would_reject_do_not_block_other_books(writer: BookWriter) -> None:
     odd = book_of("Odd", BookDetails(title="ﷺ" * 200, author="A\0B", year=10**12, sku="\0", subjects=('"{\\', "\0")))
     await seed(writer, odd, A)
-    assert (await writer.write_books([odd, A])).rows == 0
+    assert (await writer.compare([odd, A])).changed == []
 
 
 async def test_replicas_may_write_at_the_same_time(postgres: PostgresServer) -> None:
@@ -77,7 +79,8 @@ async def test_books_and_vectors_of_the_previous_version_survive_the_migration(
             connection.execute("INSERT INTO book_embeddings VALUES (%s, %s, %s, %s)", vector)
     await writer.create_tables()
     assert await titles_near(store, A.key) == [B.title, C.title, D.title]
-    assert await writer.write_books(BOOKS) == (4, [])
+    assert await writer.compare(BOOKS) == (list(BOOKS), [])
+    await writer.write_books(BOOKS)
     assert await store.by_words("alphabets", 3, timeout_s=5) == (A.book,)
 
 

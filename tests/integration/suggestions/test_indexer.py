@@ -63,6 +63,7 @@ class Shop:
         self.worker = FakeWorker()
         self.health: list[bool] = []
         self.has_vectors = False
+        self.vector_reports = 0
         self.changes = 0
 
     @asynccontextmanager
@@ -72,6 +73,7 @@ class Shop:
 
         async def on_vectors(complete: bool) -> None:
             self.has_vectors = complete
+            self.vector_reports += 1
 
         def on_changes() -> None:
             self.changes += 1
@@ -173,6 +175,30 @@ async def test_a_change_during_a_batch_loses_no_vector_and_leaves_none_outdated(
         shop.worker.may_return.set()
         await shop.expect_indexed("Book A", "Book B", "Edited", "Kelp", "Unchanged")
         assert shop.worker.texts[3:] == [text_of(book_of("Edited", BookDetails()))]
+
+
+async def test_vectors_are_reported_incomplete_before_a_new_book_is_visible(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    execute, may_respond = BookWriter._execute, asyncio.Event()
+
+    async def commit_and_respond_late(*arguments: Any) -> int:
+        rows = await execute(*arguments)
+        await may_respond.wait()
+        return rows
+
+    async with shop.running():
+        await shop.expect_indexed("Book A", "Book B", "Kelp")
+        monkeypatch.setattr(BookWriter, "_execute", commit_and_respond_late)
+        shop.database.put_details("Wrack", KELP)
+        await until(lambda: "Wrack" in shop.titles())
+        assert not shop.has_vectors
+        # The periodic check must also count the book, which is not in the backlog yet.
+        reports = shop.vector_reports
+        await until(lambda: shop.vector_reports > reports)
+        assert not shop.has_vectors
+        may_respond.set()
+        await shop.expect_indexed("Book A", "Book B", "Kelp", "Wrack")
 
 
 async def test_books_are_stored_before_their_vectors_and_the_encoder_is_retried(shop: Shop) -> None:
