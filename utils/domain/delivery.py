@@ -17,6 +17,12 @@ class Delivery(Confidential, frozen=True):
     gift_wrapping: bool = False
     gift_message: str = ""
     comment: str = ""
+    # The name on the parcel. If it is empty, the parcel goes to the customer.
+    recipient: str = ""
+    # Set only if it differs from `address`, which is where the parcel goes.
+    billing_address: Address | None = None
+    # True if the customer collects the books in the shop.
+    collect: bool = False
 
     def encoded(self) -> bytes:
         return msgspec.msgpack.encode(self)

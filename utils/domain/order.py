@@ -10,6 +10,8 @@ from typing import Final
 
 import msgspec
 
+from utils.domain.money import CURRENCY_CODE
+
 ORDER_ID: Final = re.compile(r"[0-9a-f]{32}")
 
 # These limits apply to each order. Exceeding a limit causes an error (INVALID_ARGUMENT or 400), not a rejection.
@@ -25,12 +27,25 @@ REASONS_MAX: Final = 50
 
 # The format version of the queue's commands and snapshots, which contain orders. Increment the version for every new
 # field.
-QUEUE_VERSION: Final = 7
+QUEUE_VERSION: Final = 8
 
 
 class PaymentMethod(enum.StrEnum):
     CARD = "card"
     BANK_TRANSFER = "bankTransfer"
+    STRIPE = "stripe"
+    PREPAYMENT = "prepayment"
+    ON_COLLECTION = "onCollection"
+
+    @property
+    def is_simulated(self) -> bool:
+        """A simulated method is charged within two-phase commit. An order with any other method gets a bill."""
+        return self in (PaymentMethod.CARD, PaymentMethod.BANK_TRANSFER)
+
+    @property
+    def is_hosted(self) -> bool:
+        """Whether the customer pays on the provider's page."""
+        return self is PaymentMethod.STRIPE
 
 
 class OrderItem(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -128,7 +143,26 @@ class Reason(msgspec.Struct, frozen=True):
     field: str = ""
 
 
-class QueuedOrder(msgspec.Struct, frozen=True):
+class UnpaidLimits(msgspec.Struct, frozen=True):
+    """How many copies may be ordered and not yet paid. Without limits, anybody could empty the shop for free."""
+
+    per_contact: int = 50
+    per_client_address: int = 100
+    in_total: int = 1_000
+
+
+class BillTerms(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The conditions under which an order with a real payment method was accepted."""
+
+    due_at_ms: int = 0
+    # A keyed hash of the client's network address, 32 hexadecimal digits. Empty once personal data is erased.
+    client_hash: str = ""
+    # The provider's page shows the shop's name, and afterwards sends the customer to `return_url`.
+    shop_name: str = ""
+    return_url: str = ""
+
+
+class QueuedOrder(msgspec.Struct, frozen=True, omit_defaults=True):
     """An accepted order, which is executed exactly as it was priced and verified."""
 
     order_id: str
@@ -142,6 +176,14 @@ class QueuedOrder(msgspec.Struct, frozen=True):
     clock: dict[str, int] = {}
     accepted_at_ms: int = 0
     customer_hash: str = ""
+    currency: str = CURRENCY_CODE
+    # The tax that `amount_cents` includes, and its rate as a decimal number. The rate is empty in a shop without tax.
+    tax_cents: int = 0
+    tax_percent: str = ""
+    # True if email was switched on when the order was placed. No email is ever sent about any other order.
+    notify: bool = False
+    # Set if, and only if, the payment method is a real one.
+    terms: BillTerms | None = None
 
     @property
     def quantity(self) -> int:

@@ -6,9 +6,12 @@ RPCs carry only the fields in utils/pb/order_queue.proto, so outside the queue a
 import enum
 
 import msgspec
+from msgspec.structs import replace
 
 from utils.clocks.history import EventHistory, PackedClock
-from utils.domain.order import QueuedOrder, Reason
+from utils.domain.bill import Bill, BillState
+from utils.domain.mail import Mail
+from utils.domain.order import PricedItem, QueuedOrder, Reason
 
 
 class OrderState(enum.StrEnum):
@@ -80,12 +83,34 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     # For a pending order, the number of orders that will run before it. This is set only in responses, and never
     # stored.
     orders_ahead: int | None = None
+    # Set once an order with a real payment method is approved. Its refunds are in the bill, and `refund` stays None.
+    bill: Bill | None = None
+    mails: tuple[Mail, ...] = ()
+    # The log index of the latest change to `bill` or `mails`, or 0.
+    revised_index: int = 0
+    # True if the payment was simulated and the shop has gone live since. A test order is never shipped or counted.
+    is_test: bool = False
 
     @property
     def changed_index(self) -> int:
         """The log index of the latest change to a completed order's record."""
         refunded = (self.refund.requested_index, self.refund.done_index) if self.refund else ()
-        return max(self.ended_index, self.erased_index, self.sent.sent_index if self.sent else 0, *refunded)
+        sent_index = self.sent.sent_index if self.sent else 0
+        return max(self.ended_index, self.erased_index, self.revised_index, sent_index, *refunded)
+
+    @property
+    def is_in_progress(self) -> bool:
+        """Whether a waiting customer should keep waiting: for the outcome, the payment page, or a cancellation."""
+        if (bill := self.bill) is None:
+            return self.state is OrderState.PENDING
+        return bill.state is BillState.CLOSING or (bill.state is BillState.DUE and not (bill.collecting or bill.url))
+
+    @property
+    def items_left(self) -> tuple[PricedItem, ...]:
+        """The ordered items without the copies that a bill has refunded."""
+        items, bill = self.order.items if self.order else (), self.bill or Bill()
+        left = (replace(item, quantity=item.quantity - bill.refunded_copies(item.title)) for item in items)
+        return tuple(item for item in left if item.quantity)
 
     @property
     def is_sent(self) -> bool:
@@ -97,10 +122,24 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.sent.packing_list if self.sent is not None and not self.sent.taken_back else ""
 
     @property
+    def is_sold(self) -> bool:
+        """Whether the customer has paid for books, and has not got everything back. Test orders are not sales."""
+        if (bill := self.bill) is None:
+            return self.state is OrderState.APPROVED and self.refund is None and not self.is_test
+        return bill.is_paid and bool(self.items_left) and (bill.refundable_cents > 0 or not bill.amount_cents)
+
+    @property
     def is_to_be_sent(self) -> bool:
-        """Whether the order awaits shipping: it is approved, not refunded, not yet shipped, and has an address."""
-        is_owed = self.state is OrderState.APPROVED and self.refund is None and not self.is_sent
-        return is_owed and self.delivery != b""
+        """Whether the order awaits shipping: it is sold, not yet shipped, not held by a notice, and has an address."""
+        is_held = self.bill is not None and bool(self.bill.open_notices)
+        return self.is_sold and not is_held and not self.is_sent and self.delivery != b""
+
+    @property
+    def needs_personal_data(self) -> bool:
+        """Whether the shop may still have to ship this order, or to contact the customer about money."""
+        if self.bill is not None and self.bill.state not in (BillState.PAID, BillState.LAPSED, BillState.REFUNDED):
+            return True
+        return self.state is OrderState.PENDING or (self.is_sold and not self.is_sent and self.delivery != b"")
 
 
 class OrderResult(msgspec.Struct, frozen=True):

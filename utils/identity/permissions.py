@@ -65,6 +65,19 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "TakeBackSent": (OPERATOR,),
         "ErasePersonalData": (OPERATOR,),
     },
+    "bookstore.v1.BillService": {
+        "ChangeBill": (OPERATOR,),
+        "SetLive": (OPERATOR,),
+        "WithdrawOrder": (ORCHESTRATOR,),
+        "PollBills": (ORDER_EXECUTOR,),
+        "ReportBill": (ORDER_EXECUTOR,),
+    },
+    "bookstore.v1.ProviderService": {
+        "PerformStep": (ORDER_EXECUTOR,),
+        "ListProviderEvents": (ORDER_EXECUTOR,),
+        "CheckProvider": (ORCHESTRATOR,),
+    },
+    "bookstore.v1.OutboxService": {"PollMail": (ORCHESTRATOR,), "ReportMail": (ORCHESTRATOR,)},
     "bookstore.v1.ParticipantService": {
         "Prepare": (ORDER_EXECUTOR,),
         "Decide": (ORDER_EXECUTOR,),

@@ -33,10 +33,13 @@ class DetectFraudRequest(_message.Message):
     CARD_FIELD_NUMBER: _builtins.int
     BANK_ACCOUNT_FIELD_NUMBER: _builtins.int
     DEVICE_LANGUAGE_FIELD_NUMBER: _builtins.int
+    CURRENCY_FIELD_NUMBER: _builtins.int
     amount_cents: _builtins.int
     payment_method: _order_pb2.PaymentMethod.ValueType
     device_language: _builtins.str
     """The browser's language tag (RFC 5646), or empty."""
+    currency: _builtins.str
+    """The ISO 4217 code of amount_cents. Empty means EUR."""
     @_builtins.property
     def start(self) -> _verification_pb2.RunStart: ...
     @_builtins.property
@@ -63,10 +66,11 @@ class DetectFraudRequest(_message.Message):
         card: _order_pb2.PaymentCard | None = ...,
         bank_account: _order_pb2.BankAccount | None = ...,
         device_language: _builtins.str = ...,
+        currency: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["bank_account", b"bank_account", "billing_address", b"billing_address", "card", b"card", "customer", b"customer", "start", b"start"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "bank_account", b"bank_account", "billing_address", b"billing_address", "card", b"card", "customer", b"customer", "device_language", b"device_language", "items", b"items", "payment_method", b"payment_method", "start", b"start"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "bank_account", b"bank_account", "billing_address", b"billing_address", "card", b"card", "currency", b"currency", "customer", b"customer", "device_language", b"device_language", "items", b"items", "payment_method", b"payment_method", "start", b"start"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -30,6 +30,7 @@ class ListOrdersRequest(_message.Message):
     AFTER_FIELD_NUMBER: _builtins.int
     TO_BE_SENT_FIELD_NUMBER: _builtins.int
     PACKING_LIST_FIELD_NUMBER: _builtins.int
+    BILL_STATES_FIELD_NUMBER: _builtins.int
     after: _builtins.int
     """The page starts after this index of the queue's log. Pass 0 for the first page. For later pages, pass `next` from
     the previous response.
@@ -38,16 +39,21 @@ class ListOrdersRequest(_message.Message):
     """If true, lists only the orders that are waiting to be shipped."""
     packing_list: _builtins.str
     """If set, lists only the orders on this packing list."""
+    @_builtins.property
+    def bill_states(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """If set, lists only the orders whose bill has one of these states (utils/domain/bill.py)."""
+
     def __init__(
         self,
         *,
         after: _builtins.int = ...,
         to_be_sent: _builtins.bool = ...,
         packing_list: _builtins.str = ...,
+        bill_states: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["after", b"after", "packing_list", b"packing_list", "to_be_sent", b"to_be_sent"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after", b"after", "bill_states", b"bill_states", "packing_list", b"packing_list", "to_be_sent", b"to_be_sent"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -68,7 +68,8 @@ class FulfilmentServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def MarkSent(self, request, context):
-        """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected or refunded, or has no address.
+        """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected, unpaid, refunded, held by a notice
+        or a test order, or it has no address.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -82,7 +83,7 @@ class FulfilmentServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ErasePersonalData(self, request, context):
-        """FAILED_PRECONDITION if the order is pending or is waiting to be shipped.
+        """FAILED_PRECONDITION if the order is pending, is waiting to be shipped, or has an open bill.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

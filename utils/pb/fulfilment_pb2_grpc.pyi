@@ -18,11 +18,13 @@ class FulfilmentServiceStub:
     def __init__(self, channel: _aio.Channel) -> None: ...
     ListOrders: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.ListOrdersRequest, _fulfilment_pb2.ListOrdersResponse]
     MarkSent: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.MarkSentRequest, _fulfilment_pb2.MarkSentResponse]
-    """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected or refunded, or has no address."""
+    """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected, unpaid, refunded, held by a notice
+    or a test order, or it has no address.
+    """
     TakeBackSent: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.TakeBackSentRequest, _fulfilment_pb2.TakeBackSentResponse]
     """Marks an order as not shipped. Fails with FAILED_PRECONDITION if the order was refunded or its address was erased."""
     ErasePersonalData: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.ErasePersonalDataRequest, _fulfilment_pb2.ErasePersonalDataResponse]
-    """FAILED_PRECONDITION if the order is pending or is waiting to be shipped."""
+    """FAILED_PRECONDITION if the order is pending, is waiting to be shipped, or has an open bill."""
 
 class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
     """Every method is idempotent. A call that needs PostgreSQL fails with UNAVAILABLE while PostgreSQL is down."""
@@ -40,7 +42,9 @@ class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _fulfilment_pb2.MarkSentRequest,
         context: _aio.ServicerContext[_fulfilment_pb2.MarkSentRequest, _abc.Awaitable[_fulfilment_pb2.MarkSentResponse]],
     ) -> _abc.Awaitable[_fulfilment_pb2.MarkSentResponse]:
-        """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected or refunded, or has no address."""
+        """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected, unpaid, refunded, held by a notice
+        or a test order, or it has no address.
+        """
 
     @_abc_1.abstractmethod
     def TakeBackSent(
@@ -56,6 +60,6 @@ class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _fulfilment_pb2.ErasePersonalDataRequest,
         context: _aio.ServicerContext[_fulfilment_pb2.ErasePersonalDataRequest, _abc.Awaitable[_fulfilment_pb2.ErasePersonalDataResponse]],
     ) -> _abc.Awaitable[_fulfilment_pb2.ErasePersonalDataResponse]:
-        """FAILED_PRECONDITION if the order is pending or is waiting to be shipped."""
+        """FAILED_PRECONDITION if the order is pending, is waiting to be shipped, or has an open bill."""
 
 def add_FulfilmentServiceServicer_to_server(servicer: FulfilmentServiceServicer, server: _aio.Server) -> None: ...

@@ -26,6 +26,10 @@ class _PaymentMethodEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Payment
     PAYMENT_METHOD_UNSPECIFIED: _PaymentMethod.ValueType  # 0
     PAYMENT_METHOD_CARD: _PaymentMethod.ValueType  # 1
     PAYMENT_METHOD_BANK_TRANSFER: _PaymentMethod.ValueType  # 2
+    PAYMENT_METHOD_STRIPE: _PaymentMethod.ValueType  # 3
+    """The methods above are simulated. An order with one of the following gets a bill (bill.proto)."""
+    PAYMENT_METHOD_PREPAYMENT: _PaymentMethod.ValueType  # 4
+    PAYMENT_METHOD_ON_COLLECTION: _PaymentMethod.ValueType  # 5
 
 class PaymentMethod(_PaymentMethod, metaclass=_PaymentMethodEnumTypeWrapper):
     """The parts of an order. The queue never gets a PaymentCard. Only the services that check a card receive its details."""
@@ -33,6 +37,10 @@ class PaymentMethod(_PaymentMethod, metaclass=_PaymentMethodEnumTypeWrapper):
 PAYMENT_METHOD_UNSPECIFIED: PaymentMethod.ValueType  # 0
 PAYMENT_METHOD_CARD: PaymentMethod.ValueType  # 1
 PAYMENT_METHOD_BANK_TRANSFER: PaymentMethod.ValueType  # 2
+PAYMENT_METHOD_STRIPE: PaymentMethod.ValueType  # 3
+"""The methods above are simulated. An order with one of the following gets a bill (bill.proto)."""
+PAYMENT_METHOD_PREPAYMENT: PaymentMethod.ValueType  # 4
+PAYMENT_METHOD_ON_COLLECTION: PaymentMethod.ValueType  # 5
 Global___PaymentMethod: _TypeAlias = PaymentMethod  # noqa: Y015
 
 @_typing.final

@@ -8,6 +8,7 @@ from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
+from utils.pb import bill_pb2 as _bill_pb2
 from utils.pb import order_pb2 as _order_pb2
 from utils.pb import vector_clock_pb2 as _vector_clock_pb2
 import builtins as _builtins
@@ -38,6 +39,11 @@ class QueuedOrder(_message.Message):
     CLOCK_FIELD_NUMBER: _builtins.int
     ACCEPTED_AT_MS_FIELD_NUMBER: _builtins.int
     CUSTOMER_HASH_FIELD_NUMBER: _builtins.int
+    CURRENCY_FIELD_NUMBER: _builtins.int
+    TAX_CENTS_FIELD_NUMBER: _builtins.int
+    TAX_PERCENT_FIELD_NUMBER: _builtins.int
+    NOTIFY_FIELD_NUMBER: _builtins.int
+    TERMS_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     shipping_cents: _builtins.int
     amount_cents: _builtins.int
@@ -50,6 +56,13 @@ class QueuedOrder(_message.Message):
     """
     customer_hash: _builtins.str
     """A keyed hash of the customer, 32 hexadecimal digits."""
+    currency: _builtins.str
+    """The ISO 4217 code. Empty means EUR. All amounts are in this currency's minor unit."""
+    tax_cents: _builtins.int
+    """The tax that amount_cents includes, and its rate as a decimal number."""
+    tax_percent: _builtins.str
+    notify: _builtins.bool
+    """Whether email is sent about this order."""
     @_builtins.property
     def items(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.PricedItem]: ...
     @_builtins.property
@@ -58,6 +71,10 @@ class QueuedOrder(_message.Message):
     def suggested_books(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.Book]: ...
     @_builtins.property
     def clock(self) -> _vector_clock_pb2.VectorClock: ...
+    @_builtins.property
+    def terms(self) -> _bill_pb2.BillTerms:
+        """Set if, and only if, the payment method is a real one."""
+
     def __init__(
         self,
         *,
@@ -72,14 +89,47 @@ class QueuedOrder(_message.Message):
         clock: _vector_clock_pb2.VectorClock | None = ...,
         accepted_at_ms: _builtins.int = ...,
         customer_hash: _builtins.str = ...,
+        currency: _builtins.str = ...,
+        tax_cents: _builtins.int = ...,
+        tax_percent: _builtins.str = ...,
+        notify: _builtins.bool = ...,
+        terms: _bill_pb2.BillTerms | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["clock", b"clock", "instrument", b"instrument"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["clock", b"clock", "instrument", b"instrument", "terms", b"terms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted_at_ms", b"accepted_at_ms", "amount_cents", b"amount_cents", "clock", b"clock", "customer_hash", b"customer_hash", "discount_code", b"discount_code", "instrument", b"instrument", "items", b"items", "order_id", b"order_id", "risk_score", b"risk_score", "shipping_cents", b"shipping_cents", "suggested_books", b"suggested_books"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted_at_ms", b"accepted_at_ms", "amount_cents", b"amount_cents", "clock", b"clock", "currency", b"currency", "customer_hash", b"customer_hash", "discount_code", b"discount_code", "instrument", b"instrument", "items", b"items", "notify", b"notify", "order_id", b"order_id", "risk_score", b"risk_score", "shipping_cents", b"shipping_cents", "suggested_books", b"suggested_books", "tax_cents", b"tax_cents", "tax_percent", b"tax_percent", "terms", b"terms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___QueuedOrder: _TypeAlias = QueuedOrder  # noqa: Y015
+
+@_typing.final
+class Mail(_message.Message):
+    """An entry of an order's outbox. utils/domain/mail.py lists the kinds and states."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    KIND_FIELD_NUMBER: _builtins.int
+    STATE_FIELD_NUMBER: _builtins.int
+    REFUND_ID_FIELD_NUMBER: _builtins.int
+    kind: _builtins.str
+    state: _builtins.str
+    """Empty while the message is waiting."""
+    refund_id: _builtins.str
+    def __init__(
+        self,
+        *,
+        kind: _builtins.str = ...,
+        state: _builtins.str = ...,
+        refund_id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["kind", b"kind", "refund_id", b"refund_id", "state", b"state"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___Mail: _TypeAlias = Mail  # noqa: Y015
 
 @_typing.final
 class OrderRecord(_message.Message):
@@ -118,6 +168,9 @@ class OrderRecord(_message.Message):
     SENT_FIELD_NUMBER: _builtins.int
     ERASED_FIELD_NUMBER: _builtins.int
     DELIVERY_FIELD_NUMBER: _builtins.int
+    BILL_FIELD_NUMBER: _builtins.int
+    MAILS_FIELD_NUMBER: _builtins.int
+    IS_TEST_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     state: Global___OrderRecord.State.ValueType
     position: _builtins.int
@@ -133,6 +186,8 @@ class OrderRecord(_message.Message):
     """Whether the customer's data was erased."""
     delivery: _builtins.bytes
     """The encrypted delivery details from EnqueueRequest. Only responses to operators include the delivery details."""
+    is_test: _builtins.bool
+    """Whether the payment was simulated and the shop has gone live since."""
     @_builtins.property
     def order(self) -> Global___QueuedOrder:
         """Set for orders that were enqueued."""
@@ -143,12 +198,18 @@ class OrderRecord(_message.Message):
 
     @_builtins.property
     def refund(self) -> Global___Refund:
-        """Set once an operator has requested a refund."""
+        """Set once an operator has requested a refund of the whole order. `bill` has the partial refunds."""
 
     @_builtins.property
     def sent(self) -> Global___Sent:
         """Set once an operator has marked the order as shipped."""
 
+    @_builtins.property
+    def bill(self) -> _bill_pb2.Bill:
+        """Set once an order with a real payment method is approved."""
+
+    @_builtins.property
+    def mails(self) -> _containers.RepeatedCompositeFieldContainer[Global___Mail]: ...
     def __init__(
         self,
         *,
@@ -164,10 +225,13 @@ class OrderRecord(_message.Message):
         sent: Global___Sent | None = ...,
         erased: _builtins.bool = ...,
         delivery: _builtins.bytes = ...,
+        bill: _bill_pb2.Bill | None = ...,
+        mails: _abc.Iterable[Global___Mail] | None = ...,
+        is_test: _builtins.bool = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["order", b"order", "refund", b"refund", "sent", b"sent"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["bill", b"bill", "order", b"order", "refund", b"refund", "sent", b"sent"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["confirmation_code", b"confirmation_code", "delivery", b"delivery", "erased", b"erased", "fingerprint", b"fingerprint", "order", b"order", "order_id", b"order_id", "position", b"position", "reasons", b"reasons", "refund", b"refund", "risk_score", b"risk_score", "sent", b"sent", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bill", b"bill", "confirmation_code", b"confirmation_code", "delivery", b"delivery", "erased", b"erased", "fingerprint", b"fingerprint", "is_test", b"is_test", "mails", b"mails", "order", b"order", "order_id", b"order_id", "position", b"position", "reasons", b"reasons", "refund", b"refund", "risk_score", b"risk_score", "sent", b"sent", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -243,6 +307,7 @@ class EnqueueRequest(_message.Message):
     STORY_FIELD_NUMBER: _builtins.int
     DELIVERY_FIELD_NUMBER: _builtins.int
     WAIT_MS_FIELD_NUMBER: _builtins.int
+    UNPAID_LIMITS_FIELD_NUMBER: _builtins.int
     fingerprint: _builtins.bytes
     delivery: _builtins.bytes
     """The details needed to pack and ship the order, encrypted with one of the shop's keys (utils/sealing.py)."""
@@ -254,6 +319,10 @@ class EnqueueRequest(_message.Message):
     def story(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """The order's event history so far, packed as in utils.clocks.history."""
 
+    @_builtins.property
+    def unpaid_limits(self) -> _bill_pb2.UnpaidLimits:
+        """The limits for an order with a real payment method. Without this field, the default limits apply."""
+
     def __init__(
         self,
         *,
@@ -262,10 +331,11 @@ class EnqueueRequest(_message.Message):
         story: _abc.Iterable[_builtins.bytes] | None = ...,
         delivery: _builtins.bytes = ...,
         wait_ms: _builtins.int = ...,
+        unpaid_limits: _bill_pb2.UnpaidLimits | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["order", b"order"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["order", b"order", "unpaid_limits", b"unpaid_limits"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["delivery", b"delivery", "fingerprint", b"fingerprint", "order", b"order", "story", b"story", "wait_ms", b"wait_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["delivery", b"delivery", "fingerprint", b"fingerprint", "order", b"order", "story", b"story", "unpaid_limits", b"unpaid_limits", "wait_ms", b"wait_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -356,13 +426,18 @@ class GetOrderRequest(_message.Message):
     WAIT_MS_FIELD_NUMBER: _builtins.int
     WITH_DELIVERY_FIELD_NUMBER: _builtins.int
     MAY_BE_STALE_FIELD_NUMBER: _builtins.int
+    CHECK_BILL_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     wait_ms: _builtins.int
-    """How long to wait for the order to complete. With 0, the queue responds immediately."""
+    """How long to wait for the order to complete, and for its bill to get a payment page or to close. With 0, the queue
+    responds immediately.
+    """
     with_delivery: _builtins.bool
     """Whether to return OrderRecord.delivery, too."""
     may_be_stale: _builtins.bool
     """If true, the leader does not confirm its leadership, so an order that was just accepted may not be found."""
+    check_bill: _builtins.bool
+    """If true, the provider is soon asked whether the bill was paid. The queue throttles these checks."""
     def __init__(
         self,
         *,
@@ -370,10 +445,11 @@ class GetOrderRequest(_message.Message):
         wait_ms: _builtins.int = ...,
         with_delivery: _builtins.bool = ...,
         may_be_stale: _builtins.bool = ...,
+        check_bill: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["may_be_stale", b"may_be_stale", "order_id", b"order_id", "wait_ms", b"wait_ms", "with_delivery", b"with_delivery"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["check_bill", b"check_bill", "may_be_stale", b"may_be_stale", "order_id", b"order_id", "wait_ms", b"wait_ms", "with_delivery", b"with_delivery"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

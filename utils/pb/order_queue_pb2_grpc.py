@@ -75,7 +75,8 @@ class OrderQueueServiceServicer:
     """Missing associated documentation comment in .proto file."""
 
     def Enqueue(self, request, context):
-        """Responds once the order is in the replicated log. Idempotent by order id. RESOURCE_EXHAUSTED if the queue is full.
+        """Responds once the order is in the replicated log. Idempotent by order id. RESOURCE_EXHAUSTED if the queue is full,
+        or if too many copies are unpaid. In the second case, the metadata `unpaid` names the field of UnpaidLimits.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -15,7 +15,9 @@ GRPC_VERSION: str
 class OrderQueueServiceStub:
     def __init__(self, channel: _aio.Channel) -> None: ...
     Enqueue: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.EnqueueRequest, _order_queue_pb2.EnqueueResponse]
-    """Responds once the order is in the replicated log. Idempotent by order id. RESOURCE_EXHAUSTED if the queue is full."""
+    """Responds once the order is in the replicated log. Idempotent by order id. RESOURCE_EXHAUSTED if the queue is full,
+    or if too many copies are unpaid. In the second case, the metadata `unpaid` names the field of UnpaidLimits.
+    """
     RecordRejection: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.RecordRejectionRequest, _order_queue_pb2.RecordRejectionResponse]
     """Records that verification rejected an order, so that a retry gets the same outcome. Idempotent by order id."""
     GetOrder: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.GetOrderRequest, _order_queue_pb2.GetOrderResponse]
@@ -37,7 +39,9 @@ class OrderQueueServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _order_queue_pb2.EnqueueRequest,
         context: _aio.ServicerContext[_order_queue_pb2.EnqueueRequest, _abc.Awaitable[_order_queue_pb2.EnqueueResponse]],
     ) -> _abc.Awaitable[_order_queue_pb2.EnqueueResponse]:
-        """Responds once the order is in the replicated log. Idempotent by order id. RESOURCE_EXHAUSTED if the queue is full."""
+        """Responds once the order is in the replicated log. Idempotent by order id. RESOURCE_EXHAUSTED if the queue is full,
+        or if too many copies are unpaid. In the second case, the metadata `unpaid` names the field of UnpaidLimits.
+        """
 
     @_abc_1.abstractmethod
     def RecordRejection(

@@ -26,7 +26,7 @@ from utils.pb import order_pb2 as utils_dot_pb_dot_order__pb2
 from utils.pb import verification_pb2 as utils_dot_pb_dot_verification__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\'utils/pb/transaction_verification.proto\x12\x0c\x62ookstore.v1\x1a\x14utils/pb/order.proto\x1a\x1butils/pb/verification.proto\"\x82\x03\n\x18VerifyTransactionRequest\x12%\n\x05start\x18\x01 \x01(\x0b\x32\x16.bookstore.v1.RunStart\x12(\n\x08\x63ustomer\x18\x02 \x01(\x0b\x32\x16.bookstore.v1.Customer\x12.\n\x0f\x62illing_address\x18\x03 \x01(\x0b\x32\x15.bookstore.v1.Address\x12&\n\x05items\x18\x04 \x03(\x0b\x32\x17.bookstore.v1.OrderItem\x12\x16\n\x0eunknown_titles\x18\x05 \x03(\t\x12\x33\n\x0epayment_method\x18\x06 \x01(\x0e\x32\x1b.bookstore.v1.PaymentMethod\x12\'\n\x04\x63\x61rd\x18\x07 \x01(\x0b\x32\x19.bookstore.v1.PaymentCard\x12/\n\x0c\x62\x61nk_account\x18\x08 \x01(\x0b\x32\x19.bookstore.v1.BankAccount\x12\x16\n\x0eterms_accepted\x18\t \x01(\x08\"{\n\x19VerifyTransactionResponse\x12)\n\x07outcome\x18\x01 \x01(\x0b\x32\x18.bookstore.v1.RunOutcome\x12\x33\n\ninstrument\x18\x02 \x01(\x0b\x32\x1f.bookstore.v1.PaymentInstrument2\x86\x01\n\x1eTransactionVerificationService\x12\x64\n\x11VerifyTransaction\x12&.bookstore.v1.VerifyTransactionRequest\x1a\'.bookstore.v1.VerifyTransactionResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\'utils/pb/transaction_verification.proto\x12\x0c\x62ookstore.v1\x1a\x14utils/pb/order.proto\x1a\x1butils/pb/verification.proto\"\xc4\x03\n\x18VerifyTransactionRequest\x12%\n\x05start\x18\x01 \x01(\x0b\x32\x16.bookstore.v1.RunStart\x12(\n\x08\x63ustomer\x18\x02 \x01(\x0b\x32\x16.bookstore.v1.Customer\x12.\n\x0f\x62illing_address\x18\x03 \x01(\x0b\x32\x15.bookstore.v1.Address\x12&\n\x05items\x18\x04 \x03(\x0b\x32\x17.bookstore.v1.OrderItem\x12\x16\n\x0eunknown_titles\x18\x05 \x03(\t\x12\x33\n\x0epayment_method\x18\x06 \x01(\x0e\x32\x1b.bookstore.v1.PaymentMethod\x12\'\n\x04\x63\x61rd\x18\x07 \x01(\x0b\x32\x19.bookstore.v1.PaymentCard\x12/\n\x0c\x62\x61nk_account\x18\x08 \x01(\x0b\x32\x19.bookstore.v1.BankAccount\x12\x16\n\x0eterms_accepted\x18\t \x01(\x08\x12/\n\x10shipping_address\x18\n \x01(\x0b\x32\x15.bookstore.v1.Address\x12\x0f\n\x07\x63ollect\x18\x0b \x01(\x08\"{\n\x19VerifyTransactionResponse\x12)\n\x07outcome\x18\x01 \x01(\x0b\x32\x18.bookstore.v1.RunOutcome\x12\x33\n\ninstrument\x18\x02 \x01(\x0b\x32\x1f.bookstore.v1.PaymentInstrument2\x86\x01\n\x1eTransactionVerificationService\x12\x64\n\x11VerifyTransaction\x12&.bookstore.v1.VerifyTransactionRequest\x1a\'.bookstore.v1.VerifyTransactionResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,9 +34,9 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'utils.pb.transaction_verifi
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_VERIFYTRANSACTIONREQUEST']._serialized_start=109
-  _globals['_VERIFYTRANSACTIONREQUEST']._serialized_end=495
-  _globals['_VERIFYTRANSACTIONRESPONSE']._serialized_start=497
-  _globals['_VERIFYTRANSACTIONRESPONSE']._serialized_end=620
-  _globals['_TRANSACTIONVERIFICATIONSERVICE']._serialized_start=623
-  _globals['_TRANSACTIONVERIFICATIONSERVICE']._serialized_end=757
+  _globals['_VERIFYTRANSACTIONREQUEST']._serialized_end=561
+  _globals['_VERIFYTRANSACTIONRESPONSE']._serialized_start=563
+  _globals['_VERIFYTRANSACTIONRESPONSE']._serialized_end=686
+  _globals['_TRANSACTIONVERIFICATIONSERVICE']._serialized_start=689
+  _globals['_TRANSACTIONVERIFICATIONSERVICE']._serialized_end=823
 # @@protoc_insertion_point(module_scope)

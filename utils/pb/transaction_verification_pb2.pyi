@@ -33,8 +33,12 @@ class VerifyTransactionRequest(_message.Message):
     CARD_FIELD_NUMBER: _builtins.int
     BANK_ACCOUNT_FIELD_NUMBER: _builtins.int
     TERMS_ACCEPTED_FIELD_NUMBER: _builtins.int
+    SHIPPING_ADDRESS_FIELD_NUMBER: _builtins.int
+    COLLECT_FIELD_NUMBER: _builtins.int
     payment_method: _order_pb2.PaymentMethod.ValueType
     terms_accepted: _builtins.bool
+    collect: _builtins.bool
+    """Whether the customer collects the books, and so need not give an address."""
     @_builtins.property
     def start(self) -> _verification_pb2.RunStart: ...
     @_builtins.property
@@ -51,6 +55,10 @@ class VerifyTransactionRequest(_message.Message):
     def card(self) -> _order_pb2.PaymentCard: ...
     @_builtins.property
     def bank_account(self) -> _order_pb2.BankAccount: ...
+    @_builtins.property
+    def shipping_address(self) -> _order_pb2.Address:
+        """Set if the parcel does not go to the billing address."""
+
     def __init__(
         self,
         *,
@@ -63,10 +71,12 @@ class VerifyTransactionRequest(_message.Message):
         card: _order_pb2.PaymentCard | None = ...,
         bank_account: _order_pb2.BankAccount | None = ...,
         terms_accepted: _builtins.bool = ...,
+        shipping_address: _order_pb2.Address | None = ...,
+        collect: _builtins.bool = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["bank_account", b"bank_account", "billing_address", b"billing_address", "card", b"card", "customer", b"customer", "start", b"start"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["bank_account", b"bank_account", "billing_address", b"billing_address", "card", b"card", "customer", b"customer", "shipping_address", b"shipping_address", "start", b"start"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["bank_account", b"bank_account", "billing_address", b"billing_address", "card", b"card", "customer", b"customer", "items", b"items", "payment_method", b"payment_method", "start", b"start", "terms_accepted", b"terms_accepted", "unknown_titles", b"unknown_titles"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bank_account", b"bank_account", "billing_address", b"billing_address", "card", b"card", "collect", b"collect", "customer", b"customer", "items", b"items", "payment_method", b"payment_method", "shipping_address", b"shipping_address", "start", b"start", "terms_accepted", b"terms_accepted", "unknown_titles", b"unknown_titles"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

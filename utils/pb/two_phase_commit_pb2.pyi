@@ -353,10 +353,15 @@ class CompensateRequest(_message.Message):
     ITEMS_FIELD_NUMBER: _builtins.int
     AMOUNT_CENTS_FIELD_NUMBER: _builtins.int
     CLOCK_FIELD_NUMBER: _builtins.int
+    REFUND_ID_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     position: _builtins.int
     """The order's index in the queue's log."""
     amount_cents: _builtins.int
+    refund_id: _builtins.str
+    """Set if `items` is the part of the order that one refund returns. The call is then idempotent by this id instead of
+    the order id. Only the database gets such a request.
+    """
     @_builtins.property
     def items(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.PricedItem]: ...
     @_builtins.property
@@ -371,10 +376,11 @@ class CompensateRequest(_message.Message):
         items: _abc.Iterable[_order_pb2.PricedItem] | None = ...,
         amount_cents: _builtins.int = ...,
         clock: _vector_clock_pb2.VectorClock | None = ...,
+        refund_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["clock", b"clock"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "clock", b"clock", "items", b"items", "order_id", b"order_id", "position", b"position"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "clock", b"clock", "items", b"items", "order_id", b"order_id", "position", b"position", "refund_id", b"refund_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

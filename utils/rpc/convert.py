@@ -7,6 +7,10 @@ from msgspec.structs import asdict, fields
 
 from utils.clocks.history import EventHistory, HistoryEvent, PackedClock, pack_clock, unpack, unpack_clock
 from utils.clocks.vector_clock import VectorClock
+from utils.domain.bill import RETURNED, Bill
+from utils.domain.bill_events import WHOLE, refund_id_of
+from utils.domain.mail import Mail
+from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import (
     ITEMS_MAX,
     LABEL_LENGTH_MAX,
@@ -16,6 +20,7 @@ from utils.domain.order import (
     TITLE_LENGTH_MAX,
     Address,
     BankAccount,
+    BillTerms,
     Book,
     Customer,
     OrderItem,
@@ -29,11 +34,9 @@ from utils.domain.order import (
 from utils.domain.order_record import OrderRecord, OrderState, Refund, Sent
 from utils.pb import order_pb2, order_queue_pb2, vector_clock_pb2
 from utils.rpc.errors import InvalidArgument
+from utils.rpc.mirror import fields_of, struct_from_proto
 
-_METHODS_TO_PROTO = {
-    PaymentMethod.CARD: order_pb2.PAYMENT_METHOD_CARD,
-    PaymentMethod.BANK_TRANSFER: order_pb2.PAYMENT_METHOD_BANK_TRANSFER,
-}
+_METHODS_TO_PROTO = {method: order_pb2.PaymentMethod.Value(f"PAYMENT_METHOD_{method.name}") for method in PaymentMethod}
 _METHODS_FROM_PROTO = {number: method for method, number in _METHODS_TO_PROTO.items()}
 _STATES_TO_PROTO = {
     OrderState.PENDING: order_queue_pb2.OrderRecord.STATE_PENDING,
@@ -226,6 +229,7 @@ def queued_order_to_proto(order: QueuedOrder) -> order_queue_pb2.QueuedOrder:
         instrument=instrument_to_proto(order.instrument),
         suggested_books=[book_to_proto(book) for book in order.suggested_books],
         clock=clock_to_proto(order.clock),
+        terms=order.terms and fields_of(order.terms),
         **{name: getattr(order, name) for name in _SAME_IN_MESSAGE},
     )
 
@@ -237,7 +241,9 @@ def queued_order_from_proto(message: order_queue_pb2.QueuedOrder) -> QueuedOrder
         instrument=instrument_from_proto(message.instrument),
         suggested_books=tuple(book_from_proto(book) for book in message.suggested_books),
         clock=clock_from_proto(message.clock),
-        **{name: getattr(message, name) for name in _SAME_IN_MESSAGE},
+        currency=message.currency or CURRENCY_CODE,
+        terms=struct_from_proto(message.terms, BillTerms) if message.HasField("terms") else None,
+        **{name: getattr(message, name) for name in _SAME_IN_MESSAGE if name != "currency"},
     )
 
 
@@ -252,10 +258,13 @@ def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -
         reasons=[reason_to_proto(reason) for reason in record.reasons],
         confirmation_code=record.confirmation_code,
         risk_score=record.risk_score,
-        refund=None if record.refund is None else _refund_to_proto(record.refund),
+        refund=None if (refund := record.refund or _whole_refund(record)) is None else _refund_to_proto(refund),
         sent=_sent_to_proto(record.sent) if record.sent is not None and record.is_sent else None,
         erased=record.erased_index > 0,
         delivery=record.delivery if with_delivery else b"",
+        bill=record.bill and fields_of(record.bill),
+        mails=[fields_of(mail) for mail in record.mails],
+        is_test=record.is_test,
     )
 
 
@@ -274,7 +283,21 @@ def order_record_from_proto(message: order_queue_pb2.OrderRecord) -> OrderRecord
         risk_score=message.risk_score,
         refund=_refund_from_proto(message.refund) if message.HasField("refund") else None,
         sent=_sent_from_proto(message.sent) if message.HasField("sent") else None,
+        delivery=message.delivery,
+        bill=struct_from_proto(message.bill, Bill) if message.HasField("bill") else None,
+        mails=tuple(struct_from_proto(mail, Mail) for mail in message.mails),
+        is_test=message.is_test,
     )
+
+
+def _whole_refund(record: OrderRecord) -> Refund | None:
+    """Describes the refund of a whole bill in the form that clients without bills understand."""
+    for refund in record.bill.refunds if record.bill else ():
+        if refund.refund_id == refund_id_of(record.order_id, WHOLE):
+            is_done = refund.state in RETURNED and not refund.awaits_restock
+            code = (refund.provider_id or refund.refund_id) if is_done else ""
+            return Refund(refund.operator, refund.reason, refund.restock, refund.requested_at_ms, refund_code=code)
+    return None
 
 
 def _refund_to_proto(refund: Refund) -> order_queue_pb2.Refund:

@@ -1,0 +1,144 @@
+"""The bill of an order that is paid with real money. Two-phase commit takes the stock; the bill collects the money.
+
+A bill stores facts, and its state is derived from them. bill_events.py has the rules by which the facts change.
+
+    DUE ──▶ PAID ──▶ REFUNDING ──▶ PAID (after a partial refund), REFUNDED or REFUND_OWED
+     └──▶ CLOSING ──▶ LAPSED, or REFUNDING if the money came first
+"""
+
+import enum
+from typing import Final
+
+import msgspec
+
+
+class BillState(enum.StrEnum):
+    DUE = "due"
+    PAID = "paid"
+    CLOSING = "closing"
+    LAPSED = "lapsed"
+    REFUNDING = "refunding"
+    REFUNDED = "refunded"
+    # The owner must return money by hand, and then confirm it.
+    REFUND_OWED = "refundOwed"
+
+
+class Closing(enum.StrEnum):
+    """Why a bill was closed before it was paid."""
+
+    EXPIRED = "expired"
+    CANCELLED = "cancelled"
+    # The customer wants to change the order. If the payment wins the race, the order stands.
+    WITHDRAWN = "withdrawn"
+    # The provider created no payment page, which is the shop's fault.
+    NOT_OPENED = "notOpened"
+
+
+class RefundState(enum.StrEnum):
+    """A refund only moves down this list, so reports may be repeated, delayed or reordered."""
+
+    REQUESTED = "requested"
+    # The provider cannot make this refund, has refused it, or cannot tell whether it made it.
+    OWED = "owed"
+    PENDING = "pending"
+    SUCCEEDED = "succeeded"
+    # A bank can return a refund weeks after it succeeded.
+    FAILED = "failed"
+    # The owner has confirmed that the customer got the money in another way.
+    REPAID = "repaid"
+
+
+RETURNED: Final = (RefundState.SUCCEEDED, RefundState.REPAID)
+OWED: Final = (RefundState.OWED, RefundState.FAILED)
+
+
+class BillRefund(msgspec.Struct, frozen=True, omit_defaults=True):
+    # 32 hexadecimal digits. The provider and the database use this id to act only once.
+    refund_id: str
+    amount_cents: int = 0
+    state: RefundState = RefundState.REQUESTED
+    # The copies that the refund is for, by book key. They are no longer shipped.
+    copies: dict[str, int] = {}
+    restock: bool = False
+    restocked: bool = False
+    provider_id: str = ""
+    # `operator`, `reason` and `detail` are not for customers. `detail` says why the refund is owed.
+    operator: str = ""
+    reason: str = ""
+    detail: str = ""
+    requested_at_ms: int = 0
+
+    @property
+    def awaits_restock(self) -> bool:
+        return self.restock and not self.restocked
+
+
+class Notice(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Something that the owner must see, such as a dispute. The order is not packed until the owner releases it."""
+
+    key: str
+    text: str
+    released: bool = False
+
+
+class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
+    amount_cents: int = 0
+    # The customer is told to pay by this time. The clock alone never closes a bill.
+    due_at_ms: int = 0
+    # True while money can arrive in the expected way: through the kept payment page, or by the owner's record.
+    collecting: bool = False
+    # The first payment page that the provider created. No other page is ever shown, so no other can be paid.
+    session_id: str = ""
+    url: str = ""
+    payment_id: str = ""
+    # The money that has arrived. It pays the bill only if it is the exact amount and came in time.
+    received_cents: int = 0
+    received_at_ms: int = 0
+    is_paid: bool = False
+    closing: Closing | None = None
+    # True once the copies of a closed bill are back in the inventory.
+    restocked: bool = False
+    refunds: tuple[BillRefund, ...] = ()
+    notices: tuple[Notice, ...] = ()
+
+    @property
+    def state(self) -> BillState:
+        if self.owed_cents:
+            return BillState.REFUND_OWED
+        if any(r.state in (RefundState.REQUESTED, RefundState.PENDING) or r.awaits_restock for r in self.refunds):
+            return BillState.REFUNDING
+        if self.closing and not self.restocked:
+            return BillState.CLOSING
+        if self.refunds and self.refunded_cents >= self.received_cents:
+            return BillState.REFUNDED
+        if self.closing:
+            return BillState.LAPSED
+        return BillState.PAID if self.is_paid else BillState.DUE
+
+    @property
+    def refunded_cents(self) -> int:
+        """The money that the customer got back."""
+        return sum(refund.amount_cents for refund in self.refunds if refund.state in RETURNED)
+
+    @property
+    def owed_cents(self) -> int:
+        """The money that the owner must return by hand. A refund in the provider's dashboard can settle it, too."""
+        owed = sum(refund.amount_cents for refund in self.refunds if refund.state in OWED)
+        others = sum(refund.amount_cents for refund in self.refunds if refund.state not in OWED)
+        return max(0, min(owed, self.received_cents - others))
+
+    @property
+    def refundable_cents(self) -> int:
+        """The money that no refund has claimed yet."""
+        return max(0, self.received_cents - sum(refund.amount_cents for refund in self.refunds))
+
+    @property
+    def holds_unpaid_copies(self) -> bool:
+        return not self.is_paid and not self.restocked
+
+    @property
+    def open_notices(self) -> tuple[Notice, ...]:
+        return tuple(notice for notice in self.notices if not notice.released)
+
+    def refunded_copies(self, key: str) -> int:
+        return sum(refund.copies.get(key, 0) for refund in self.refunds)

@@ -1,0 +1,309 @@
+"""The events that change a bill, and the rules that apply them. The queue's log puts the events in order.
+
+Events come from executors that may have crashed or lost the leadership, so any event can be late or repeated. A
+repeated event changes nothing. Each tag is part of the on-disk format, and names a field in utils/pb/bill.proto.
+"""
+
+import hashlib
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from utils.domain.bill import Bill, BillRefund, Closing, Notice, RefundState
+from utils.domain.money import format_cents
+from utils.domain.order import PaymentMethod, QueuedOrder
+
+# These limits bound the size of an order's record.
+REFUNDS_MAX: Final = 50
+NOTICES_MAX: Final = 50
+# The key of a request to refund everything that is left.
+WHOLE: Final = "whole"
+_PROGRESS: Final = list(RefundState)
+
+
+class BillRefusedError(Exception):
+    """The bill's state does not allow the event. The message is for the owner."""
+
+
+class Opened(msgspec.Struct, frozen=True, tag="opened"):
+    """The provider has created a payment page."""
+
+    session_id: str = ""
+    url: str = ""
+    due_at_ms: int = 0
+
+
+class NotOpened(msgspec.Struct, frozen=True, tag="not_opened"):
+    """The provider refuses to create a payment page, or has not created one by the deadline."""
+
+
+class Received(msgspec.Struct, frozen=True, tag="received"):
+    """Money has arrived. `amount_cents` is the total so far. The ids are empty if the owner recorded the money."""
+
+    amount_cents: int = 0
+    session_id: str = ""
+    payment_id: str = ""
+
+
+class Expired(msgspec.Struct, frozen=True, tag="expired"):
+    """The provider guarantees that this payment page can no longer be paid."""
+
+    session_id: str = ""
+
+
+class RefundReported(msgspec.Struct, frozen=True, tag="refund_reported"):
+    """`refund_id` is empty for a refund that somebody made in the provider's dashboard."""
+
+    state: RefundState
+    refund_id: str = ""
+    provider_id: str = ""
+    amount_cents: int = 0
+    detail: str = ""
+
+
+class Restocked(msgspec.Struct, frozen=True, tag="restocked"):
+    """The copies of a refund are back in the inventory or, if `refund_id` is empty, those of a closed bill."""
+
+    refund_id: str = ""
+
+
+class Noticed(msgspec.Struct, frozen=True, tag="noticed"):
+    key: str = ""
+    text: str = ""
+
+
+class Withdraw(msgspec.Struct, frozen=True, tag="withdraw"):
+    """The customer gives up an unpaid order, in order to change it."""
+
+
+class Cancel(msgspec.Struct, frozen=True, tag="cancel"):
+    """The owner cancels an unpaid order."""
+
+
+class Refund(msgspec.Struct, frozen=True, tag="refund"):
+    """The owner refunds copies, an amount, or copies for an amount. With neither, everything that is left is refunded.
+
+    Only the first request with a `key` takes effect.
+    """
+
+    key: str = WHOLE
+    operator: str = ""
+    reason: str = ""
+    restock: bool = False
+    copies: dict[str, int] = {}
+    amount_cents: int | None = None
+
+
+class Repaid(msgspec.Struct, frozen=True, tag="repaid"):
+    """The owner has returned the money of these refunds by hand."""
+
+    refund_ids: tuple[str, ...] = ()
+
+
+class Release(msgspec.Struct, frozen=True, tag="release"):
+    """The owner has dealt with the notices that have these keys."""
+
+    keys: tuple[str, ...] = ()
+
+
+Report = Opened | NotOpened | Received | Expired | RefundReported | Restocked | Noticed
+OwnerRequest = Received | Cancel | Refund | Repaid | Release
+BillEvent = Report | OwnerRequest | Withdraw
+
+
+def new_bill(order: QueuedOrder) -> Bill:
+    """Returns the bill of an order that has just been approved."""
+    assert order.terms is not None, "only an order with a real payment method has a bill"
+    if not order.amount_cents:
+        return Bill(is_paid=True, received_at_ms=order.accepted_at_ms)
+    return Bill(order.amount_cents, order.terms.due_at_ms, collecting=not order.instrument.method.is_hosted)
+
+
+def refund_id_of(order_id: str, key: str) -> str:
+    return hashlib.sha256(f"{order_id} {key}".encode()).hexdigest()[:32]
+
+
+def apply(order: QueuedOrder, bill: Bill, event: BillEvent, at_ms: int) -> Bill:  # noqa: C901 - one case per event
+    """Returns the changed bill, which equals `bill` if the event has no effect. Raises BillRefusedError."""
+    match event:
+        case Opened(session_id, url, due_at_ms):
+            if bill.collecting or bill.session_id or bill.closing or bill.is_paid:
+                return bill
+            return replace(bill, collecting=True, session_id=session_id, url=url, due_at_ms=due_at_ms)
+        case NotOpened():
+            if bill.collecting or bill.session_id or bill.is_paid:
+                return bill
+            return replace(bill, closing=bill.closing or Closing.NOT_OPENED)
+        case Received():
+            return _refund_if_closed(order, _received(order, bill, event, at_ms), at_ms)
+        case Expired(session_id):
+            if not bill.collecting or session_id != bill.session_id:
+                return bill
+            return replace(bill, collecting=False, closing=bill.closing or Closing.EXPIRED)
+        case Withdraw():
+            if order.instrument.method is not PaymentMethod.STRIPE:
+                raise BillRefusedError("only the shop can cancel it, because a payment may be on its way")
+            return (
+                bill
+                if bill.closing or bill.is_paid or bill.received_cents
+                else replace(bill, closing=Closing.WITHDRAWN)
+            )
+        case Cancel():
+            if bill.is_paid:
+                raise BillRefusedError("it is paid, so it can only be refunded")
+            return _cancelled(order, bill, at_ms)
+        case Refund():
+            return _refund(order, bill, event, at_ms)
+        case RefundReported():
+            return _refund_reported(order, bill, event, at_ms)
+        case Restocked(""):
+            return replace(bill, restocked=True) if bill.closing else bill
+        case Restocked(refund_id):
+            refunds = (replace(r, restocked=True) if r.refund_id == refund_id else r for r in bill.refunds)
+            return replace(bill, refunds=tuple(refunds))
+        case Repaid(refund_ids):
+            return _repaid(bill, refund_ids)
+        case Noticed(key, text):
+            return _noticed(bill, key, text)
+        case Release(keys):
+            return replace(bill, notices=tuple(replace(n, released=True) if n.key in keys else n for n in bill.notices))
+    raise AssertionError(event)
+
+
+def _received(order: QueuedOrder, bill: Bill, event: Received, at_ms: int) -> Bill:
+    is_hosted, amount = order.instrument.method.is_hosted, _amount(order, event.amount_cents)
+    if is_hosted and not event.session_id:
+        raise BillRefusedError("only Stripe can confirm its payment")
+    if event.session_id != bill.session_id:
+        text = f"{amount} was paid on a page that the shop never showed ({event.session_id}). Refund it in Stripe."
+        return _noticed(bill, event.session_id, text)
+    if event.amount_cents == bill.received_cents or (is_hosted and bill.received_cents):
+        return bill
+    if bill.is_paid:
+        raise BillRefusedError(f"it is already paid with {_amount(order, bill.received_cents)}")
+    if bill.closing and event.amount_cents < bill.received_cents:
+        raise BillRefusedError(f"it is cancelled, and {_amount(order, bill.received_cents)} is already being refunded")
+    pays = event.amount_cents == bill.amount_cents and bill.collecting and bill.closing in (None, Closing.WITHDRAWN)
+    bill = replace(bill, received_cents=event.amount_cents, received_at_ms=at_ms, payment_id=event.payment_id)
+    if pays:
+        return replace(bill, is_paid=True, collecting=False, closing=None)
+    if not is_hosted:
+        return bill
+    # A payment page takes one payment, so no more money can arrive.
+    bill = replace(bill, collecting=False)
+    text = f"Stripe received {amount} instead of {_amount(order, bill.amount_cents)}. Cancel the order to refund it."
+    return bill if bill.closing else _noticed(bill, event.session_id, text)
+
+
+def _cancelled(order: QueuedOrder, bill: Bill, at_ms: int) -> Bill:
+    # While the page can still be paid, the owner's decision replaces the customer's, which a payment would undo.
+    closing = Closing.CANCELLED if bill.collecting else bill.closing or Closing.CANCELLED
+    return _refund_if_closed(order, replace(bill, closing=closing), at_ms)
+
+
+def _refund_if_closed(order: QueuedOrder, bill: Bill, at_ms: int) -> Bill:
+    """The shop never keeps money for a closed bill, and the order never revives: its copies may be sold again."""
+    if not bill.closing or not bill.refundable_cents:
+        return bill
+    refund_id = refund_id_of(order.order_id, f"\0closed with {bill.received_cents}")
+    reason = "The money arrived for a cancelled order."
+    refund = BillRefund(refund_id, bill.refundable_cents, reason=reason, requested_at_ms=at_ms)
+    return replace(bill, refunds=(*bill.refunds, refund))
+
+
+def _refund(order: QueuedOrder, bill: Bill, request: Refund, at_ms: int) -> Bill:
+    refund_id = refund_id_of(order.order_id, request.key)
+    if any(refund.refund_id == refund_id for refund in bill.refunds):
+        return bill
+    is_whole = not request.copies and request.amount_cents is None
+    if not bill.is_paid:
+        if is_whole:
+            return _cancelled(order, bill, at_ms)
+        raise BillRefusedError("it is not paid, so it can only be cancelled as a whole")
+    left = {item.title: item.quantity - bill.refunded_copies(item.title) for item in order.items}
+    if is_whole:
+        copies, amount_cents = {key: count for key, count in left.items() if count}, bill.refundable_cents
+        if not copies and not amount_cents:
+            return bill
+    else:
+        copies, amount_cents = _part(order, bill, request, left)
+    refund = BillRefund(
+        refund_id,
+        amount_cents,
+        RefundState.REQUESTED if amount_cents else RefundState.SUCCEEDED,
+        copies,
+        restock=request.restock and bool(copies),
+        operator=request.operator,
+        reason=request.reason,
+        requested_at_ms=at_ms,
+    )
+    return replace(bill, refunds=(*bill.refunds, refund))
+
+
+def _part(order: QueuedOrder, bill: Bill, request: Refund, left: dict[str, int]) -> tuple[dict[str, int], int]:
+    """Returns the copies and the amount of a partial refund."""
+    if len(bill.refunds) >= REFUNDS_MAX:
+        raise BillRefusedError(f"it already has {REFUNDS_MAX} refunds, so only the whole rest can be refunded")
+    if request.copies.keys() - left.keys():
+        raise BillRefusedError("it does not contain that book")
+    copies, price_cents = {}, 0
+    for item in order.items:
+        if (count := request.copies.get(item.title, 0)) > left[item.title]:
+            raise BillRefusedError(f"it has only {left[item.title]} × {item.display_title} left to refund")
+        if count:
+            copies[item.title] = count
+            price_cents += count * item.unit_price_cents
+    amount_cents = price_cents if request.amount_cents is None else request.amount_cents
+    if amount_cents > bill.refundable_cents:
+        raise BillRefusedError(f"only {_amount(order, bill.refundable_cents)} of its payment is left to refund")
+    if not copies and not amount_cents:
+        raise BillRefusedError("the refund has neither copies nor an amount")
+    return copies, amount_cents
+
+
+def _refund_reported(order: QueuedOrder, bill: Bill, report: RefundReported, at_ms: int) -> Bill:
+    refund_id = report.refund_id or refund_id_of(order.order_id, f"\0{report.provider_id}")
+    known = next((refund for refund in bill.refunds if refund.refund_id == refund_id), None)
+    amount = _amount(order, report.amount_cents if known is None else known.amount_cents)
+    if known is None:
+        if not bill.received_cents:
+            raise BillRefusedError("its payment is not recorded yet")
+        refund = BillRefund(refund_id, report.amount_cents, operator="Stripe dashboard", requested_at_ms=at_ms)
+        bill = replace(bill, refunds=(*bill.refunds, refund))
+        bill = _noticed(bill, refund_id, f"{amount} was refunded in Stripe's dashboard.")
+        return _refund_reported(order, bill, report, at_ms)
+    if known.provider_id and report.provider_id not in ("", known.provider_id):
+        # The provider has a second refund with this id, which is counted like one that the shop did not request.
+        return _refund_reported(order, bill, replace(report, refund_id=""), at_ms)
+    if known.state is RefundState.REPAID and not known.provider_id and report.state is RefundState.SUCCEEDED:
+        return _noticed(bill, f"{refund_id} twice", f"Stripe refunded {amount} that was already repaid by hand.")
+    if _PROGRESS.index(report.state) <= _PROGRESS.index(known.state):
+        return bill
+    changed = replace(known, state=report.state, provider_id=report.provider_id, detail=report.detail)
+    bill = replace(bill, refunds=tuple(changed if refund is known else refund for refund in bill.refunds))
+    if report.state is RefundState.FAILED:
+        return _noticed(bill, f"{refund_id} failed", f"The refund of {amount} failed: {report.detail}")
+    return bill
+
+
+def _repaid(bill: Bill, refund_ids: tuple[str, ...]) -> Bill:
+    for number, refund in enumerate(bill.refunds):
+        if (
+            refund.refund_id in refund_ids
+            and refund.state in (RefundState.OWED, RefundState.FAILED)
+            and bill.owed_cents
+        ):
+            repaid = replace(refund, state=RefundState.REPAID, amount_cents=min(refund.amount_cents, bill.owed_cents))
+            bill = replace(bill, refunds=(*bill.refunds[:number], repaid, *bill.refunds[number + 1 :]))
+    return bill
+
+
+def _noticed(bill: Bill, key: str, text: str) -> Bill:
+    if len(bill.notices) >= NOTICES_MAX or any(notice.key == key for notice in bill.notices):
+        return bill
+    return replace(bill, notices=(*bill.notices, Notice(key, text)))
+
+
+def _amount(order: QueuedOrder, amount_cents: int) -> str:
+    return f"{format_cents(amount_cents, order.currency)} {order.currency}"

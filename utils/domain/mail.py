@@ -1,0 +1,41 @@
+"""An order's outbox. The log entry that changes an order also adds the email about that change, so none is lost."""
+
+import enum
+
+import msgspec
+
+
+class MailKind(enum.StrEnum):
+    INSTRUCTIONS = "instructions"
+    RECEIPT = "receipt"
+    SHIPPED = "shipped"
+    REFUNDED = "refunded"
+    LAPSED = "lapsed"
+    NEW_ORDER = "newOrder"
+    # The bill has a new notice, or a refund that the owner did not expect to make by hand.
+    ATTENTION = "attention"
+
+    @property
+    def is_for_owner(self) -> bool:
+        return self in (MailKind.NEW_ORDER, MailKind.ATTENTION)
+
+
+class MailState(enum.StrEnum):
+    WAITING = "waiting"
+    SENT = "sent"
+    # The mail server refused the recipient permanently.
+    UNDELIVERABLE = "undeliverable"
+    # There is no address to write to, or the message is no longer true.
+    SKIPPED = "skipped"
+
+
+class Mail(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A message holds no personal data. It is rendered from the order's record when it is sent.
+
+    Its place in `OrderRecord.mails` never changes, and identifies it.
+    """
+
+    kind: MailKind
+    state: MailState = MailState.WAITING
+    # The refund that a REFUNDED message is about. Empty if the payment was simulated.
+    refund_id: str = ""

@@ -1,0 +1,53 @@
+"""Converts structs whose protobuf message mirrors them: it has the same field names, and strings for enums.
+
+A proto3 message omits zero values, so each field of such a struct must default to its zero value or be required.
+"""
+
+from collections.abc import Mapping
+from typing import Any, TypeVar
+
+import msgspec
+from google.protobuf.message import Message
+
+from utils.domain.bill_events import BillEvent
+from utils.pb import bill_pb2
+from utils.rpc.errors import InvalidArgument
+
+_T = TypeVar("_T")
+
+
+def fields_of(struct: msgspec.Struct) -> Any:
+    """Returns the struct as a dictionary, which a message's constructor accepts in place of a nested message."""
+    return msgspec.to_builtins(struct)
+
+
+def struct_from_proto(message: Message, kind: type[_T]) -> _T:
+    """Raises InvalidArgument if a required field is missing, or an enum value is unknown."""
+    return _converted(_builtins(message), kind)  # type: ignore[no-any-return]
+
+
+def event_to_proto(event: BillEvent) -> bill_pb2.BillEvent:
+    fields = fields_of(event)
+    return bill_pb2.BillEvent(**{fields.pop("type"): fields})
+
+
+def event_from_proto(message: bill_pb2.BillEvent) -> BillEvent | None:
+    """Returns None for an empty message. Raises InvalidArgument."""
+    if (tag := message.WhichOneof("event")) is None:
+        return None
+    return _converted({"type": tag, **_builtins(getattr(message, tag))}, BillEvent)  # type: ignore[no-any-return]
+
+
+def _converted(fields: dict[str, Any], kind: Any) -> Any:
+    try:
+        return msgspec.convert(fields, kind)
+    except msgspec.ValidationError as error:
+        raise InvalidArgument(str(error)) from None
+
+
+def _builtins(value: Any) -> Any:
+    if isinstance(value, Message):
+        return {field.name: _builtins(inner) for field, inner in value.ListFields()}
+    if isinstance(value, Mapping):
+        return dict(sorted(value.items()))
+    return value if isinstance(value, str | bytes | int) else [_builtins(inner) for inner in value]
