@@ -1,0 +1,62 @@
+"""The stored format of the shop's settings."""
+
+import json
+
+import pytest
+from msgspec.structs import replace
+
+from tests.formats.written import GOLDEN
+from utils.domain.order import UnpaidLimits
+from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe, Tax, Texts
+from utils.formats import FormatTooNewError
+from utils.settings.stored import HEADER_KEY, VERSION, decode, encode
+
+SAMPLE = ShopSettings(
+    name="Bücher am Fluss",
+    email="post@fluss.example",
+    phone="+41 44 000 00 00",
+    address="Uferweg 3\n8001 Zürich",
+    url="https://fluss.example",
+    currency="CHF",
+    locale="de-CH",
+    time_zone="Europe/Zurich",
+    texts=Texts("Terms.\n\nMore terms.", "Returns.", "Privacy."),
+    tax=Tax("2.6", {"DE": "7"}),
+    delivery=(DeliveryOption("Post", ("CH", "LI"), 700, 50, 8000), DeliveryOption("Abholung", collect=True)),
+    stripe=Stripe(40),
+    prepayment=Prepayment("Bücher am Fluss", "CH9300762011623852957", "POFICHBEXXX", "Konto 1", 10),
+    on_collection=OnCollection(5),
+    unpaid_limits=UnpaidLimits(5, 10, 200),
+)
+
+
+def test_the_current_encoding_matches_its_golden_file() -> None:
+    assert encode(SAMPLE) == json.loads((GOLDEN / f"shop_settings-{VERSION}.json").read_bytes())
+
+
+@pytest.mark.parametrize("version", range(1, VERSION + 1))
+def test_settings_of_every_version_are_read(version: int) -> None:
+    assert decode(json.loads((GOLDEN / f"shop_settings-{version}.json").read_bytes())) == SAMPLE
+
+
+def test_a_shop_without_settings_has_the_defaults() -> None:
+    assert decode({}) == ShopSettings()
+
+
+def test_a_later_version_is_refused() -> None:
+    with pytest.raises(FormatTooNewError, match=f"settings of format {VERSION + 1} cannot be read"):
+        decode({HEADER_KEY: f'{{"version":{VERSION + 1}}}'})
+
+
+def test_long_texts_are_split_and_their_leftover_parts_are_ignored() -> None:
+    long = replace(SAMPLE, texts=Texts("本" * 100_000, "語" * 100_000, "店" * 100_000))
+    entries = encode(long)
+    assert max(map(len, entries.values())) <= 16_384
+    assert decode(entries) == long
+    assert decode(entries | encode(SAMPLE)) == SAMPLE
+
+
+def test_parts_of_different_imports_are_refused() -> None:
+    entries = encode(replace(SAMPLE, currency="EUR")) | {HEADER_KEY: encode(SAMPLE)[HEADER_KEY]}
+    with pytest.raises(ValueError, match="checksum"):
+        decode(entries)
