@@ -27,14 +27,17 @@ class Detector:
 
     def judge(self, facts: OrderFacts, now_s: float) -> Assessment:
         """Records the order and scores it by the rules. `now_s` must be monotonic."""
-        number = compact(facts.instrument.number)
         customer = self._fingerprints.of("customer", facts.customer.contact)
+        pace = self._customers.observe(customer, now_s)
+        if facts.instrument is None:
+            suspect = Suspect(**vars(facts), customer_orders=pace.orders, interval_s=pace.interval_s)
+            return assess(suspect, self._thresholds)
+        number = compact(facts.instrument.number)
         instrument = self._fingerprints.of(facts.instrument.kind, number)
         address = facts.billing_address
         # An address is identified by its street and postal code, ignoring punctuation and the customer's name. If there
         # is no postal code, the city is used instead.
         place = "".join(filter(str.isalnum, f"{address.street} {address.zip or address.city}"))
-        pace = self._customers.observe(customer, now_s)
         address_hash = self._fingerprints.of("address", place)
         return assess(
             Suspect(

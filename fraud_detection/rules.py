@@ -8,7 +8,9 @@ signal (marked *). Signals that honest customers also trigger, such as a company
 browser, cause at most a manual review.
 
 LINKS counts only cards and accounts that are new to the contact: card testers use a new card each time, while frequent
-customers do not.
+customers do not. With a real payment method, the shop sees no card or account, so the rules of event E find nothing.
+
+The shop has no exchange rates. The amount therefore counts only in currencies whose unit is worth about a euro.
 
 | kind (cap) | signal | weight | event |
 |---|---|---|---|
@@ -18,7 +20,7 @@ customers do not.
 | | the email address does not match the name | 10 | D |
 | | the name looks random * | 30 | D |
 | | the name does not look random but has digits, or is unpronounceable | 10 | D |
-| BASKET (40) | amount from 400.00; with 8 copies or more of one title, as a reseller buys | 20; 30 | D |
+| BASKET (40) | amount from 400.00 EUR, CHF, GBP or USD; with 8 copies or more of one title | 20; 30 | D |
 | | more than 20 copies of one title | 10 | D |
 | | 50 books or more in all | 5 | D |
 | PLACE (45) | the browser's region is not the billing country | 10 | D |
@@ -39,12 +41,13 @@ from typing import Final, Literal
 
 from fraud_detection.contacts import looks_random, odd_name, random_name, unlike_name
 from fraud_detection.domains import domain_of, is_disposable, is_suspicious
-from utils.domain.money import format_cents
+from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import Address, Customer, OrderItem, Reason
 
 DECISIVE: Final = 100
 
 _AMOUNT_CENTS_HIGH: Final = 40_000
+_CURRENCIES_LIKE_EURO: Final = frozenset({"EUR", "CHF", "GBP", "USD"})
 # Resellers buy many copies of one title, while ordinary customers buy many different titles.
 _COPIES_OF_RESELLERS: Final = 8
 _COPIES_USUAL: Final = 20
@@ -119,8 +122,10 @@ class OrderFacts:
     billing_address: Address
     items: Sequence[OrderItem]
     amount_cents: int
-    instrument: Instrument
+    # None with a real payment method.
+    instrument: Instrument | None
     device_language: str = ""
+    currency: str = CURRENCY_CODE
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -128,16 +133,16 @@ class Suspect(OrderFacts):
     """An order together with the counts that `Detector` has collected for it."""
 
     # The country of the card or account is an ISO 3166 alpha-2 code, or empty if the country is not known.
-    instrument_country: str
+    instrument_country: str = ""
     # These fields count the orders in the velocity window, including this order.
     customer_orders: int
-    instrument_orders: int
+    instrument_orders: int = 0
     # The time since the customer's previous order, or None for the customer's first order.
     interval_s: float | None
     # The number of distinct cards and accounts recently used with this contact, and with this address. A count is 0 if
     # this order's card or account was already among them.
-    customer_new_instruments: int
-    address_new_instruments: int
+    customer_new_instruments: int = 0
+    address_new_instruments: int = 0
 
 
 @dataclass(frozen=True)
@@ -223,9 +228,9 @@ def _basket_signals(suspect: Suspect, copies_max: int) -> Iterator[Signal]:
         yield _signal(SignalKind.DECISIVE, "bulk_order", message, DECISIVE, "/items")
     elif most > _COPIES_USUAL:
         yield _signal(SignalKind.BASKET, "many_copies", f"the order has {most} copies of one book", 10, "/items")
-    if suspect.amount_cents >= _AMOUNT_CENTS_HIGH:
+    if suspect.currency in _CURRENCIES_LIKE_EURO and suspect.amount_cents >= _AMOUNT_CENTS_HIGH:
         weight = 30 if most >= _COPIES_OF_RESELLERS else 20
-        message = f"the amount of {format_cents(suspect.amount_cents)} is high"
+        message = f"the amount of {format_cents(suspect.amount_cents, suspect.currency)} is high"
         yield _signal(SignalKind.BASKET, "high_amount", message, weight)
     if books >= _BOOKS_MANY:
         yield _signal(SignalKind.BASKET, "many_books", f"the order has {books} books", 5, "/items")

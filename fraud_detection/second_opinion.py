@@ -11,6 +11,7 @@ import msgspec
 from fraud_detection.contacts import looks_random, odd_name, unlike_name
 from fraud_detection.domains import domain_of
 from fraud_detection.rules import Assessment, OrderFacts, Signal, SignalKind
+from utils.domain.money import format_cents
 from utils.domain.order import Reason
 from utils.generative_ai.prompt import Prompt
 
@@ -20,7 +21,7 @@ _ITEMS_MAX: Final = 20
 _CONCERNS: Final = {
     "none": "this order is unusual",
     "resale": "the books appear to be for resale",
-    "stolen_payment": "the payment does not match the order",
+    "stolen_payment": "the details of this order do not fit together",
     "false_identity": "the contact details do not appear to be real",
     "automation": "the order appears to be automated",
 }
@@ -54,10 +55,11 @@ def features(facts: OrderFacts, assessment: Assessment) -> dict[str, Any]:
     region = facts.device_language.rpartition("-")[2].upper()
     return {
         "amount_cents": facts.amount_cents,
+        "amount": f"{format_cents(facts.amount_cents, facts.currency)} {facts.currency}",
         "items": [{"title": item.display_title, "quantity": item.quantity} for item in facts.items[:_ITEMS_MAX]],
         "titles": len(facts.items),
         "books": sum(item.quantity for item in facts.items),
-        "payment": facts.instrument.kind,
+        "payment": facts.instrument.kind if facts.instrument else "later, outside the shop",
         "contact": "email" if domain_of(customer.contact) else "phone",
         "contact_looks_random": looks_random(customer.contact, customer.name),
         "contact_is_unlike_the_name": unlike_name(customer.contact, customer.name),

@@ -1,6 +1,7 @@
 """Implements FraudDetectionService: runs the detector and reports its result through the causal protocol."""
 
 import asyncio
+import re
 from collections.abc import Callable
 from typing import Any, Final
 
@@ -8,7 +9,7 @@ from fraud_detection.config import FraudDetectionConfig
 from fraud_detection.detector import Detector
 from fraud_detection.rules import Assessment, Instrument, OrderFacts
 from fraud_detection.second_opinion import RISK, features, signal_of
-from utils.domain.money import AMOUNT_CENTS_MAX
+from utils.domain.money import AMOUNT_CENTS_MAX, CURRENCY_CODE
 from utils.domain.order import TEXT_LENGTH_MAX, PaymentMethod, Reason
 from utils.generative_ai.client import GenerativeAi
 from utils.generative_ai.errors import GenerativeAiError
@@ -107,6 +108,8 @@ def _facts(request: pb.DetectFraudRequest) -> OrderFacts:
     """Raises InvalidArgument."""
     if request.amount_cents > AMOUNT_CENTS_MAX or len(request.device_language) > TEXT_LENGTH_MAX:
         raise InvalidArgument("amount_cents or device_language is out of bounds")
+    if request.currency and not re.fullmatch("[A-Z]{3}", request.currency):
+        raise InvalidArgument("currency must be an ISO 4217 code")
     if request.card.cvv:
         raise InvalidArgument("the CVV must be sent only to transaction verification")
     customer, address = (
@@ -114,8 +117,11 @@ def _facts(request: pb.DetectFraudRequest) -> OrderFacts:
         convert.address_from_proto(request.billing_address),
     )
     items = convert.items_from_proto(request.items)
-    if convert.payment_method_from_proto(request.payment_method) is PaymentMethod.CARD:
+    method = convert.payment_method_from_proto(request.payment_method)
+    instrument = None
+    if method is PaymentMethod.CARD:
         instrument = Instrument("card", convert.card_from_proto(request.card).number)
-    else:
+    elif method is PaymentMethod.BANK_TRANSFER:
         instrument = Instrument("iban", convert.bank_account_from_proto(request.bank_account).iban)
-    return OrderFacts(customer, address, items, request.amount_cents, instrument, request.device_language)
+    currency = request.currency or CURRENCY_CODE
+    return OrderFacts(customer, address, items, request.amount_cents, instrument, request.device_language, currency)

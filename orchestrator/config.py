@@ -16,6 +16,8 @@ class OrchestratorConfig:
     # The keys that encrypt customers' names and addresses, separated by whitespace. New data is encrypted with the
     # first key. If this setting is empty, ORDER_ID_KEY is used.
     delivery_key: str = variable("DELIVERY_KEY", default="", secret=True)
+    # The mail server, with its login. If this setting is empty, the shop sends no email.
+    smtp_url: str = variable("SMTP_URL", default="", secret=True)
     transaction_verification: str = variable("TRANSACTION_VERIFICATION")
     fraud_detection: str = variable("FRAUD_DETECTION")
     suggestions: str = variable("SUGGESTIONS")

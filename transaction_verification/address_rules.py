@@ -6,7 +6,7 @@ from functools import cache
 
 from i18naddress import load_validation_data
 
-from transaction_verification.countries import country_code
+from utils.countries import country_code
 from utils.domain.spelling import key
 
 # Google's data requires a city for Monaco and the Vatican, but customers there need not enter one.

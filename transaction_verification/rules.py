@@ -2,11 +2,12 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from typing import Literal
 
 import phonenumbers
 
 from transaction_verification.address_rules import address_rules
-from transaction_verification.countries import may_be_country
+from utils.countries import may_be_country
 from utils.domain.order import Address, Customer, OrderItem, Reason
 
 # Only the format of an email address or phone number is checked. Proving that the contact exists would require sending
@@ -31,8 +32,18 @@ def check_items(items: Sequence[OrderItem], unknown_titles: Sequence[str]) -> It
             yield Reason("quantity_invalid", "Order at least one copy of each book.", f"{field}/quantity")
 
 
-def check_user(customer: Customer, billing_address: Address, *, terms_accepted: bool) -> Iterator[Reason]:
-    """Checks the customer's personal data (event B), and yields a reason for each problem."""
+def check_user(
+    customer: Customer,
+    billing_address: Address,
+    *,
+    terms_accepted: bool,
+    shipping_address: Address | None = None,
+    collect: bool = False,
+) -> Iterator[Reason]:
+    """Checks the customer's personal data (event B), and yields a reason for each problem.
+
+    A customer who collects the books in the shop needs no address.
+    """
     if not customer.name.strip():
         yield Reason("name_missing", "Tell us your name.", "/user/name")
     contact = customer.contact.strip()
@@ -40,7 +51,10 @@ def check_user(customer: Customer, billing_address: Address, *, terms_accepted: 
         yield Reason("contact_missing", "Tell us your email address or phone number.", "/user/contact")
     elif not is_contact(contact):
         yield Reason("contact_invalid", "This is not a valid email address or phone number.", "/user/contact")
-    yield from _check_address(billing_address)
+    if not collect:
+        yield from _check_address(billing_address, "billing")
+        if shipping_address is not None:
+            yield from _check_address(shipping_address, "shipping")
     if not terms_accepted:
         yield Reason(
             "terms_not_accepted", "Accept the terms and conditions to order.", "/termsAndConditionsAccepted"
@@ -65,22 +79,22 @@ def _without_extension(text: str) -> str:
     return re.sub(r"[^0-9]+\Z", "", text.rpartition(extension)[0]) if extension else text
 
 
-def _check_address(address: Address) -> Iterator[Reason]:
+def _check_address(address: Address, kind: Literal["billing", "shipping"]) -> Iterator[Reason]:
     # The state field is never required, because addresses in most countries have none.
     rules = address_rules(address.country)
     if not address.street.strip():
-        yield _missing("street", "street")
+        yield _missing(kind, "street", "street")
     if rules.needs_city and not address.city.strip():
-        yield _missing("city", "city")
+        yield _missing(kind, "city", "city")
     if not (has_country := may_be_country(address.country)):
-        yield _missing("country", "country")
+        yield _missing(kind, "country", "country")
     if not address.zip.strip():
         if rules.needs_postal_code or not has_country:
-            yield _missing("zip", "postal code")
+            yield _missing(kind, "zip", "postal code")
     elif not rules.fits(address.zip):
         message = f"Enter a valid postal code for {address.country.strip()}, for example {rules.example}."
-        yield Reason("zip_invalid", message, "/billingAddress/zip")
+        yield Reason("zip_invalid", message, f"/{kind}Address/zip")
 
 
-def _missing(name: str, words: str) -> Reason:
-    return Reason(f"{name}_missing", f"Your billing address has no {words}.", f"/billingAddress/{name}")
+def _missing(kind: str, name: str, words: str) -> Reason:
+    return Reason(f"{name}_missing", f"Your {kind} address has no {words}.", f"/{kind}Address/{name}")

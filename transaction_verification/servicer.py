@@ -27,10 +27,13 @@ class TransactionVerificationServicer(pb_grpc.TransactionVerificationServiceServ
     ) -> pb.VerifyTransactionResponse:
         log.info("request received", method="VerifyTransaction", order_id=request.start.run_id.order_id)
         items = convert.items_from_proto(request.items)
+        has_shipping_address = request.HasField("shipping_address")
         user_reasons = rules.check_user(
             convert.customer_from_proto(request.customer),
             convert.address_from_proto(request.billing_address),
             terms_accepted=request.terms_accepted,
+            shipping_address=convert.address_from_proto(request.shipping_address) if has_shipping_address else None,
+            collect=request.collect,
         )
         instrument, payment_reasons = self._payment(request)
         outcome = await self._verification.perform(
@@ -47,7 +50,11 @@ class TransactionVerificationServicer(pb_grpc.TransactionVerificationServiceServ
         return response
 
     def _payment(self, request: pb.VerifyTransactionRequest) -> tuple[PaymentInstrument, tuple[Reason, ...]]:
-        if convert.payment_method_from_proto(request.payment_method) is PaymentMethod.CARD:
+        method = convert.payment_method_from_proto(request.payment_method)
+        if not method.is_simulated:
+            # The shop never sees the card or account. The orchestrator has checked that the shop offers the method.
+            return PaymentInstrument(method, "", ""), ()
+        if method is PaymentMethod.CARD:
             card = convert.card_from_proto(request.card)
             return payment_rules.card_instrument(card), tuple(payment_rules.check_card(card, self._today()))
         account = convert.bank_account_from_proto(request.bank_account)
