@@ -15,7 +15,14 @@ from bookstore.shop.errors import (
     UnavailableError,
 )
 from utils.db_client.client import DatabaseClient
-from utils.pb import covers_pb2_grpc, fulfilment_pb2_grpc, introspection_pb2_grpc, order_queue_pb2_grpc, refund_pb2_grpc
+from utils.pb import (
+    billing_pb2_grpc,
+    covers_pb2_grpc,
+    fulfilment_pb2_grpc,
+    introspection_pb2_grpc,
+    order_queue_pb2_grpc,
+    refund_pb2_grpc,
+)
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
@@ -71,6 +78,7 @@ class Shop:
         self.queue: Any = _MissingClient("queue_nodes")
         self.fulfilment: Any = _MissingClient("queue_nodes")
         self.refunds: Any = _MissingClient("queue_nodes")
+        self.bills: Any = _MissingClient("queue_nodes")
         self.suggestions: Any = _MissingClient("suggestions_node")
         self.covers: Any = _MissingClient("suggestions_node")
         self._runtime = BlockingRuntime()
@@ -115,6 +123,7 @@ class Shop:
             self.queue = order_queue_pb2_grpc.OrderQueueServiceStub(channel)
             self.fulfilment = fulfilment_pb2_grpc.FulfilmentServiceStub(channel)
             self.refunds = refund_pb2_grpc.RefundServiceStub(channel)
+            self.bills = billing_pb2_grpc.BillServiceStub(channel)
         if suggestions:
             channel = Channel(suggestions, credentials)
             self._clients.push_async_callback(channel.aclose)

@@ -1,6 +1,7 @@
 """Decrypts the customer data in orders."""
 
 from orchestrator.identity import Identities
+from utils import addresses
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
 from utils.pb.order_queue_pb2 import OrderRecord
@@ -30,7 +31,4 @@ class CustomerData:
 
 
 def address_lines(delivery: Delivery) -> list[str]:
-    address = delivery.address
-    lines = (delivery.customer.name, address.street, f"{address.zip} {address.city}", address.state, address.country)
-    # Many customers repeat the city in the state field, so leave out any line that is just the city.
-    return [line.strip() for line in lines if line.strip() and line != address.city]
+    return addresses.address_lines(delivery.recipient or delivery.customer.name, delivery.address)

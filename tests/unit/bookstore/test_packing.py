@@ -218,7 +218,7 @@ def test_a_slip_has_the_delivery_details_and_escapes_customer_input() -> None:
     text = slips.render_slips("monday", [(record("first").order, gift)])
     for expected in (
         "Ada &lt;script&gt;",
-        "SW1Y 4JH London",
+        "London\nSW1Y 4JH\nUnited Kingdom",
         "Next-Day",
         "Wrap it",
         "Happy &amp; well",

@@ -1,0 +1,36 @@
+import pycountry
+import pytest
+
+from utils.addresses import address_lines
+from utils.domain.order import Address
+
+
+@pytest.mark.parametrize(
+    ("typed", "label"),
+    [
+        ("1 Main St|Austin|TX|78701|USA", "Ada|1 Main St|Austin, TX 78701|United States"),
+        ("1 Main St|New York|New York|10001|US", "Ada|1 Main St|New York, New York 10001|United States"),
+        ("1 Main St|Austin|||US", "Ada|1 Main St|Austin|United States"),
+        ("2 Rue Neuve|Luxembourg||1234|Luxembourg", "Ada|2 Rue Neuve|L-1234 Luxembourg|Luxembourg"),
+        ("2 Rue Neuve|Luxembourg|Luxembourg|L-1234|LU", "Ada|2 Rue Neuve|L-1234 Luxembourg|Luxembourg"),
+        ("Flat 2\n1 Quay St|Whitby||YO21 1AA|UK", "Ada|Flat 2|1 Quay St|Whitby|YO21 1AA|United Kingdom"),
+        ("Große Str. 1|Gießen|Hessen|35390|Deutschland", "Ada|Große Str. 1|35390 Gießen|Hessen|Germany"),
+        ("Raekoja 1|Tartu|Tartu|51003|EE", "Ada|Raekoja 1|51003 Tartu|Estonia"),
+        ("千代田1-1|千代田区|東京都|100-0001|日本", "〒100-0001|東京都|千代田区|千代田1-1|Ada|Japan"),
+        ("1-1 Chiyoda|Chiyoda-ku|Tōkyō|100-0001|JP", "Ada|1-1 Chiyoda|Chiyoda-ku, Tōkyō|100-0001|Japan"),
+        ("中山路1号|南京市|江苏省|210000|CN", "210000|江苏省南京市|中山路1号|Ada|China"),
+        ("1 Orchard Rd|Singapore||238823|SG", "Ada|1 Orchard Rd|SINGAPORE 238823|Singapore"),
+        ("1 Yellow Rd|Emerald City|North|123|Oz", "Ada|1 Yellow Rd|123 Emerald City|North|Oz"),
+        ("100%N %n|%Z||1|DE", "Ada|100%N %n|1 %Z|Germany"),
+        ("||||", "Ada"),
+    ],
+)
+def test_an_address_is_laid_out_for_its_country(typed: str, label: str) -> None:
+    assert address_lines("Ada", Address(*typed.split("|"))) == label.split("|")
+
+
+@pytest.mark.parametrize("typed", [("Street 1", "City", "State", "98765"), ("通り1", "市", "県", "98765")])
+def test_no_country_loses_a_typed_field(typed: tuple[str, str, str, str]) -> None:
+    for country in pycountry.countries:
+        label = "\n".join(address_lines("Ada", Address(*typed, country.alpha_2)))
+        assert [text for text in ("Ada", *typed) if text not in label] == [], country.name
