@@ -1,6 +1,6 @@
 # The whole bookstore in containers: run `docker compose up --build` and open http://localhost:8080.
 # If no image registry is reachable, run docker/base-image.sh first.
-# GRPC_PORT_PREFIX=250 moves the published gRPC ports from 500xx to 250xx.
+# GRPC_PORT_PREFIX=250 moves the published gRPC ports from 500xx to 250xx. docker/https.yaml puts the shop on the internet.
 
 # Hardening and resource limits for every container. docs/measurements.md has the actual resource use.
 x-contained: &contained
@@ -120,6 +120,7 @@ x-order-queue: &order-queue
 x-order-queue-environment: &order-queue-environment
   <<: [*addresses, *joining]
   PORT: 50054
+  BILL_READ_INTERVAL_S: ${BILL_READ_INTERVAL_S:-}
   DATABASE_URL_FILE: /run/secrets/database_url
   RAFT_PEERS: order_queue_1=order_queue_1:50054,order_queue_2=order_queue_2:50054,order_queue_3=order_queue_3:50054
 
@@ -137,6 +138,7 @@ x-order-executor-environment: &order-executor-environment
   PORT: 50051
   EXECUTOR_ELECTION: ${EXECUTOR_ELECTION:-raft}
   LEADERSHIP_ROTATION: ${LEADERSHIP_ROTATION:-never}
+  PROVIDER_EVENTS_INTERVAL_S: ${PROVIDER_EVENTS_INTERVAL_S:-}
   RAFT_PEERS: ${EXECUTOR_PEERS:-order_executor_1=order_executor_1:50051,order_executor_2=order_executor_2:50051,order_executor_3=order_executor_3:50051}
 
 x-db-node: &db-node
@@ -161,21 +163,26 @@ services:
     <<: *service
     command: docker/make-secrets.sh
     user: root
-    # Needed to read GOOGLE_API_KEY_FILE, which belongs to a user of the host.
+    # Needed to read the files of the owner's secrets, which belong to a user of the host.
     cap_add: [DAC_OVERRIDE]
     restart: "no"
     network_mode: none
     depends_on: {}
     environment:
       GOOGLE_API_KEY: ${GOOGLE_API_KEY:-}
+      STRIPE_SECRET_KEY: ${STRIPE_SECRET_KEY:-}
+      SMTP_URL: ${SMTP_URL:-}
     volumes:
       - secrets:/secrets
       - orchestrator_secrets:/granted/orchestrator
+      - payment_secrets:/granted/payment
       - fraud_detection_secrets:/granted/fraud_detection
       - suggestions_secrets:/granted/suggestions
       - order_queue_secrets:/granted/order_queue
       - postgres_secrets:/granted/postgres
       - ${GOOGLE_API_KEY_FILE:-/dev/null}:/run/google_api_key:ro
+      - ${STRIPE_SECRET_KEY_FILE:-/dev/null}:/run/stripe_secret_key:ro
+      - ${SMTP_URL_FILE:-/dev/null}:/run/smtp_url:ro
 
   # A one-off job that issues the initial certificates.
   certificates:
@@ -281,8 +288,10 @@ services:
       PAYMENT_CARD_SUCCESS_RATE: ${PAYMENT_CARD_SUCCESS_RATE:-}
       PAYMENT_BANK_SUCCESS_RATE: ${PAYMENT_BANK_SUCCESS_RATE:-0.90}
       PAYMENT_SEED: ${PAYMENT_SEED:-}
-    volumes: [payment-service:/data, payment-service_identity:/run/identity:ro]
-    networks: [payments]
+      STRIPE_SECRET_KEY_FILE: /run/secrets/stripe_secret_key
+      STRIPE_API_BASE: ${STRIPE_API_BASE:-https://api.stripe.com}
+    volumes: [payment-service:/data, payment_secrets:/run/secrets:ro, payment-service_identity:/run/identity:ro]
+    networks: [payments, payment_provider]
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "timeout", "--signal=KILL", "8", "python", "-m", "utils.health_check", "localhost:50053"]
@@ -358,12 +367,14 @@ services:
       NODE_ID: orchestrator
       PORT: 5000
       ORDER_ID_KEY_FILE: /run/secrets/order_id_key
+      SMTP_URL_FILE: /run/secrets/smtp_url
       CORS_ORIGINS: ${CORS_ORIGINS:-http://localhost:8080,http://127.0.0.1:8080}
       SHOP_URL: ${SHOP_URL:-}
+      TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
     volumes: [orchestrator_secrets:/run/secrets:ro, orchestrator_identity:/run/identity:ro]
-    # The orchestrator calls the payment service only for /readyz and for an order's event history.
+    # The orchestrator calls the payment service only for /readyz, an order's event history and Stripe's status.
     networks: [page, verification, core, payments]
-    ports: ["8081:5000"]
+    ports: ["${API_ADDRESS:-8081}:5000"]
     healthcheck:
       <<: *healthcheck
       interval: 5s
@@ -386,8 +397,10 @@ services:
       context: .
       dockerfile: docker/frontend.Dockerfile
     mem_limit: 64m
+    environment:
+      TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
     networks: [page]
-    ports: ["8080:80"]
+    ports: ["${PAGE_ADDRESS:-8080}:80"]
     depends_on:
       orchestrator:
         condition: service_healthy
@@ -445,12 +458,14 @@ services:
       - ./docker/grafana/dashboards.yaml:/otel-lgtm/grafana/conf/provisioning/dashboards/bookstore.yaml:ro
       - ./docker/grafana/alerts.yaml:/otel-lgtm/grafana/conf/provisioning/alerting/bookstore.yaml:ro
 
-# Internal networks have no external access. The others need it for their published ports.
+# Internal networks have no external access. The others need it for published ports or outgoing calls.
 networks:
   page:
   verification:
   core:
   payments: {internal: true}
+  # The payment service is the only member, and calls Stripe from here.
+  payment_provider:
   order_records: {internal: true}
   book_vectors: {internal: true}
   stock: {internal: true}
@@ -458,6 +473,7 @@ networks:
 volumes:
   secrets:
   orchestrator_secrets:
+  payment_secrets:
   fraud_detection_secrets:
   suggestions_secrets:
   order_queue_secrets:

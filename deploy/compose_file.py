@@ -1,5 +1,6 @@
 """Reads docker-compose.yaml, so that Swarm and Kubernetes need not repeat it."""
 
+import re
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -27,6 +28,11 @@ def read_compose(*, on_etcd: bool = False) -> dict[str, Any]:
         }
     networks = {**compose["networks"], **added.get("networks", {})}
     return {**compose, "services": services, "networks": networks}
+
+
+def with_defaults(text: str) -> str:
+    """Replaces each `${NAME:-default}` with its default."""
+    return re.sub(r"\$\{\w+(?::-([^}]*))?}", lambda found: found[1] or "", text)
 
 
 def etcd_members() -> list[str]:

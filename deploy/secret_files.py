@@ -36,7 +36,7 @@ class SecretFiles:
         secrets = self._directory / "secrets"
         secrets.mkdir(exist_ok=True)
         environment = {
-            "GOOGLE_API_KEY_FILE": os.devnull,
+            **dict.fromkeys(("GOOGLE_API_KEY_FILE", "STRIPE_SECRET_KEY_FILE", "SMTP_URL_FILE"), os.devnull),
             **os.environ,
             "SECRETS_DIR": str(secrets),
             "GRANTED_DIR": str(self._granted),

@@ -13,4 +13,7 @@ cat >/tmp/orchestrator.conf <<END
 resolver ${name_servers:-127.0.0.1} valid=2s ipv6=off;
 set \$orchestrator orchestrator$domain:5000;
 END
+for proxy in $(echo "${TRUSTED_PROXIES:-}" | tr , ' '); do
+    echo "set_real_ip_from $proxy;"
+done >/tmp/proxies.conf
 exec nginx -e /dev/stderr -g "daemon off;"

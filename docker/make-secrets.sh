@@ -6,7 +6,6 @@ umask 077
 # deploy/secret_files.py overrides these paths.
 secrets=${SECRETS_DIR:-/secrets}
 granted=${GRANTED_DIR:-/granted}
-google_api_key=${GOOGLE_API_KEY_FILE:-/run/google_api_key}
 for name in order_id_key fraud_key postgres_password; do
     if [ ! -s "$secrets/$name" ]; then
         od -An -v -N32 -tx1 /dev/urandom | tr -d ' \n' >"$secrets/$name.partial"
@@ -17,9 +16,15 @@ for name in order_id_key fraud_key postgres_password; do
     fi
 done
 echo "postgresql://bookstore:$(cat "$secrets/postgres_password")@postgres:5432/postgres" >"$secrets/database_url"
-# The Google API key is optional, and comes from a file or an environment variable.
-cat "$google_api_key" >"$secrets/google_api_key"
-[ -s "$secrets/google_api_key" ] || printf %s "${GOOGLE_API_KEY:-}" >"$secrets/google_api_key"
+
+# Stores an optional secret of the owner's. The arguments are its name, its file, and its value if that file is empty.
+copy() {
+    cat "$2" >"$secrets/$1"
+    [ -s "$secrets/$1" ] || printf %s "$3" >"$secrets/$1"
+}
+copy google_api_key "${GOOGLE_API_KEY_FILE:-/run/google_api_key}" "${GOOGLE_API_KEY:-}"
+copy stripe_secret_key "${STRIPE_SECRET_KEY_FILE:-/run/stripe_secret_key}" "${STRIPE_SECRET_KEY:-}"
+copy smtp_url "${SMTP_URL_FILE:-/run/smtp_url}" "${SMTP_URL:-}"
 chmod 0600 "$secrets"/*
 
 grant() {
@@ -29,7 +34,8 @@ grant() {
     (cd "$secrets" && install -m 0444 "$@" "$granted/$service")
     sync "$granted/$service"/* "$granted/$service"
 }
-grant orchestrator order_id_key
+grant orchestrator order_id_key smtp_url
+grant payment stripe_secret_key
 grant fraud_detection fraud_key google_api_key
 grant suggestions database_url google_api_key
 grant order_queue database_url

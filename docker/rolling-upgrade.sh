@@ -108,11 +108,13 @@ if [ ${#unknown[@]} -gt 0 ]; then
 fi
 if [ $# -gt 0 ]; then wanted=("$@"); else wanted=("${parts[@]}"); fi
 await "the bookstore" all_ready
-# The new version may add processes, whose volumes need an owner and certificates.
-prepared=$("${compose[@]}" run --rm --no-deps -T certificates 2>&1) || { echo "$prepared" >&2; exit 1; }
+# The new version may add secrets, and processes whose volumes need an owner and certificates.
+for job in secrets certificates; do
+    prepared=$("${compose[@]}" run --rm --no-deps -T "$job" 2>&1) || { echo "$prepared" >&2; exit 1; }
+done
 # The upgrade order, as service name patterns. Unlisted services, such as extra participants, go between the two lists.
 first="authority postgres etcd_[0-9]+ db-node[0-9]+ order_queue_[0-9]+ order_executor_[0-9]+ payment-service"
-last="fraud_detection suggestions transaction_verification orchestrator frontend"
+last="fraud_detection suggestions transaction_verification orchestrator frontend caddy"
 others=$(printf '%s\n' "${wanted[@]}" | grep -vxE "$(echo "$first $last" | tr ' ' '|')" || true)
 for pattern in $first $others $last; do
     read_lines members < <(printf '%s\n' "${wanted[@]}" | grep -xE "$pattern" || true)

@@ -54,6 +54,7 @@ async def main(stopping: asyncio.Event) -> None:
         requests_max=config.http_threads,
         requests_per_address_max=config.http_threads_per_address,
         body_timeout_s=config.body_timeout_s,
+        trusted_proxies=config.trusted_proxies,
     )
     server = Server(
         edge,

@@ -1,6 +1,7 @@
 import re
 from dataclasses import dataclass
 
+from orchestrator.proxies import TrustedProxies
 from utils.config import ConfigError, variable
 from utils.web_page import HOST
 
@@ -34,6 +35,8 @@ class OrchestratorConfig:
     cors_origins: tuple[str, ...] = variable("CORS_ORIGINS", default=("http://localhost:8080", "http://127.0.0.1:8080"))
     # The storefront's public address, for the links in book pages and the sitemap. The default is the request's host.
     shop_url: str = variable("SHOP_URL", default="")
+    # The addresses or networks of the reverse proxies whose X-Forwarded-For header names the client.
+    trusted_proxies: tuple[str, ...] = variable("TRUSTED_PROXIES", default=())
     # The maximum number of requests in flight. Each one uses a thread.
     http_threads: int = variable("HTTP_THREADS", default=256, minimum=4, maximum=1024)
     # The maximum number of requests in flight from one client IP address.
@@ -54,6 +57,12 @@ class OrchestratorConfig:
             raise ConfigError(f"ORDER_ID_KEY must have at least {ORDER_ID_KEY_LENGTH_MIN} characters")
         if self.shop_url and not re.fullmatch(f"https?://{HOST.pattern}/?", self.shop_url):
             raise ConfigError("SHOP_URL must be an address without a path, such as https://books.example.org")
+        try:
+            TrustedProxies(self.trusted_proxies)
+        except ValueError as error:
+            raise ConfigError(
+                f"TRUSTED_PROXIES must list addresses or networks, such as 10.0.0.0/24: {error}"
+            ) from None
         for name, addresses in (
             ("ORDER_QUEUE", self.order_queue),
             ("ORDER_EXECUTOR", self.order_executor),

@@ -8,7 +8,7 @@ separate threads (lanes.py).
 
 import asyncio
 from collections import Counter
-from collections.abc import Awaitable, Callable, Generator, Iterator
+from collections.abc import Awaitable, Callable, Generator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from typing import Any, Final
@@ -16,6 +16,7 @@ from wsgiref.types import WSGIApplication, WSGIEnvironment
 
 from orchestrator.lanes import storefront_lanes
 from orchestrator.model.problems import BodyInvalid, BodyTooLarge, BodyTooSlow, Overloaded, Problem, TooManyRequests
+from orchestrator.proxies import TrustedProxies
 from orchestrator.wsgi import WsgiResponse, environ, run_app
 from utils.observe import metrics
 from utils.observe.logging import get_logger
@@ -49,12 +50,17 @@ class Edge:
         requests_max: int = 256,
         requests_per_address_max: int = 128,
         body_timeout_s: float = 5.0,
+        trusted_proxies: Sequence[str] = (),
     ) -> None:
-        """`requests_max` and `requests_per_address_max` limit the requests in flight."""
+        """`requests_max` and `requests_per_address_max` limit the requests in flight.
+
+        For a request from one of `trusted_proxies`, the limits and REMOTE_ADDR use the address in X-Forwarded-For.
+        """
         self._app = app
         self._requests_max = requests_max
         self._requests_per_address_max = requests_per_address_max
         self._body_timeout_s = body_timeout_s
+        self._proxies = TrustedProxies(trusted_proxies) if trusted_proxies else None
         self._threads = ThreadPoolExecutor(requests_max, thread_name_prefix="request")
         # All streamed responses share one thread, so that downloads cannot take the CPU from orders.
         self._stream_thread = ThreadPoolExecutor(1, thread_name_prefix="stream")
@@ -151,13 +157,15 @@ class Edge:
 
     async def _respond(self, scope: dict[str, Any], body: bytes) -> WsgiResponse:
         variables = environ(scope, body)
+        if self._proxies is not None:
+            variables["REMOTE_ADDR"] = self._proxies.client(scope["client"][0], scope["headers"])
         if scope["path"] == _LIVENESS_PATH:
             return run_app(self._app, variables)
         try:
             for lane in self._lanes:
                 if scope["path"].startswith(lane.prefixes):
                     return await lane.run(lambda: run_app(self._app, variables))
-            with self._thread_slot(scope["client"][0]):
+            with self._thread_slot(variables["REMOTE_ADDR"]):
                 return await asyncio.get_running_loop().run_in_executor(self._threads, run_app, self._app, variables)
         except (TooManyRequests, Overloaded) as problem:
             await asyncio.sleep(_REFUSAL_PAUSE_S)

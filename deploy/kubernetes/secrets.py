@@ -18,7 +18,7 @@ from utils.identity.distribution import CertificateOwner
 _NODE: Final = re.compile(r"\D+(\d+)")
 # The certificates of the orchestrator and the verification services include host names for this many replicas.
 REPLICAS_MAX: Final = 8
-_HOLDERS: Final = ("orchestrator", "fraud_detection", "suggestions", "order_queue", "postgres")
+_HOLDERS: Final = ("orchestrator", "payment", "fraud_detection", "suggestions", "order_queue", "postgres")
 
 
 def workload_of(process: Process) -> str:

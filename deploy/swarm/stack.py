@@ -8,7 +8,7 @@ import re
 from collections.abc import Sequence
 from typing import Any, Final
 
-from deploy.compose_file import read_compose
+from deploy.compose_file import read_compose, with_defaults
 from deploy.secret_files import SecretFiles
 
 Spec = dict[str, Any]
@@ -75,7 +75,8 @@ def _service(name: str, service: Spec, image: str, files: SecretFiles, secrets: 
     if unknown := service.keys() - {*_COPIED, *_TRANSLATED}:
         raise ValueError(f"{name}: deploy/swarm/stack.py does not translate {sorted(unknown)} of docker-compose.yaml")
     mounted = [volume.split(":")[:2] for volume in service.get("volumes", ())]
-    published = [port.split(":") for port in service.get("ports", ()) if not port.startswith("127.0.0.1:")]
+    ports = [with_defaults(port) for port in service.get("ports", ())]
+    published = [port.split(":") for port in ports if not port.startswith("127.0.0.1:")]
     return {
         **{key: service[key] for key in _COPIED if key in service},
         "image": image.format(service["image"]),

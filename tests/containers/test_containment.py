@@ -54,7 +54,7 @@ RULES: dict[str, Callable[[dict[str, Any]], bool]] = {
         it["Config"]["Healthcheck"]["Test"][:4] == ["CMD", "timeout", "--signal=KILL", "8"]
     ),
     "no secret is in its environment": lambda it: (
-        not [name for name in _environment(it) if name.endswith(("KEY", "PASSWORD", "DATABASE_URL"))]
+        not [name for name in _environment(it) if name.endswith(("KEY", "PASSWORD", "DATABASE_URL", "SMTP_URL"))]
     ),
 }
 
@@ -88,7 +88,8 @@ def test_only_the_page_and_the_orchestrator_are_published_beyond_loopback(
 
 
 SECRETS = {
-    "orchestrator": {"order_id_key"},
+    "orchestrator": {"order_id_key", "smtp_url"},
+    "payment-service": {"stripe_secret_key"},
     "fraud_detection": {"fraud_key", "google_api_key"},
     "suggestions": {"database_url", "google_api_key"},
     "order_queue_1": {"database_url"},
@@ -194,11 +195,12 @@ def test_postgres_requires_the_password(containers: dict[str, dict[str, Any]]) -
             assert refusal in docker("run", "--rm", "--network", network, "bookstore-services", *command)
 
 
-def test_payment_and_postgres_are_only_in_internal_networks(containers: dict[str, dict[str, Any]]) -> None:
-    networks = {
-        name
-        for service in ("payment-service", "postgres")
-        for name in containers[service]["NetworkSettings"]["Networks"]
-    }
-    assert len(networks) == 3
-    assert {docker("network", "inspect", "--format", "{{.Internal}}", name).strip() for name in networks} == {"true"}
+def test_postgres_has_no_way_out_and_payment_has_one_of_its_own(containers: dict[str, dict[str, Any]]) -> None:
+    networks = {name: it["NetworkSettings"]["Networks"].keys() for name, it in containers.items()}
+    private = networks["payment-service"] | networks["postgres"]
+    assert len(private) == 4
+    (way_out,) = (
+        name for name in private if docker("network", "inspect", "--format", "{{.Internal}}", name).strip() != "true"
+    )
+    assert [name for name in containers if way_out in networks[name]] == ["payment-service"]
+    assert not containers["payment-service"]["HostConfig"]["PortBindings"]

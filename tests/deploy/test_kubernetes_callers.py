@@ -24,6 +24,9 @@ SERVED = {
     "bookstore.v1.OrderQueueService": ("order_queue",),
     "bookstore.v1.RefundService": ("order_queue",),
     "bookstore.v1.FulfilmentService": ("order_queue",),
+    "bookstore.v1.BillService": ("order_queue",),
+    "bookstore.v1.OutboxService": ("order_queue",),
+    "bookstore.v1.ProviderService": ("payment",),
     "bookstore.v1.ParticipantService": ("db_node", "payment"),
     "bookstore.v1.CoordinatorService": ("order_executor",),
     "bookstore.v1.OrderExecutorService": ("order_executor",),
@@ -124,13 +127,18 @@ def test_all_other_connections_are_refused(directory: Path) -> None:
     policies = of_kind(directory, "NetworkPolicy")
     assert policies["nobody"]["spec"] == {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}
     outside = {
-        pod.workload
+        (pod.workload, port)
         for policy in policies.values()
         for pod in pods(directory)
         if pod.selected_by(policy["spec"]["podSelector"])
-        and any("ipBlock" in peer for rule in policy["spec"].get("egress", ()) for peer in rule.get("to", ()))
+        for rule in policy["spec"].get("egress", ())
+        if any("ipBlock" in peer for peer in rule.get("to", ()))
+        for port in _ports(rule)
     }
-    assert outside == {"fraud-detection", "suggestions"}
+    assert outside == {
+        ("fraud-detection", 443), ("suggestions", 443), ("payment-service", 443),
+        ("orchestrator", 465), ("orchestrator", 587),
+    }  # fmt: skip
     from_anywhere = {
         (pod.workload, port["port"])
         for policy in policies.values()

@@ -17,7 +17,7 @@ import order_queue.config
 import payment.config
 import suggestions.config
 import transaction_verification.config
-from deploy.compose_file import ROOT, Process, processes, read_compose
+from deploy.compose_file import ROOT, Process, processes, read_compose, with_defaults
 from deploy.kubernetes.secrets import hosts_of, member_of, secrets, workload_of
 from deploy.secret_files import SecretFiles
 from tests.deploy.manifests import BASE, OVERLAYS, Pod, of_kind, pods
@@ -63,7 +63,8 @@ def test_every_process_has_a_pod(directory: Path) -> None:
 
 def configuration(process: Process, environment: Mapping[str, str]) -> dict[str, Any]:
     known = {name: value for name, value in environment.items() if not name.endswith("_FILE")}
-    known |= {name.removesuffix("_FILE"): "0" * 32 for name in environment if name.endswith("_FILE")}
+    files = {name.removesuffix("_FILE") for name in environment if name.endswith("_FILE")}
+    known |= dict.fromkeys(files - {"STRIPE_SECRET_KEY", "SMTP_URL"}, "0" * 32)
     return dataclasses.asdict(from_environment(CONFIGURATIONS[process.module], known))
 
 
@@ -73,8 +74,7 @@ def compose_environment(process: Process, pod: Pod) -> dict[str, str]:
     Orchestrator pod N calls pod N of each verification service.
     """
     environment = {
-        # Replace each variable reference, such as ${NAME:-default}, with its default value.
-        name: re.sub(r"\$\{\w+(?::-([^}]*))?}", lambda found: found[1] or "", str(value))
+        name: with_defaults(str(value))
         for name, value in read_compose()["services"][process.service]["environment"].items()
     }
     for other in PROCESSES.values():

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from packaging.markers import Marker
 
-from deploy.compose_file import ROOT, read_compose
+from deploy.compose_file import ROOT, read_compose, with_defaults
 
 
 def git(*arguments: str | Path) -> str:
@@ -32,7 +32,7 @@ def test_one_variable_moves_every_published_grpc_port() -> None:
     movable = [port.replace("${GRPC_PORT_PREFIX:-500}", "500") for port in published if "GRPC_PORT_PREFIX" in port]
     usual = {50051, 50052, 50053, 50061, 50062, 50063, 50066, 50067, 50068, 50071, 50072, 50073}
     assert {int(port.split(":")[1]) for port in movable} == usual
-    assert {port for port in published if "GRPC_PORT_PREFIX" not in port} == {"8080:80", "8081:5000"}
+    assert {with_defaults(port) for port in published if "GRPC_PORT_PREFIX" not in port} == {"8080:80", "8081:5000"}
 
 
 @pytest.mark.parametrize("machine", ["arm64", "x86_64"])

@@ -98,7 +98,7 @@ def test_each_service_has_only_its_own_secrets(described: Described) -> None:
 
 
 def test_a_secret_with_new_content_gets_a_new_name(files: SecretFiles, described: Described) -> None:
-    (key,) = files.granted("orchestrator")
+    key, _ = files.granted("orchestrator")
     before = key.read_bytes()
     try:
         key.chmod(0o600)

@@ -23,8 +23,23 @@ def test_secrets_are_made_once_and_granted_read_only(tmp_path: Path, monkeypatch
     monkeypatch.setenv("GOOGLE_API_KEY_FILE", os.devnull)
     files = SecretFiles(tmp_path)
     files.make([])
-    (key,) = files.granted("orchestrator")
+    key, _ = files.granted("orchestrator")
     made = key.read_text()
     assert re.fullmatch("[0-9a-f]{64}", made)
     files.make([])
     assert (key.read_text(), key.stat().st_mode & 0o777) == (made, 0o444)
+
+
+def test_only_payment_gets_stripe_s_key_and_only_the_orchestrator_the_mail_login(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    smtp_url = "smtp://shop:a%20b$c\\n@mail.example.org"
+    (tmp_path / "key").write_text("sk_test_1\n")
+    monkeypatch.setenv("STRIPE_SECRET_KEY_FILE", str(tmp_path / "key"))
+    monkeypatch.setenv("SMTP_URL", smtp_url)
+    SecretFiles(tmp_path).make([])
+    granted = {f"{path.parent.name}/{path.name}": path.read_text() for path in tmp_path.glob("granted/*/*")}
+    assert {name: text for name, text in granted.items() if "sk_test" in text or "smtp:" in text} == {
+        "payment/stripe_secret_key": "sk_test_1\n",
+        "orchestrator/smtp_url": smtp_url,
+    }

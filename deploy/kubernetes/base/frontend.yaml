@@ -13,6 +13,8 @@ spec:
         - name: frontend
           image: bookstore-frontend
           ports: [{name: page, containerPort: 80}]
+          envFrom:
+            - configMapRef: {name: settings}
           readinessProbe:
             httpGet: {path: /healthz, port: page}
             periodSeconds: 5

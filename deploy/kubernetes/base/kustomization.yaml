@@ -34,10 +34,14 @@ configMapGenerator:
       - PAYMENT_CARD_SUCCESS_RATE=
       - PAYMENT_BANK_SUCCESS_RATE=0.90
       - PAYMENT_SEED=
+      - STRIPE_API_BASE=https://api.stripe.com
+      - BILL_READ_INTERVAL_S=
+      - PROVIDER_EVENTS_INTERVAL_S=
       - GOOGLE_API_BASE_URL=
       - GOOGLE_MODEL=gemini-flash-lite-latest
       - CORS_ORIGINS=http://localhost:8080,http://127.0.0.1:8080
       - SHOP_URL=
+      - TRUSTED_PROXIES=
 patches:
   - path: contained.yaml
     target: {kind: StatefulSet|Deployment}

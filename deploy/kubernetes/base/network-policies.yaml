@@ -53,6 +53,34 @@ spec:
             except: [10.0.0.0/8, 100.64.0.0/10, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16]
       ports: [{port: 443}]
 ---
+# The payment service calls Stripe.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: payment-provider}
+spec:
+  podSelector: {matchLabels: {app: payment-service}}
+  policyTypes: [Egress]
+  egress:
+    - to:
+        - ipBlock:
+            cidr: 0.0.0.0/0
+            except: [10.0.0.0/8, 100.64.0.0/10, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16]
+      ports: [{port: 443}]
+---
+# The orchestrator sends email through a public mail server, with TLS (465) or STARTTLS (587).
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: mail}
+spec:
+  podSelector: {matchLabels: {app: orchestrator}}
+  policyTypes: [Egress]
+  egress:
+    - to:
+        - ipBlock:
+            cidr: 0.0.0.0/0
+            except: [10.0.0.0/8, 100.64.0.0/10, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16]
+      ports: [{port: 465}, {port: 587}]
+---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: order-queue}

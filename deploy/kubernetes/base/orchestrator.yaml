@@ -42,6 +42,7 @@ spec:
             - {name: PORT, value: "5000"}
             - {name: TLS_DIR, value: /run/tls}
             - {name: ORDER_ID_KEY_FILE, value: /run/secrets/order_id_key}
+            - {name: SMTP_URL_FILE, value: /run/secrets/smtp_url}
             - name: TRANSACTION_VERIFICATION
               value: transaction-verification-$(POD_INDEX).transaction-verification:50052
             - name: FRAUD_DETECTION

@@ -30,12 +30,16 @@ spec:
             - {name: NODE_ID, value: payment-service}
             - {name: PORT, value: "50053"}
             - {name: TLS_DIR, value: /run/tls}
+            - {name: STRIPE_SECRET_KEY_FILE, value: /run/secrets/stripe_secret_key}
           resources:
             requests: {cpu: 100m, memory: 64Mi}
             limits: {cpu: "1", memory: 256Mi}
           volumeMounts:
             - {name: tls, mountPath: /run/tls, readOnly: true}
+            - {name: secrets, mountPath: /run/secrets, readOnly: true}
             - {name: data, mountPath: /data}
       volumes:
         - name: tls
           secret: {secretName: payment-service-tls, defaultMode: 0440}
+        - name: secrets
+          secret: {secretName: payment-secrets, defaultMode: 0440}

@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import json
+import threading
 import weakref
 from collections.abc import AsyncIterator, Iterable
 from typing import Any
@@ -10,9 +11,11 @@ from wsgiref.types import StartResponse, WSGIEnvironment
 
 import pytest
 
+from orchestrator.config import OrchestratorConfig
 from orchestrator.edge import BODY_BYTES_MAX, PROBLEM, Edge, Send
 from orchestrator.model.problems import Problem
 from orchestrator.wsgi import BUFFERED_BYTES_MAX
+from utils.config import ConfigError, from_environment
 
 LARGE = b" " * 32 * 1024
 
@@ -207,3 +210,61 @@ async def test_a_download_holds_one_of_few_slots_until_its_client_disconnects(mo
     assert (status, response["code"]) == (503, "overloaded")
     second.cancel()
     await download.edge.close()
+
+
+@pytest.mark.parametrize(
+    ("trusted", "forwarded", "client"),
+    [
+        ((), [b"203.0.113.7"], "192.0.2.1"),
+        (("192.0.2.2", "2001:db8::/32"), [b"203.0.113.7"], "192.0.2.1"),
+        (("192.0.2.1",), [], "192.0.2.1"),
+        (("192.0.2.1",), [b"203.0.113.7"], "203.0.113.7"),
+        (("192.0.2.0/24",), [b"198.51.100.9, 203.0.113.7"], "203.0.113.7"),
+        (("192.0.2.0/24",), [b"198.51.100.9", b"203.0.113.7,192.0.2.5"], "203.0.113.7"),
+        (("192.0.2.0/24",), [b"203.0.113.7, ::ffff:192.0.2.5"], "203.0.113.7"),
+        (("192.0.2.0/24",), [b"192.0.2.9, 203.0.113.7"], "203.0.113.7"),
+        (("192.0.2.0/24",), [b"192.0.2.9"], "192.0.2.9"),
+        (("192.0.2.1",), [b"2001:DB8:0::1"], "2001:db8::1"),
+        (("192.0.2.1",), [b"198.51.100.9, unknown\xff"], "192.0.2.1"),
+    ],
+)
+async def test_only_a_trusted_proxy_can_name_the_client(
+    trusted: tuple[str, ...], forwarded: list[bytes], client: str
+) -> None:
+    edge = Edge(echo, trusted_proxies=trusted)
+    _, echoed, _ = await Request(headers=[(b"x-forwarded-for", value) for value in forwarded]).through(edge)
+    await edge.close()
+    assert echoed["REMOTE_ADDR"] == client
+
+
+@pytest.mark.parametrize(("trusted", "of_another"), [((), 429), (("192.0.2.1",), 200)])
+async def test_the_limit_per_address_counts_the_client_behind_a_trusted_proxy(
+    trusted: tuple[str, ...], of_another: int
+) -> None:
+    entered, released = threading.Event(), threading.Event()
+
+    def app(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
+        if environ["PATH_INFO"] == "/held":
+            entered.set()
+            released.wait()
+        return echo(environ, start_response)
+
+    async def status_of(client: bytes, path: bytes = b"/books") -> int:
+        return (await Request(path=path, headers=[(b"x-forwarded-for", client)]).through(edge))[0]
+
+    edge = Edge(app, requests_per_address_max=1, trusted_proxies=trusted)
+    held = asyncio.create_task(status_of(b"203.0.113.7", b"/held"))
+    await asyncio.to_thread(entered.wait)
+    statuses = await asyncio.gather(status_of(b"203.0.113.7"), status_of(b"203.0.113.8"))
+    released.set()
+    await held
+    await edge.close()
+    assert list(statuses) == [429, of_another]
+
+
+@pytest.mark.parametrize("wrong", ["caddy", "10.0.0.1/24", "10.0.0.1:443"])
+def test_a_proxy_that_is_no_address_or_network_is_refused_at_startup(wrong: str) -> None:
+    services = ("TRANSACTION_VERIFICATION", "FRAUD_DETECTION", "SUGGESTIONS", "PAYMENT_SERVICE")
+    required = dict.fromkeys((*services, "ORDER_QUEUE", "ORDER_EXECUTOR", "DB_NODES"), "localhost:1")
+    with pytest.raises(ConfigError, match=f"TRUSTED_PROXIES .*{wrong}"):
+        from_environment(OrchestratorConfig, {**required, "ORDER_ID_KEY": "k" * 16, "TRUSTED_PROXIES": f"::1,{wrong}"})

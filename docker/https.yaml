@@ -1,0 +1,65 @@
+# Serves the shop at https://SHOP_DOMAIN through Caddy, and publishes nothing else (docs/containers.md):
+# cp docker/https.env .env, edit it, and run docker compose up --build --detach
+
+# Caddy shares a network with only the two servers behind it. They trust X-Forwarded-For from that network.
+x-trusted: &trusted
+  TRUSTED_PROXIES: ${PROXY_SUBNET:-10.254.80.0/28}
+
+services:
+  caddy:
+    image: bookstore-caddy
+    build:
+      context: docker
+      dockerfile: caddy.Dockerfile
+    init: true
+    restart: unless-stopped
+    stop_grace_period: 10s
+    read_only: true
+    tmpfs: ["/tmp:size=32m"]
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    pids_limit: 128
+    cpus: 1.0
+    mem_limit: 256m
+    environment:
+      SHOP_DOMAIN: ${SHOP_DOMAIN:?set it to the shop's domain, as in docker/https.env}
+      ACME_CA: ${ACME_CA:-https://acme-v02.api.letsencrypt.org/directory}
+    # The certificates and the ACME account.
+    volumes: [caddy:/data]
+    networks: [internet, proxy]
+    # IPv4 only: Docker relays IPv6 connections through a proxy of its own, which hides the visitors' addresses.
+    ports: ["${HTTP_ADDRESS:-0.0.0.0:80}:80", "${HTTPS_ADDRESS:-0.0.0.0:443}:443"]
+    logging:
+      driver: json-file
+      options: {max-size: 10m, max-file: "3", mode: non-blocking, max-buffer-size: 4m}
+    healthcheck:
+      interval: 30s
+      timeout: 10s
+      retries: 6
+      start_period: 180s
+      test: ["CMD", "timeout", "--signal=KILL", "8", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/80"]
+
+  # An override cannot remove a port. The two ports are repeated so that Compose refuses to start while they are public
+  # by default.
+  orchestrator:
+    environment:
+      <<: *trusted
+      CORS_ORIGINS: https://${SHOP_DOMAIN}
+      SHOP_URL: https://${SHOP_DOMAIN}
+    networks: [proxy]
+    ports: ["${API_ADDRESS:?set it to 127.0.0.1:8081, as in docker/https.env}:5000"]
+
+  frontend:
+    environment: *trusted
+    networks: [proxy]
+    ports: ["${PAGE_ADDRESS:?set it to 127.0.0.1:8080, as in docker/https.env}:80"]
+
+networks:
+  internet:
+  proxy:
+    internal: true
+    ipam:
+      config: [{subnet: "${PROXY_SUBNET:-10.254.80.0/28}"}]
+
+volumes:
+  caddy:

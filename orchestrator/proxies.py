@@ -1,0 +1,34 @@
+"""Finds the client's address behind trusted reverse proxies."""
+
+from collections.abc import Iterable
+from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
+
+
+class TrustedProxies:
+    def __init__(self, networks: Iterable[str]) -> None:
+        """`networks` are IP addresses, or networks in CIDR notation. Raises ValueError."""
+        self._networks = tuple(ip_network(network) for network in networks)
+
+    def client(self, peer: str, headers: Iterable[tuple[bytes, bytes]]) -> str:
+        """Returns the client's address. `peer` is the address of the connection, and `headers` are in ASGI's form.
+
+        Each proxy appends its own peer to X-Forwarded-For, and a client can put anything before that. So the header is
+        read from the right, and only for as long as a trusted proxy wrote the entry.
+        """
+        forwarded = b",".join(value for name, value in headers if name == b"x-forwarded-for")
+        entries = forwarded.decode("latin-1").split(",")
+        client = _address(peer)
+        while client and entries and any(client in network for network in self._networks):
+            if (earlier := _address(entries.pop())) is None:
+                break
+            client = earlier
+        return str(client or peer)
+
+
+def _address(text: str) -> IPv4Address | IPv6Address | None:
+    try:
+        address = ip_address(text.strip())
+    except ValueError:
+        return None
+    # A socket that listens on "::" reports an IPv4 peer as ::ffff:192.0.2.1.
+    return (isinstance(address, IPv6Address) and address.ipv4_mapped) or address
