@@ -179,6 +179,11 @@ class Account:
         self._emit("charge.dispute.created", dispute)
         return dispute["id"]
 
+    @_atomic
+    def tamper(self, page: str, **fields: Any) -> None:
+        """Overwrites fields of a Checkout Session, such as `amount_total`, `currency` or `livemode`, before `pay`."""
+        self._find(page).update(fields)
+
     # What tests read. Lists begin with the oldest.
 
     @_atomic

@@ -5,7 +5,6 @@ import enum
 import json
 import random
 import re
-import secrets
 import socket
 import socketserver
 import sys
@@ -56,6 +55,7 @@ class Fault(enum.Enum):
     DROP_AFTER = "connection dropped after the effect"
     ERROR_BEFORE = "stored 500 without effect"
     ERROR_AFTER = "stored 500 with effect"
+    GARBAGE_AFTER = "response that is not JSON"
     RATE_LIMIT = "429"
     DUPLICATE = "request delivered twice"
 
@@ -70,6 +70,7 @@ class Call:
     parameters: Json = field(default_factory=dict)
     fault: Fault | None = None
     status: int | None = None
+    is_replayed: bool = False
 
 
 @dataclass
@@ -207,6 +208,7 @@ class FakeStripe(Account):
                     raise Refusal(
                         "Another request with this key is in progress.", status=409, code="idempotency_key_in_use"
                     )
+                call.is_replayed = True
                 return earlier.response
             self._keys[key] = use
         try:
@@ -314,10 +316,11 @@ class _Handler(BaseHTTPRequestHandler):
                 call.status, body = fake._respond(call, self.headers.get("Authorization", ""), form)
         if call.fault in (Fault.TIMEOUT_BEFORE, Fault.TIMEOUT_AFTER):
             self.rfile.read()
+        elif call.fault is Fault.GARBAGE_AFTER:
+            self._send(200, "text/html", "<html>A proxy got in the way.")
         elif call.fault not in (Fault.DROP_BEFORE, Fault.DROP_AFTER):
-            self._send(
-                call.status, "application/json", json.dumps(body), **{"Request-Id": f"req_{secrets.token_hex(7)}"}
-            )
+            headers = {"Idempotent-Replayed": "true"} if call.is_replayed else {}
+            self._send(call.status, "application/json", json.dumps(body), **headers)
 
     def _send(self, status: int, content_type: str, text: str, **headers: str) -> None:
         body = text.encode()

@@ -186,6 +186,7 @@ def test_a_key_in_use_is_a_conflict(fake, api):
         (Fault.DROP_AFTER, stripe.APIConnectionError, 1, False),
         (Fault.ERROR_BEFORE, stripe.APIError, 0, True),
         (Fault.ERROR_AFTER, stripe.APIError, 1, True),
+        (Fault.GARBAGE_AFTER, stripe.APIError, 1, False),
         (Fault.RATE_LIMIT, stripe.RateLimitError, 0, False),
     ],
 )
@@ -199,8 +200,9 @@ def test_a_fault_has_its_effect_and_only_a_500_is_replayed(fake, api, *, fault, 
     assert len(fake.refunds()) == refunds
 
     if is_stored:
-        with pytest.raises(stripe.APIError):
+        with pytest.raises(stripe.APIError) as replay:
             api.refunds.create(*arguments)
+        assert replay.value.headers["Idempotent-Replayed"] == "true"
     else:
         api.refunds.create(*arguments)
     assert len(fake.refunds()) == (refunds if is_stored else 1)
