@@ -72,13 +72,14 @@ class Decide(msgspec.Struct, frozen=True, tag=True):
     decisions: tuple[Decision, ...]
 
 
-class Restock(msgspec.Struct, frozen=True, tag=True):
-    """Returns the copies of a refunded order to the inventory. Idempotent by order id."""
+class Restock(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
+    """Returns refunded copies to the inventory. Idempotent by `refund_id` if it is set, and otherwise by order id."""
 
     order_id: str
     position: int
     quantities: Quantities
     clock: PackedClock = b""
+    refund_id: str = ""
 
 
 class RaiseEpoch(msgspec.Struct, frozen=True, tag=True):
@@ -102,14 +103,13 @@ Command = ClientWrite | Seed | Prepare | Decide | Restock | RaiseEpoch | RecordD
 Recorded = tuple[OrderDecision | None, ...]
 Result = WriteResult | None | tuple[Vote, ...] | tuple[Acknowledgement, ...] | EventHistory | Epoch | Recorded
 
-COMMAND: Format[Command] = Format("a command of the database", Command, version=5)
+COMMAND: Format[Command] = Format("a command of the database", Command, version=6)
 
 
 def encode(command: Command) -> bytes:
-    """Encodes Transact in format version 5, and all other commands in version 4.
-
-    Nodes of the previous release can therefore follow an upgraded primary until the first Transact.
-    """
+    """Encodes in the oldest possible format version, so that nodes not yet upgraded can read the primary's commands."""
+    if isinstance(command, Restock) and command.refund_id:
+        return COMMAND.encode(command)
     return COMMAND.encode(command, version=5 if isinstance(command, Transact) else 4)
 
 
@@ -125,7 +125,7 @@ class _State(msgspec.Struct):
     decisions: bytes | None = None
     # The highest epoch of any commit attempt so far, including attempts that have been garbage-collected.
     highest_epoch: int = 0
-    # The ids of the refunded orders whose copies were returned to stock, serialized by OrderIds.dump.
+    # The ids of the orders and refunds whose copies were returned to stock, serialized by OrderIds.dump.
     restocked: bytes = b""
 
 
@@ -245,13 +245,13 @@ class DatabaseMachine:
 
     def _restock(self, command: Restock) -> EventHistory | Refusal:
         """Idempotent: a retry changes nothing and returns the same event history."""
-        order_id = command.order_id
-        if order_id not in self._restocked:
+        order_id, restock_id = command.order_id, command.refund_id or command.order_id
+        if restock_id not in self._restocked:
             if not self._is_committed(order_id, command.position):
                 return Refusal(RefusalReason.NOT_COMMITTED, f"no copy was sold to order {order_id}")
             if (refusal := self.keyspace.restock(command.quantities)) is not None:
                 return refusal
-            self._restocked.add(order_id)
+            self._restocked.add(restock_id)
         return append_event((), DATABASE, "restocked", unpack_clock(command.clock))
 
     def _is_committed(self, order_id: str, position: int) -> bool:

@@ -45,7 +45,9 @@ class ReplicatedParticipant:
 
     async def compensate(self, compensation: Compensation) -> Compensated:
         quantities = _copies(compensation.items)
-        restock = Restock(compensation.order_id, compensation.position, quantities, compensation.clock)
+        restock = Restock(
+            compensation.order_id, compensation.position, quantities, compensation.clock, compensation.refund_id
+        )
         result: EventHistory | Refusal = await self._propose(restock)
         if isinstance(result, Refusal):
             raise FailedPrecondition(result.message, reason=result.reason)

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 import msgspec
 
+from order_executor.bills import Bills
 from order_executor.measures import measure_wait
 from order_executor.order_clock import OrderClock
 from order_executor.ports import Claimed, Election, OrderQueue
@@ -81,6 +82,7 @@ class LeaderEpoch:
         participants: Mapping[str, Participant],
         in_flight_max: int,
         rotate_after: int | None = None,
+        bills: Bills | None = None,
     ) -> None:
         """The leadership is transferred after `rotate_after` orders, or never if it is None."""
         self.epoch = epoch
@@ -89,6 +91,7 @@ class LeaderEpoch:
         self._decisions = election.decisions
         self._queue = queue
         self._participants = participants
+        self._bills = bills
         self._in_flight_max = in_flight_max
         self._rotation = Rotation(rotate_after)
         self._orders: dict[str, _Order] = {}
@@ -134,6 +137,8 @@ class LeaderEpoch:
             if not self._is_retiring:
                 self._polling = tasks.create_task(self._poll())
             tasks.create_task(Refunds(self._queue, self._participants, tasks).run())
+            if self._bills is not None:
+                tasks.create_task(self._bills.run(self.epoch))
             # Even after polling has stopped, the leader keeps processing the orders it holds until the epoch ends.
             await asyncio.Event().wait()
 

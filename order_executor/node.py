@@ -4,6 +4,7 @@ import asyncio
 from functools import partial
 from pathlib import Path
 
+from order_executor.bills import Bills
 from order_executor.bully.election import BullyElection
 from order_executor.bully.fenced_log_client import FencedLogClient
 from order_executor.config import ExecutorConfig
@@ -18,10 +19,12 @@ from order_executor.servicer import ExecutorServicer
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.engines import claim, consensus_node
 from utils.observe import metrics
+from utils.pb.billing_pb2_grpc import BillServiceStub, ProviderServiceStub
 from utils.pb.order_executor_pb2_grpc import add_OrderExecutorServiceServicer_to_server
 from utils.pb.story_pb2_grpc import add_StoryServiceServicer_to_server
 from utils.pb.two_phase_commit_pb2_grpc import add_CoordinatorServiceServicer_to_server
 from utils.raft.consensus import ConsensusNode
+from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit.decision_log import DecisionLog
@@ -51,12 +54,16 @@ class ExecutorNode:
             PAYMENT: ClusterChannel([config.payment_service]),
             **{name: ClusterChannel([address]) for name, address in (config.participants or {}).items()},
         }
-        self._channels = (queue, *participants.values())
+        # This channel does not retry. The queue repeats a failed step with a backoff, which spares the provider.
+        to_provider = Channel(config.payment_service)
+        self._channels: tuple[Channel | ClusterChannel, ...] = (queue, to_provider, *participants.values())
         claim(Path(config.data_dir), "election", "EXECUTOR_ELECTION", config.election, _HOW_TO_SWITCH)
         self.election, self._member = _elect(config, participants[DATABASE])
         clients = {
             name: ParticipantClient(channel, timeout_s=OPERATION_TIMEOUT_S) for name, channel in participants.items()
         }
+        provider = ProviderServiceStub(to_provider)  # type: ignore[arg-type]
+        bills = Bills(BillServiceStub(queue), provider, clients, events_interval_s=config.provider_events_interval_s)  # type: ignore[arg-type]
         new_epoch = partial(
             LeaderEpoch,
             election=self.election,
@@ -64,6 +71,7 @@ class ExecutorNode:
             participants=clients,
             in_flight_max=config.in_flight_max,
             rotate_after=rotate_after(config.leadership_rotation),
+            bills=bills,
         )
         self.executor = Executor(self.election, new_epoch)
         metrics.watch("bookstore.orders.in_flight", lambda: self.executor.orders_in_flight)

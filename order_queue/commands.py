@@ -3,12 +3,15 @@
 Each command's tag and field names are part of the on-disk format. docs/formats.md explains how they may change.
 """
 
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
 from utils.clocks.history import EventHistory
-from utils.domain.order import QUEUE_VERSION, QueuedOrder, Reason
+from utils.domain.bill_events import BillEvent
+from utils.domain.mail import MailState
+from utils.domain.money import CURRENCY_CODE
+from utils.domain.order import QUEUE_VERSION, QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderResult, Sent
 from utils.formats import Format
 
@@ -28,6 +31,8 @@ class Enqueue(msgspec.Struct, frozen=True, tag=True):
     story: EventHistory = ()
     # The encrypted delivery details. See `OrderRecord.delivery`.
     delivery: bytes = b""
+    # Set for an order with a real payment method.
+    unpaid_limits: UnpaidLimits | None = None
 
 
 class RecordRejection(msgspec.Struct, frozen=True, tag=True):
@@ -115,28 +120,67 @@ class ErasePersonalData(msgspec.Struct, frozen=True, tag=True):
     archived: OrderRecord | None = None
 
 
-# An operator's change to a completed order.
-Change = RequestRefund | MarkSent | TakeBackSent | ErasePersonalData
-Command = Enqueue | RecordRejection | CompleteOrders | MarkRecorded | Evict | CompleteRefund | Change
+class ChangeBill(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    event: BillEvent
+    # This wall-clock time is only for display.
+    at_ms: int
+    # The record from PostgreSQL, if the queue has evicted the order.
+    archived: OrderRecord | None = None
+
+
+class FinishMail(msgspec.Struct, frozen=True, tag=True):
+    """Gives message `number` of an order's outbox its final state."""
+
+    order_id: str
+    number: int
+    state: MailState
+    # The record from PostgreSQL, if the queue has evicted the order.
+    archived: OrderRecord | None = None
+
+
+class SetLive(msgspec.Struct, frozen=True, tag=True):
+    """Records whether the shop takes real payments. See `OrderRecord.is_test`."""
+
+    live: bool
+
+
+# A change to a completed order.
+Change = RequestRefund | MarkSent | TakeBackSent | ErasePersonalData | ChangeBill | FinishMail
+Command = Enqueue | RecordRejection | CompleteOrders | MarkRecorded | Evict | CompleteRefund | SetLive | Change
 
 COMMAND: Format[Command] = Format("a command of the order queue", Command, version=QUEUE_VERSION)
 # Items in this version have no label, SKU or location.
 _VERSION_WITHOUT_LABELS: Final = 6
+# Orders in this version have no bill, email, currency or tax.
+_VERSION_WITHOUT_BILLS: Final = 7
+_FIELDS_SINCE_BILLS: Final = ("currency", "tax_cents", "tax_percent", "notify", "terms")
 
 
 def encode(command: Command) -> bytes:
-    """Encodes in format version 6 where possible, so that nodes not yet upgraded can read the leader's commands."""
-    order = _order_in(command)
-    needs_labels = order is not None and any(item.label or item.sku or item.location for item in order.items)
-    return COMMAND.encode(command, version=None if needs_labels else _VERSION_WITHOUT_LABELS)
+    """Encodes in the oldest possible format version, so that nodes not yet upgraded can read the leader's commands."""
+    version = _version_for(command)
+    if version == QUEUE_VERSION or not isinstance(command, Enqueue):
+        return COMMAND.encode(command, version=version)
+    # Leave out the fields that this version lacks, which keeps the log's most frequent entry small.
+    fields: Any = msgspec.to_builtins(command, builtin_types=(bytes,))
+    del fields["unpaid_limits"]
+    for name in _FIELDS_SINCE_BILLS:
+        del fields["order"][name]
+    return COMMAND.encode(fields, version=version)
 
 
-def _order_in(command: Command) -> QueuedOrder | None:
-    if isinstance(command, Enqueue):
-        return command.order
-    if isinstance(command, Change) and command.archived is not None:
-        return command.archived.order
-    return None
+def _version_for(command: Command) -> int:
+    archived = command.archived if isinstance(command, Change) else None
+    if isinstance(command, ChangeBill | FinishMail | SetLive) or (archived is not None and archived.is_test):
+        return QUEUE_VERSION
+    order = command.order if isinstance(command, Enqueue) else archived.order if archived else None
+    if order is None:
+        return _VERSION_WITHOUT_LABELS
+    if order.terms or order.notify or order.currency != CURRENCY_CODE or order.tax_cents or order.tax_percent:
+        return QUEUE_VERSION
+    needs_labels = any(item.label or item.sku or item.location for item in order.items)
+    return _VERSION_WITHOUT_BILLS if needs_labels else _VERSION_WITHOUT_LABELS
 
 
 class Registered(msgspec.Struct, frozen=True):
@@ -155,6 +199,12 @@ class Full(msgspec.Struct, frozen=True):
 
     what: str
     bound: int
+
+
+class TooManyUnpaid(msgspec.Struct, frozen=True):
+    """The order was refused. `limit` names the field of UnpaidLimits that it would exceed."""
+
+    limit: str
 
 
 class ResultAlarm(msgspec.Struct, frozen=True):
@@ -198,8 +248,10 @@ class ChangeRefused(msgspec.Struct, frozen=True):
     """The state of the order does not allow the change. `record` is None if the queue never had the order."""
 
     record: OrderRecord | None
+    # Set if the order's bill refused the change.
+    cause: str = ""
 
 
-Registration = Registered | InArchive | Full
+Registration = Registered | InArchive | Full | TooManyUnpaid
 ChangeResult = Changed | ChangeRefused | InArchive | Full
 CommandResult = Registration | ChangeResult | Completed | Evicted | RefundCompleted | None

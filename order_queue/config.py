@@ -32,6 +32,8 @@ class QueueConfig(EtcdConfig):
     # An order's personal data is erased this many days after the order was completed or, if it was shipped, after
     # shipping. The value 0 disables automatic erasure.
     personal_data_days: float = variable("PERSONAL_DATA_DAYS", default=0.0, minimum=0, maximum=36_500)
+    # The pause between two reads of an open payment page. It is also the longest backoff for a bill's step.
+    bill_read_interval_s: float = variable("BILL_READ_INTERVAL_S", default=30.0, minimum=0.05, maximum=3_600)
     # The longest backoff before the recorder retries PostgreSQL.
     record_backoff_ms_max: int = variable("QUEUE_RECORD_BACKOFF_MS_MAX", default=10_000, minimum=1, maximum=600_000)
 

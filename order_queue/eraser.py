@@ -42,5 +42,5 @@ class Eraser:
             await asyncio.sleep(_INTERVAL_S)
 
     async def erase_old(self) -> None:
-        for order_id in await self._store.erasable(self._age_s, _ORDERS_MAX):
+        for order_id in await self._store.erasable(self._age_s, _ORDERS_MAX, self._fulfilment.test_below):
             await self._fulfilment.erase(order_id)

@@ -9,8 +9,8 @@ from typing import Any, Final
 import psycopg
 
 from order_queue import commands, validation
+from order_queue.changes import without_personal_data
 from order_queue.node_servicer import NodeServicer
-from order_queue.queue_machine import without_personal_data
 from order_queue.record_store import OrderFilter
 from utils.domain.order_record import OrderRecord, Sent
 from utils.observe.logging import get_logger
@@ -35,8 +35,9 @@ class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         The queue is read first, so an order that is written to PostgreSQL in between is not missed. If an order is in
         both places, the queue's record wins.
         """
-        wanted = OrderFilter(request.after, request.to_be_sent, request.packing_list)
         await self._confirm_leadership(context)
+        states, test_below = list(request.bill_states), self._machine.test_below
+        wanted = OrderFilter(request.after, request.to_be_sent, request.packing_list, states, test_below)
         if self._machine.unrecorded_count > _UNRECORDED_MAX:
             raise Unavailable(f"{self._machine.unrecorded_count} orders are not yet in PostgreSQL: try again later")
         unarchived = {record.order_id: record for record in self._machine.unarchived()}
@@ -86,21 +87,24 @@ class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
         self, request: pb.ErasePersonalDataRequest, context: Any
     ) -> pb.ErasePersonalDataResponse:
         order_id = validation.order_id(request.order_id)
-        changed = _accepted(order_id, await self.erase(order_id, context), "is pending, or still has to be sent")
+        result = await self.erase(order_id, context)
+        has_bill = result.record is not None and result.record.bill is not None
+        refusal = "has an open bill, or still has to be sent" if has_bill else "is pending, or still has to be sent"
+        changed = _accepted(order_id, result, refusal)
         return pb.ErasePersonalDataResponse(record=order_record_to_proto(changed.record))
 
     async def erase(
         self, order_id: str, context: CallContext | None = None
     ) -> commands.Changed | commands.ChangeRefused:
-        """Erases the order's personal data, unless the order is pending or has yet to be shipped.
+        """Erases the order's personal data, unless the shop still needs it.
 
         Raises ServiceError.
         """
 
         def command(archived: OrderRecord | None) -> commands.Change:
-            # Strip the personal data so that it does not enter the log. An order that awaits shipping is left intact,
+            # Strip the personal data so that it does not enter the log. An order that needs it is left intact,
             # because its erasure will be refused.
-            if archived is not None and not archived.is_to_be_sent:
+            if archived is not None and not archived.needs_personal_data:
                 archived = without_personal_data(archived)
             return commands.ErasePersonalData(order_id, self._bounds, archived)
 
@@ -109,11 +113,15 @@ class FulfilmentServicer(NodeServicer, fulfilment_pb2_grpc.FulfilmentServiceServ
             log.info("personal data erased", order_id=order_id)
         return result
 
+    @property
+    def test_below(self) -> int:
+        return self._machine.test_below
+
     async def _archived(self, wanted: OrderFilter) -> list[OrderRecord]:
         if self._archive is None:
             return []
         try:
-            return await self._archive.find(wanted, _LISTED_MAX)
+            return [self._machine.marked(record) for record in await self._archive.find(wanted, _LISTED_MAX)]
         except (psycopg.Error, OSError, TimeoutError) as error:
             log.warning("cannot list orders from PostgreSQL", error=str(error))
             raise Unavailable("PostgreSQL cannot list the orders now: try again later") from None
@@ -123,6 +131,11 @@ def _accepted(order_id: str, result: commands.Changed | commands.ChangeRefused, 
     if result.record is None:
         raise NotFound(f"order {order_id} is not known")
     if isinstance(result, commands.ChangeRefused):
-        state = "refunded" if result.record.refund else result.record.state
-        raise FailedPrecondition(f"order {order_id} ({state}) {refusal}")
+        raise FailedPrecondition(f"order {order_id} ({_state(result.record)}) {refusal}")
     return result
+
+
+def _state(record: OrderRecord) -> str:
+    if record.bill is not None:
+        return "held by a notice" if record.bill.open_notices else f"bill {record.bill.state}"
+    return "refunded" if record.refund else "a test order" if record.is_test else record.state

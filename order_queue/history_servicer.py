@@ -13,9 +13,7 @@ class HistoryServicer(NodeServicer, story_pb2_grpc.StoryServiceServicer):
         """The history is read linearizably. The executor's name may be stale, because claims are not replicated."""
         order_id = order_id_from_proto(request.order_id)
         await self._confirm_leadership(context)
-        record = self._machine.record(order_id)
-        if self._machine.is_evicted(order_id):
-            record = await self._read_archived(order_id)
+        record = await self._read(order_id)
         if record is None:
             raise NotFound(f"order {order_id} is not known")
         response = pb.GetStoryResponse(events=history_to_proto(record.story), record=order_record_to_proto(record))

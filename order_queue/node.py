@@ -6,12 +6,14 @@ from pathlib import Path
 from typing import Any
 
 from order_queue import measures
+from order_queue.bill_servicer import BillServicer
 from order_queue.claims import Claims
 from order_queue.commands import Bounds
 from order_queue.config import QueueConfig
 from order_queue.eraser import Eraser
 from order_queue.fulfilment_servicer import FulfilmentServicer
 from order_queue.history_servicer import HistoryServicer
+from order_queue.outbox_servicer import OutboxServicer
 from order_queue.queue_machine import QueueMachine
 from order_queue.record_store import RecordStore
 from order_queue.recorder import OrderRecorder
@@ -20,8 +22,10 @@ from order_queue.servicer import OrderQueueServicer
 from order_queue.wakeups import Wakeups, WakingMachine
 from utils.engines import claim, consensus_node
 from utils.observe.logging import get_logger
+from utils.pb.billing_pb2_grpc import add_BillServiceServicer_to_server
 from utils.pb.fulfilment_pb2_grpc import add_FulfilmentServiceServicer_to_server
 from utils.pb.order_queue_pb2_grpc import add_OrderQueueServiceServicer_to_server
+from utils.pb.outbox_pb2_grpc import add_OutboxServiceServicer_to_server
 from utils.pb.refund_pb2_grpc import add_RefundServiceServicer_to_server
 from utils.pb.story_pb2_grpc import add_StoryServiceServicer_to_server
 from utils.rpc.server import RpcServer
@@ -53,7 +57,11 @@ class QueueNode:
         bounds = Bounds(config.pending_max, config.unrecorded_max)
         shared = (self.consensus, self.machine, self.claims, self.wakeups, bounds)
         self._fulfilment = FulfilmentServicer(*shared, archive=self._archive)
-        add_OrderQueueServiceServicer_to_server(OrderQueueServicer(*shared, archive=self._archive), self._server)  # type: ignore[arg-type]
+        bills = BillServicer(*shared, archive=self._archive, read_interval_s=config.bill_read_interval_s)
+        orders = OrderQueueServicer(*shared, archive=self._archive, check_bill=bills.check_soon)
+        add_OrderQueueServiceServicer_to_server(orders, self._server)  # type: ignore[arg-type]
+        add_BillServiceServicer_to_server(bills, self._server)  # type: ignore[arg-type]
+        add_OutboxServiceServicer_to_server(OutboxServicer(*shared, archive=self._archive), self._server)  # type: ignore[arg-type]
         add_StoryServiceServicer_to_server(HistoryServicer(*shared, archive=self._archive), self._server)  # type: ignore[arg-type]
         add_RefundServiceServicer_to_server(RefundServicer(*shared, archive=self._archive), self._server)  # type: ignore[arg-type]
         add_FulfilmentServiceServicer_to_server(self._fulfilment, self._server)  # type: ignore[arg-type]

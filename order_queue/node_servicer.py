@@ -10,7 +10,8 @@ from order_queue import commands
 from order_queue.claims import Claims
 from order_queue.queue_machine import QueueMachine
 from order_queue.record_store import RecordStore
-from order_queue.wakeups import Wakeups
+from order_queue.wakeups import Wakeups, completion_of
+from utils.domain.bill_steps import StepKind
 from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
@@ -83,6 +84,20 @@ class NodeServicer:
             if not isinstance(result, commands.InArchive):
                 return result
 
+    async def _until_settled(self, record: OrderRecord, deadline: float) -> OrderRecord:
+        """Waits until the order's bill has no step to close it, refund it or restock it. Raises NotLeader."""
+        order_id, waiting = record.order_id, (StepKind.CLOSE, StepKind.REFUND, StepKind.RESTOCK)
+        while (step := self._machine.work.steps.get(order_id)) and step.kind in waiting and remaining_s(deadline) > 0:
+            self._leading_term()
+            await self._wakeups.wait(completion_of(order_id), remaining_s(deadline))
+        return await self._read(order_id) or record
+
+    async def _read(self, order_id: str) -> OrderRecord | None:
+        """Returns the record from memory or PostgreSQL, or None for an unknown order. Raises Unavailable."""
+        if self._machine.is_evicted(order_id):
+            return await self._read_archived(order_id)
+        return self._machine.record(order_id)
+
     async def _read_archived(self, order_id: str) -> OrderRecord:
         """Reads an evicted order's record from PostgreSQL. Raises Unavailable."""
         assert self._archive is not None, "only recorded orders are evicted"
@@ -93,7 +108,7 @@ class NodeServicer:
             record = None
         if record is None:
             raise Unavailable(f"order {order_id} was evicted from the queue, and PostgreSQL cannot return it now")
-        return record
+        return self._machine.marked(record)
 
 
 def queue_full(full: commands.Full) -> ResourceExhausted:

@@ -5,31 +5,34 @@
   position.
 - Dispatching an order to an executor does not change the state. The order stays pending until its result is committed
   (claims.py).
-- An approved order can be refunded once. The first request wins, and polls keep returning it until the refund is
-  complete.
-- An approved order can be marked as shipped once, unless it was refunded first. A mistaken mark can be undone.
-- A completed order's personal data can be erased, unless the order has yet to be shipped. The address of a rejected
-  order is dropped.
-- A completed order stays in memory until PostgreSQL has it and the recorder evicts it (recorder.py). The id of an
-  evicted order is kept, because an order must never run twice.
-- When too many orders are pending or not yet in PostgreSQL, new orders and refunds are refused. Results are always
-  accepted.
+- An approved order with a real payment method gets a bill. The address of a rejected order is dropped. changes.py has
+  the rules for later changes, and mail_rules.py has the email that they cause.
+- A completed order stays in memory until PostgreSQL has it and the recorder evicts it (recorder.py). An order with an
+  unfinished refund or open work (open_work.py) is not evicted. The id of an evicted order is kept, because an order
+  must never run twice.
+- When too many orders are pending or not yet in PostgreSQL, new orders and refunds are refused. Results, events of
+  bills and outcomes of email are always accepted.
 """
 
 import itertools
 from collections import deque
 from collections.abc import Collection
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from order_queue import commands
+from order_queue.changes import changed, without_personal_data as without_personal_data  # noqa: PLC0414
+from order_queue.mail_rules import with_mails
+from order_queue.open_work import OpenWork
 from order_queue.order_heap import OrderHeap
 from utils.clocks.history import ORDER_QUEUE, append_event, last_clock, unpack_clock
 from utils.clocks.vector_clock import VectorClock
+from utils.domain.bill_events import BillRefusedError, new_bill
 from utils.domain.order import QUEUE_VERSION
 from utils.domain.order_ids import OrderIds
-from utils.domain.order_record import OrderRecord, OrderResult, OrderState, Refund
+from utils.domain.order_record import OrderRecord, OrderResult, OrderState
 from utils.formats import Format
 
 
@@ -42,8 +45,11 @@ class _QueueState(msgspec.Struct, frozen=True):
     unrecorded: list[tuple[int, str]]
     # The ids of evicted orders, from OrderIds.dump.
     forgotten: bytes = b""
+    # See `QueueMachine.test_below`.
+    test_below: int = 0
 
 
+_ALL_POSITIONS: Final = 2**63 - 1
 SNAPSHOT: Format[_QueueState] = Format("a snapshot of the order queue", _QueueState, version=QUEUE_VERSION)
 
 
@@ -62,6 +68,10 @@ class QueueMachine:
         # An ordered set of order ids, oldest refund request first.
         self._unfinished_refunds: dict[str, None] = {}
         self._evicted = OrderIds()
+        self.work = OpenWork()
+        # An order with a simulated payment is a test order if its position is below this index. The index is infinite
+        # while the shop is live, and afterwards it is the index at which the shop stopped being live.
+        self.test_below = 0
         self._encoder = msgspec.msgpack.Encoder()
         self._decoder = msgspec.msgpack.Decoder(OrderRecord)
 
@@ -81,6 +91,10 @@ class QueueMachine:
                 return self._evict(up_to_index, orders_max)
             case commands.CompleteRefund() as completion:
                 return self._complete_refund(index, completion)
+            case commands.SetLive(live):
+                if live != self.is_live:
+                    self.test_below = _ALL_POSITIONS if live else index
+                return None
             case change:
                 return self._change(index, change)
 
@@ -88,13 +102,14 @@ class QueueMachine:
         """Serializes the state deterministically: equal states give equal bytes."""
         pending = sorted(self._pending.values(), key=lambda record: record.position)
         completed, unrecorded = list(self._completed.values()), list(self._unrecorded)
-        return SNAPSHOT.encode(_QueueState(pending, completed, unrecorded, self._evicted.dump()))
+        return SNAPSHOT.encode(_QueueState(pending, completed, unrecorded, self._evicted.dump(), self.test_below))
 
     def restore(self, snapshot: bytes) -> None:
         """Raises FormatTooNewError, without changing the state, if a later version wrote the snapshot."""
         state = SNAPSHOT.decode(snapshot)
         self._pending = {record.order_id: record for record in state.pending}
         self._completed = {}
+        self.work, self.test_below = OpenWork(), state.test_below
         requested: list[tuple[int, str]] = []
         # Convert one record at a time. Decoding all records together would take several times the memory.
         state.ended.reverse()
@@ -102,6 +117,7 @@ class QueueMachine:
             record = self._decoder.decode(state.ended.pop())
             # Re-encode the record: an older version may have encoded it differently, and snapshots must be identical.
             self._completed[record.order_id] = self._encoder.encode(record)
+            self.work.track(record)
             if record.refund is not None and not record.refund.done_index:
                 requested.append((record.refund.requested_index, record.order_id))
         self._unfinished_refunds = dict.fromkeys(order_id for _, order_id in sorted(requested))
@@ -114,10 +130,19 @@ class QueueMachine:
     def record(self, order_id: str) -> OrderRecord | None:
         """Returns None if the queue never had the order, or has evicted it."""
         if (pending := self._pending.get(order_id)) is not None:
-            return pending
+            return self.marked(pending)
         if (encoded := self._completed.get(order_id)) is not None:
-            return self._decoder.decode(encoded)
+            return self.marked(self._decoder.decode(encoded))
         return None
+
+    def marked(self, record: OrderRecord) -> OrderRecord:
+        """Returns the record with `is_test` set if it is a test order."""
+        is_test = record.position < self.test_below and record.order is not None and record.order.terms is None
+        return replace(record, is_test=True) if is_test else record
+
+    @property
+    def is_live(self) -> bool:
+        return self.test_below == _ALL_POSITIONS
 
     def is_evicted(self, order_id: str) -> bool:
         """Whether the order is completed and only PostgreSQL has its record."""
@@ -153,7 +178,8 @@ class QueueMachine:
 
     def unarchived(self) -> list[OrderRecord]:
         """Returns the pending orders, and the completed ones whose latest change PostgreSQL may not have."""
-        return [*self._pending.values(), *(self._decoder.decode(self._completed[name]) for _, name in self._unrecorded)]
+        unrecorded = (self._decoder.decode(self._completed[order_id]) for _, order_id in self._unrecorded)
+        return [self.marked(record) for record in (*self._pending.values(), *unrecorded)]
 
     def unfinished_refunds(self, count: int, *, excluding: Collection[str] = ()) -> list[OrderRecord]:
         """Returns up to `count` orders whose refund was requested and is not complete."""
@@ -190,6 +216,8 @@ class QueueMachine:
         order = command.order
         if (known := self._known(order.order_id) or self.full(command.bounds)) is not None:
             return known
+        if command.unpaid_limits is not None and (limit := self.work.exceeded(order, command.unpaid_limits)):
+            return commands.TooManyUnpaid(limit)
         record = OrderRecord(
             order.order_id,
             OrderState.PENDING,
@@ -234,7 +262,8 @@ class QueueMachine:
                 del self._pending[result.order_id]
                 clock = last_clock(record.story).merge(unpack_clock(result.clock))
                 history = (*record.story, *result.story)
-                record = replace(
+                order = record.order
+                ended = replace(
                     record,
                     # A rejected order is never shipped, so its address is dropped.
                     delivery=record.delivery if result.approved else b"",
@@ -243,7 +272,9 @@ class QueueMachine:
                     confirmation_code=result.confirmation_code,
                     ended_index=index,
                     story=append_event(history, ORDER_QUEUE, "completed", clock, epoch=result.epoch),
+                    bill=new_bill(order) if result.approved and order and order.terms else None,
                 )
+                record = with_mails(record, ended)
                 self._store_completed(record)
                 completed.append(record)
         return commands.Completed(tuple(completed), tuple(alarms))
@@ -253,6 +284,8 @@ class QueueMachine:
             up_to_index = min(up_to_index, self._unrecorded[0][0] - 1)
         evicted: list[str] = []
         for order_id, data in self._completed.items():
+            if order_id in self.work:
+                continue
             record = self._decoder.decode(data)
             if len(evicted) == orders_max or record.ended_index > up_to_index:
                 break
@@ -269,22 +302,27 @@ class QueueMachine:
         if record is None and self.is_evicted(order_id):
             if command.archived is None:
                 return commands.InArchive()
-            record = command.archived
-        changed = None if record is None else _changed(record, command, index)
-        if record is None or changed is None:
+            record = self.marked(command.archived)
+        try:
+            after = None if record is None else changed(record, command, index)
+        except BillRefusedError as error:
+            return commands.ChangeRefused(record, str(error))
+        if record is None or after is None:
             return commands.ChangeRefused(record)
-        if changed is record:
+        if after is record:
             return commands.Changed(record, is_new=False)
-        is_refund = isinstance(command, commands.RequestRefund)
-        if is_refund and len(self._unfinished_refunds) >= command.bounds.pending_max:
-            return commands.Full("unfinished refunds", command.bounds.pending_max)
-        if (full := self.full(command.bounds)) is not None:
-            return full
+        is_refund = after.refund is not None and record.refund is None
+        if not isinstance(command, commands.ChangeBill | commands.FinishMail):
+            if is_refund and len(self._unfinished_refunds) >= command.bounds.pending_max:
+                return commands.Full("unfinished refunds", command.bounds.pending_max)
+            if (full := self.full(command.bounds)) is not None:
+                return full
         self._evicted.discard(order_id)
         if is_refund:
             self._unfinished_refunds[order_id] = None
-        self._update_completed(changed)
-        return commands.Changed(changed, is_new=True)
+        after = with_mails(record, after)
+        self._update_completed(after)
+        return commands.Changed(after, is_new=True)
 
     def _complete_refund(self, index: int, command: commands.CompleteRefund) -> commands.RefundCompleted:
         order_id = command.order_id
@@ -297,7 +335,7 @@ class QueueMachine:
         refund = replace(record.refund, refund_code=command.refund_code, done_index=index)
         history = append_event((*record.story, *command.story), ORDER_QUEUE, "refunded", last_clock(record.story))
         del self._unfinished_refunds[order_id]
-        self._update_completed(replace(record, refund=refund, story=history))
+        self._update_completed(with_mails(record, replace(record, refund=refund, story=history)))
         return commands.RefundCompleted(order_id, is_new=True, is_alarm=False)
 
     def _known(self, order_id: str) -> commands.Registered | commands.InArchive | None:
@@ -308,6 +346,7 @@ class QueueMachine:
     def _push(self, record: OrderRecord) -> None:
         assert record.order is not None, "a pending order has its content"
         self._heap.push(record.order_id, quantity=record.order.quantity, position=record.position)
+        self.work.track(record)
 
     def _update_completed(self, record: OrderRecord) -> None:
         # PostgreSQL needs only the order's latest change, so drop any earlier one that is still unrecorded.
@@ -317,37 +356,4 @@ class QueueMachine:
     def _store_completed(self, record: OrderRecord) -> None:
         self._completed[record.order_id] = self._encoder.encode(record)
         self._unrecorded.append((record.changed_index, record.order_id))
-
-
-def _changed(record: OrderRecord, command: commands.Change, index: int) -> OrderRecord | None:
-    """Applies the change and returns the new record: `record` itself for a no-op, or None if the change is refused."""
-    match command:
-        case commands.RequestRefund():
-            if record.refund is not None:
-                return record
-            if record.state is not OrderState.APPROVED:
-                return None
-            refund = Refund(command.operator, command.reason, command.restock, command.requested_at_ms, index)
-            history = append_event(record.story, ORDER_QUEUE, "refund requested", VectorClock())
-            return replace(record, refund=refund, story=history)
-        case commands.MarkSent(sent=sent):
-            if record.is_sent:
-                return record
-            return replace(record, sent=replace(sent, sent_index=index)) if record.is_to_be_sent else None
-        case commands.TakeBackSent(packing_list=packing_list):
-            if not replace(record, sent=None).is_to_be_sent:
-                return None
-            if record.sent is None or record.sent.taken_back or packing_list not in ("", record.sent.packing_list):
-                return record
-            return replace(record, sent=replace(record.sent, sent_index=index, taken_back=True))
-        case commands.ErasePersonalData():
-            if record.erased_index:
-                return record
-            if not record.ended_index or record.is_to_be_sent:
-                return None
-            return replace(without_personal_data(record), erased_index=index)
-
-
-def without_personal_data(record: OrderRecord) -> OrderRecord:
-    order = record.order and replace(record.order, customer_hash="")
-    return replace(record, order=order, delivery=b"")
+        self.work.track(record)

@@ -13,7 +13,6 @@ from psycopg.rows import dict_row
 from psycopg.sql import SQL, Identifier, Placeholder
 from psycopg.types.json import Jsonb
 
-from utils.domain.order import Book, PricedItem, Reason
 from utils.domain.order_record import OrderRecord
 from utils.observe import metrics
 from utils.schema import migrate
@@ -75,21 +74,51 @@ CREATE INDEX order_records_to_be_sent ON order_records (position)
     WHERE state = 'approved' AND refund IS NULL AND sent IS NULL AND delivery <> '';
 CREATE INDEX order_records_with_customer ON order_records (recorded_at) WHERE customer_hash <> ''
 """,
+    b"""
+ALTER TABLE order_records
+    -- NULL in the rows of earlier programs, which means euros, no tax and no email.
+    ADD COLUMN currency text,
+    ADD COLUMN tax_cents bigint,
+    ADD COLUMN tax_percent text,
+    ADD COLUMN notify boolean,
+    ADD COLUMN mails jsonb,
+    ADD COLUMN revised_index bigint,
+    -- From here on NULL if the payment was simulated.
+    ADD COLUMN terms jsonb,
+    ADD COLUMN bill jsonb,
+    -- Derived from the record, for filters.
+    ADD COLUMN bill_state text,
+    ADD COLUMN is_to_be_sent boolean,
+    ADD COLUMN needs_personal_data boolean;
+DROP INDEX order_records_to_be_sent;
+CREATE INDEX order_records_to_be_sent ON order_records (position)
+    WHERE state = 'approved' AND refund IS NULL AND sent IS NULL AND delivery <> '' AND is_to_be_sent IS NOT FALSE;
+CREATE INDEX order_records_by_bill_state ON order_records (bill_state, position) WHERE bill_state IS NOT NULL
+""",
 )
 
-# This condition is the SQL form of OrderRecord.is_to_be_sent. The index order_records_to_be_sent has the same
-# condition.
-_TO_BE_SENT: Final = SQL("state = 'approved' AND refund IS NULL AND sent IS NULL AND delivery <> ''")
+# This condition is the SQL form of OrderRecord.is_to_be_sent. Its first line is the condition of the index
+# order_records_to_be_sent. Its second line leaves out test orders.
+_TO_BE_SENT: Final = SQL("""
+state = 'approved' AND refund IS NULL AND sent IS NULL AND delivery <> '' AND is_to_be_sent IS NOT FALSE
+AND (bill_state IS NOT NULL OR position >= %(test_below)s)
+""")
+# These columns hold the record's properties of the same names, but only if the order has a bill.
+_DERIVED: Final = ("is_to_be_sent", "needs_personal_data")
 
 # Each string or integer field of an order is stored in the column of the same name.
 _COLUMNS: Final = (
     "order_id", "state", "position", "ended_index", "fingerprint", "risk_score", "reasons", "confirmation_code",
     "items", "shipping_cents", "amount_cents", "payment_method", "payment_brand", "payment_last_four",
     "suggested_books", "discount_code", "clock", "customer_hash", "accepted_at", "story", "refund", "changed_index",
-    "delivery", "sent", "erased_index",
+    "delivery", "sent", "erased_index", "currency", "tax_cents", "tax_percent", "notify", "mails", "revised_index",
+    "terms", "bill", "bill_state", *_DERIVED,
 )  # fmt: skip
 # Only these columns change after an order is completed.
-_CHANGING: Final = ("refund", "story", "changed_index", "delivery", "customer_hash", "sent", "erased_index")
+_CHANGING: Final = (
+    "refund", "story", "changed_index", "delivery", "customer_hash", "sent", "erased_index", "mails", "revised_index",
+    "terms", "bill", "bill_state", *_DERIVED,
+)  # fmt: skip
 
 # The `changed_index` check stops a deposed leader from overwriting a newer record.
 _INSERT: Final = SQL("""
@@ -108,6 +137,7 @@ SELECT * FROM order_records
 WHERE position > %(after)s
     AND (NOT %(to_be_sent)s OR ({}))
     AND (%(packing_list)s = '' OR sent->>'packing_list' = %(packing_list)s)
+    AND (cardinality(%(bill_states)s::text[]) = 0 OR bill_state = ANY(%(bill_states)s))
 ORDER BY position FETCH FIRST %(count)s ROWS WITH TIES
 """).format(_TO_BE_SENT)
 
@@ -118,7 +148,7 @@ SELECT order_id FROM order_records
 WHERE recorded_at < now() - make_interval(secs => %(age_s)s)
     AND coalesce(to_timestamp((sent->>'sent_at_ms')::bigint / 1000.0), recorded_at)
         < now() - make_interval(secs => %(age_s)s)
-    AND customer_hash <> '' AND NOT ({})
+    AND customer_hash <> '' AND NOT coalesce(needs_personal_data, {})
 ORDER BY recorded_at LIMIT %(count)s
 """).format(_TO_BE_SENT)
 
@@ -134,12 +164,16 @@ class OrderFilter(msgspec.Struct, frozen=True):
     after: int = 0
     to_be_sent: bool = False
     packing_list: str = ""
+    bill_states: list[str] = []
+    # See `QueueMachine.test_below`.
+    test_below: int = 0
 
     def includes(self, record: OrderRecord) -> bool:
         return (
             record.position > self.after
             and (record.is_to_be_sent or not self.to_be_sent)
             and (not self.packing_list or record.packing_list == self.packing_list)
+            and (not self.bill_states or (record.bill is not None and record.bill.state in self.bill_states))
         )
 
 
@@ -171,13 +205,14 @@ class RecordStore:
             rows = await (await cursor.execute(_LIST, {**asdict(wanted), "count": count})).fetchall()
         return [_record(row) for row in rows]
 
-    async def erasable(self, age_s: float, count: int) -> list[str]:
+    async def erasable(self, age_s: float, count: int, test_below: int = 0) -> list[str]:
         """Returns the ids of orders whose personal data is due for erasure.
 
-        These orders are more than `age_s` seconds old, and are not waiting to be shipped.
+        These orders are more than `age_s` seconds old, and the shop no longer needs their personal data.
         """
         async with self._cursor() as cursor:
-            rows = await (await cursor.execute(_ERASABLE, {"age_s": age_s, "count": count})).fetchall()
+            parameters = {"age_s": age_s, "count": count, "test_below": test_below}
+            rows = await (await cursor.execute(_ERASABLE, parameters)).fetchall()
         return [row["order_id"] for row in rows]
 
     async def recorded_before(self, age_s: float) -> int:
@@ -224,18 +259,23 @@ def _row(record: OrderRecord) -> dict[str, Any]:
             "suggested_books": _json_list(order.suggested_books),
             "clock": Jsonb(order.clock),
             "accepted_at": datetime.fromtimestamp(order.accepted_at_ms / 1_000, UTC),
+            "terms": order.terms and Jsonb(asdict(order.terms)),
         }
+    if (bill := record.bill) is not None:
+        row |= {"bill": Jsonb(msgspec.to_builtins(bill)), "bill_state": bill.state.value}
+        row |= {name: getattr(record, name) for name in _DERIVED}
     return row | {
         "state": record.state.value,
         "reasons": _json_list(record.reasons),
         "story": list(record.story),
+        "mails": _json_list(record.mails) if record.mails else None,
         "refund": None if record.refund is None else Jsonb(asdict(record.refund)),
         "changed_index": record.changed_index,
         "sent": Jsonb(asdict(record.sent)) if record.sent is not None and record.is_sent else None,
     }
 
 
-def _json_list(values: Sequence[Reason | PricedItem | Book]) -> Jsonb:
+def _json_list(values: Sequence[msgspec.Struct]) -> Jsonb:
     return Jsonb(msgspec.to_builtins(values))
 
 

@@ -1,5 +1,7 @@
 """RefundService: an operator requests a refund of an approved order, and the executors carry it out.
 
+If the order has a bill, the request becomes an event of that bill (bill_servicer.py), and polls do not return it.
+
 A refund stays in the queue, and polls keep returning it, until it is complete. A refund therefore survives a change of
 leader in the queue or among the executors. Refunds need no claims or epochs, because the participants are idempotent:
 if two executors carry out the same refund, each participant still acts once.
@@ -27,6 +29,8 @@ class RefundServicer(NodeServicer, refund_pb2_grpc.RefundServiceServicer):
     async def RequestRefund(self, request: pb.RequestRefundRequest, context: Any) -> pb.RequestRefundResponse:
         deadline = poll_deadline(request.wait_ms, context)
         record = await self._requested(request, context)
+        if record.bill is not None:
+            record = await self._until_settled(record, deadline)
         while record.refund is not None and not record.refund.done_index and (left_s := remaining_s(deadline)) > 0:
             self._leading_term()
             await self._wakeups.wait(refund_of(record.order_id), left_s)

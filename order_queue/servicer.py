@@ -1,7 +1,7 @@
 """OrderQueueService: enqueues orders, dispatches them to the executors, and reports their outcomes."""
 
 import contextlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from order_queue import commands, validation
@@ -15,7 +15,7 @@ from utils.observe.logging import get_logger
 from utils.pb import order_queue_pb2 as pb, order_queue_pb2_grpc
 from utils.rpc.convert import clock_to_proto, order_record_to_proto, packed_history_from_proto, queued_order_to_proto
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import NotFound, NotLeader
+from utils.rpc.errors import NotFound, NotLeader, ResourceExhausted
 
 log = get_logger()
 
@@ -23,14 +23,20 @@ log = get_logger()
 class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceServicer):
     """Every method is idempotent, because ClusterChannel may retry a call."""
 
+    def __init__(self, *shared: Any, check_bill: Callable[[str], None] = lambda _: None, **options: Any) -> None:
+        """`check_bill` brings forward the next read of an order's payment page."""
+        super().__init__(*shared, **options)
+        self._check_bill = check_bill
+
     async def Enqueue(self, request: pb.EnqueueRequest, context: Any) -> pb.EnqueueResponse:
         order = validation.queued_order(request.order)
         fingerprint = validation.fingerprint(request.fingerprint)
         history = packed_history_from_proto(request.story)
-        command = commands.Enqueue(order, fingerprint, self._bounds, history, validation.delivery(request.delivery))
+        delivery, limits = validation.delivery(request.delivery), validation.unpaid_limits(request)
+        command = commands.Enqueue(order, fingerprint, self._bounds, history, delivery, limits)
         deadline = poll_deadline(request.wait_ms, context)
         record = await self._register(order.order_id, command, context)
-        if request.wait_ms and not record.ended_index:
+        if request.wait_ms and record.is_in_progress:
             # The order is already committed, so the call succeeds even if this node loses leadership while it waits.
             with contextlib.suppress(NotLeader):
                 record = await self._until_completed(order.order_id, deadline) or record
@@ -49,7 +55,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         return pb.RecordRejectionResponse(record=order_record_to_proto(record))
 
     async def GetOrder(self, request: pb.GetOrderRequest, context: Any) -> pb.GetOrderResponse:
-        """Any node can return a completed order, because its outcome is final. All other lookups need the leader."""
+        """Any node can return a completed order without a bill, because it is final. Others need the leader."""
         order_id = validation.order_id(request.order_id)
         deadline = poll_deadline(request.wait_ms, context)
         is_known = self._machine.record(order_id) is not None or self._machine.is_evicted(order_id)
@@ -57,15 +63,15 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             self._leading_term()
         elif not is_known:
             await self._confirm_leadership(context)
-        record = await self._until_completed(order_id, deadline)
-        if record is not None and not record.ended_index and not request.may_be_stale:
+        if request.check_bill:
+            self._check_bill(order_id)
+        # The second lookup finds an evicted order. A restarted leader may also have replayed an Evict meanwhile.
+        record = await self._until_completed(order_id, deadline) or await self._read(order_id)
+        if record is not None and (record.bill or not record.ended_index) and not request.may_be_stale:
             await self._confirm_leadership(context)
-            record = self._machine.record(order_id)
+            record = await self._read(order_id)
         if record is None:
-            # Check again whether the order was evicted: a restarted leader may have replayed an Evict meanwhile.
-            if not self._machine.is_evicted(order_id):
-                raise NotFound(f"order {order_id} is not known")
-            record = await self._read_archived(order_id)
+            raise NotFound(f"order {order_id} is not known")
         response = pb.GetOrderResponse(record=order_record_to_proto(record, with_delivery=request.with_delivery))
         if not record.ended_index:
             held = self._claims.held
@@ -145,9 +151,9 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         )
 
     async def _until_completed(self, order_id: str, deadline: float) -> OrderRecord | None:
-        """Returns the record once the order is completed or the deadline has passed. Raises NotLeader."""
+        """Returns the record once the order is no longer in progress, or the deadline has passed. Raises NotLeader."""
         record = self._machine.record(order_id)
-        while record is not None and not record.ended_index and (remaining := remaining_s(deadline)) > 0:
+        while record is not None and record.is_in_progress and (remaining := remaining_s(deadline)) > 0:
             self._leading_term()
             await self._wakeups.wait(completion_of(order_id), remaining)
             record = self._machine.record(order_id)
@@ -169,6 +175,8 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
                 return record
             if isinstance(result, commands.InArchive):
                 return await self._read_archived(order_id)
+            if isinstance(result, commands.TooManyUnpaid):
+                raise ResourceExhausted(f"too many copies are unpaid ({result.limit})", unpaid=result.limit)
             assert isinstance(result, commands.Full)
             full = result
         raise queue_full(full)

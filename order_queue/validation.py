@@ -10,6 +10,7 @@ from typing import Final
 
 from google.protobuf.message import Message
 
+from utils.domain.bill_events import BillEvent
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import (
     ATTRIBUTE_LENGTH_MAX,
@@ -22,11 +23,13 @@ from utils.domain.order import (
     TITLE_LENGTH_MAX,
     QueuedOrder,
     Reason,
+    UnpaidLimits,
 )
 from utils.domain.order_record import OrderResult
-from utils.pb import order_pb2, order_queue_pb2
+from utils.pb import bill_pb2, order_pb2, order_queue_pb2
 from utils.rpc import convert
 from utils.rpc.errors import InvalidArgument
+from utils.rpc.mirror import event_from_proto
 
 # Together, ORDER_BYTES_MAX and HANDED_OUT_MAX ensure that a poll response never exceeds the message size limit.
 ORDER_BYTES_MAX: Final = 96 * 1024
@@ -36,7 +39,9 @@ RESULTS_MAX: Final = 1_000
 
 _FINGERPRINT_BYTES: Final = 32
 # Each delivery field may have TEXT_LENGTH_MAX characters of up to four bytes each.
-_DELIVERY_BYTES_MAX: Final = 24 * 1024
+_DELIVERY_BYTES_MAX: Final = 36 * 1024
+# Stripe's links have several hundred characters.
+_URL_LENGTH_MAX: Final = 4_000
 _SUGGESTED_BOOKS_MAX: Final = 50
 _CLOCK_ENTRIES_MAX: Final = 16
 _NAME_LENGTH_MAX: Final = 100
@@ -88,7 +93,37 @@ def queued_order(message: order_queue_pb2.QueuedOrder) -> QueuedOrder:
     _require(message.accepted_at_ms <= _TIME_MS_MAX, "accepted_at_ms must be before the year 10000")
     hash_ok = _CUSTOMER_HASH.fullmatch(message.customer_hash) is not None
     _require(hash_ok, "customer_hash must be 32 lower-case hexadecimal digits, or empty")
-    return convert.queued_order_from_proto(message)
+    order = convert.queued_order_from_proto(message)
+    _require(re.fullmatch("[A-Z]{3}", order.currency) is not None, "currency must be an ISO 4217 code")
+    _require(order.tax_cents <= order.amount_cents, "tax_cents must not exceed amount_cents")
+    is_simulated = order.instrument.method.is_simulated
+    _require(is_simulated == (order.terms is None), "an order must have terms if its payment method is real, else not")
+    if order.terms is not None:
+        _storable(message.terms, _URL_LENGTH_MAX)
+        _require(order.terms.due_at_ms <= _TIME_MS_MAX, "due_at_ms must be before the year 10000")
+    return order
+
+
+def unpaid_limits(request: order_queue_pb2.EnqueueRequest) -> UnpaidLimits | None:
+    """Returns None for an order that cannot stay unpaid."""
+    if not request.order.HasField("terms") or not request.order.amount_cents:
+        return None
+    if not request.HasField("unpaid_limits"):
+        return UnpaidLimits()
+    limits = request.unpaid_limits
+    return UnpaidLimits(limits.per_contact, limits.per_client_address, limits.in_total)
+
+
+def bill_event(message: bill_pb2.BillEvent) -> BillEvent | None:
+    _require(message.ByteSize() <= ORDER_BYTES_MAX, f"an event must not be larger than {ORDER_BYTES_MAX} bytes")
+    for field, inner in message.ListFields():
+        _storable(inner, _URL_LENGTH_MAX if field.name == "opened" else TEXT_LENGTH_MAX)
+        _require(
+            getattr(inner, "amount_cents", 0) <= AMOUNT_CENTS_MAX, f"amount_cents must be at most {AMOUNT_CENTS_MAX}"
+        )
+    _require(message.opened.due_at_ms <= _TIME_MS_MAX, "due_at_ms must be before the year 10000")
+    _require(not message.HasField("opened") or bool(message.opened.session_id and message.opened.url), "url is missing")
+    return event_from_proto(message)
 
 
 def reasons(messages: Sequence[order_pb2.Reason]) -> tuple[Reason, ...]:

@@ -5,6 +5,7 @@ from typing import Final
 
 from order_queue.commands import Changed, CommandResult, Completed, RefundCompleted, Registered
 from order_queue.queue_machine import QueueMachine
+from utils.domain.order_record import OrderRecord
 
 # Wakes a waiting Dequeue call when an order arrives or a newer poll begins.
 WORK: Final = "work"
@@ -12,9 +13,13 @@ WORK: Final = "work"
 UNRECORDED: Final = "unrecorded"
 # Wakes a waiting PollRefunds call when a refund may have been requested.
 REFUNDS: Final = "refunds"
+# These wake a waiting PollBills or PollMail call.
+BILLS: Final = "bills"
+MAIL: Final = "mail"
 
 
 def completion_of(order_id: str) -> str:
+    """This topic is also woken when the order's bill changes."""
     return f"completion of {order_id}"
 
 
@@ -67,15 +72,24 @@ class WakingMachine:
                 self._wakeups.wake(UNRECORDED if record.ended_index else WORK)
             case Completed(records):
                 for record in records:
-                    self._wakeups.wake(completion_of(record.order_id))
+                    self._wake_for(record)
                 self._wakeups.wake(UNRECORDED)
-            case Changed(is_new=True):
+            case Changed(record, is_new=True):
+                self._wake_for(record)
                 self._wakeups.wake(REFUNDS)
                 self._wakeups.wake(UNRECORDED)
             case RefundCompleted(order_id, is_new=True):
                 self._wakeups.wake(refund_of(order_id))
+                self._wakeups.wake(MAIL)
                 self._wakeups.wake(UNRECORDED)
         return result
+
+    def _wake_for(self, record: OrderRecord) -> None:
+        self._wakeups.wake(completion_of(record.order_id))
+        if record.bill is not None:
+            self._wakeups.wake(BILLS)
+        if record.mails:
+            self._wakeups.wake(MAIL)
 
     def snapshot(self) -> bytes:
         return self._machine.snapshot()

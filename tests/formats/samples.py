@@ -13,7 +13,19 @@ from payment.payments import Charge, Payment, PaymentState
 from utils.catalogue.details import BookDetails
 from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, HistoryEvent, pack, pack_clock
 from utils.clocks.vector_clock import VectorClock
-from utils.domain.order import Book, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
+from utils.domain import bill_events
+from utils.domain.bill import RefundState
+from utils.domain.mail import MailState
+from utils.domain.order import (
+    BillTerms,
+    Book,
+    PaymentInstrument,
+    PaymentMethod,
+    PricedItem,
+    QueuedOrder,
+    Reason,
+    UnpaidLimits,
+)
 from utils.domain.order_record import OrderResult, Sent
 from utils.etcd.layout import EtcdLeader, SnapshotPointer
 from utils.raft.core.configuration import Configuration
@@ -47,6 +59,33 @@ _ORDER = QueuedOrder(
 _DELIVERED = QueuedOrder("d" * 32, (PricedItem("Book C", 1, 900),), 0, 900, _CARD, customer_hash="fedcba98")
 _USED_COPY = PricedItem("Dune [0a1b2c3d]", 1, 700, label="Dune (Paperback, Used - Good)", sku="U-17", location="B2")
 _LABELLED = QueuedOrder("e" * 32, (_USED_COPY,), 0, 700, _CARD)
+_BILLED = QueuedOrder(
+    "f" * 32,
+    (PricedItem("Book C", 2, 900),),
+    0,
+    1_800,
+    PaymentInstrument(PaymentMethod.STRIPE, "", ""),
+    currency="JPY",
+    tax_cents=164,
+    tax_percent="10",
+    notify=True,
+    terms=BillTerms(1_767_227_700_000, "fedcba98", "Lantern Books", "https://books.example/?order=f"),
+)
+_REFUND_ID = bill_events.refund_id_of(_BILLED.order_id, "damaged")
+_BILL_EVENTS: Final[tuple[bill_events.BillEvent, ...]] = (
+    bill_events.Opened("cs_1", "https://pay.example/cs_1", 1_767_227_800_000),
+    bill_events.NotOpened(),
+    bill_events.Withdraw(),
+    bill_events.Received(1_800, "cs_1", "pi_1"),
+    bill_events.Expired("cs_2"),
+    bill_events.Cancel(),
+    bill_events.Refund("damaged", "ada", "The cover is torn.", True, {"Book C": 1}, 800),
+    bill_events.RefundReported(RefundState.FAILED, _REFUND_ID, "re_1", 800, "The card was closed."),
+    bill_events.Restocked(_REFUND_ID),
+    bill_events.Repaid((_REFUND_ID,)),
+    bill_events.Noticed("dp_1", "The payment is disputed."),
+    bill_events.Release(("dp_1",)),
+)
 _DECIDED = pack(HistoryEvent(ORDER_EXECUTOR, "committed", _CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR), 3, 1))
 _DECIDED_CLOCK = pack_clock(_CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR))
 
@@ -73,6 +112,16 @@ QUEUE_COMMANDS: Final[dict[str, queue.Command]] = {
     "ErasePersonalData": queue.ErasePersonalData(_FIRST, _BOUNDS),
     "TakeBackSent": queue.TakeBackSent(_DELIVERED.order_id, _BOUNDS, packing_list="2026-01-01-abcd"),
     "Enqueue with a label": queue.Enqueue(_LABELLED, b"\x05fingerprint", _BOUNDS),
+    "SetLive": queue.SetLive(live=True),
+    "Enqueue with a bill": queue.Enqueue(
+        _BILLED, b"\x06fingerprint", _BOUNDS, (), b"\x01sealed", UnpaidLimits(5, 6, 7)
+    ),
+    "Complete with a bill": queue.CompleteOrders((OrderResult(_BILLED.order_id, 3, True, "B"),)),
+    **{
+        f"ChangeBill: {event.__struct_config__.tag}": queue.ChangeBill(_BILLED.order_id, event, 1_767_225_900_000)
+        for event in _BILL_EVENTS
+    },
+    "FinishMail": queue.FinishMail(_BILLED.order_id, 0, MailState.SENT),
 }
 
 _ATTEMPTS = tuple(Attempt(order_id, 3, 1) for order_id in (_FIRST, _SECOND, _THIRD))
@@ -113,6 +162,7 @@ DATABASE_COMMANDS: Final[dict[str, database.Command]] = {
         (Operation("book:Book C", '{"title":"Book Sea"}', None, 1), Operation("stock:Book C", add=-1)),
         RequestId("client-1", 3),
     ),
+    "Restock for one refund": database.Restock(_FIRST, 1, {"Book A": 1}, _DECIDED_CLOCK, _REFUND_ID),
 }
 
 _FOURTH = Attempt("d" * 32, 4, 2)

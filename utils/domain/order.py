@@ -162,7 +162,7 @@ class BillTerms(msgspec.Struct, frozen=True, omit_defaults=True):
     return_url: str = ""
 
 
-class QueuedOrder(msgspec.Struct, frozen=True, omit_defaults=True):
+class QueuedOrder(msgspec.Struct, frozen=True):
     """An accepted order, which is executed exactly as it was priced and verified."""
 
     order_id: str

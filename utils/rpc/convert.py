@@ -229,7 +229,7 @@ def queued_order_to_proto(order: QueuedOrder) -> order_queue_pb2.QueuedOrder:
         instrument=instrument_to_proto(order.instrument),
         suggested_books=[book_to_proto(book) for book in order.suggested_books],
         clock=clock_to_proto(order.clock),
-        terms=order.terms and fields_of(order.terms),
+        terms=fields_of(order.terms),
         **{name: getattr(order, name) for name in _SAME_IN_MESSAGE},
     )
 
@@ -262,7 +262,7 @@ def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -
         sent=_sent_to_proto(record.sent) if record.sent is not None and record.is_sent else None,
         erased=record.erased_index > 0,
         delivery=record.delivery if with_delivery else b"",
-        bill=record.bill and fields_of(record.bill),
+        bill=fields_of(record.bill),
         mails=[fields_of(mail) for mail in record.mails],
         is_test=record.is_test,
     )

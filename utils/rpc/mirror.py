@@ -16,7 +16,7 @@ from utils.rpc.errors import InvalidArgument
 _T = TypeVar("_T")
 
 
-def fields_of(struct: msgspec.Struct) -> Any:
+def fields_of(struct: msgspec.Struct | None) -> Any:
     """Returns the struct as a dictionary, which a message's constructor accepts in place of a nested message."""
     return msgspec.to_builtins(struct)
 

@@ -170,6 +170,7 @@ def compensation_to_proto(compensation: Compensation) -> pb.CompensateRequest:
         items=[priced_item_to_proto(item) for item in compensation.items],
         amount_cents=compensation.amount_cents,
         clock=packed_clock_to_proto(compensation.clock),
+        refund_id=compensation.refund_id,
     )
 
 
@@ -180,6 +181,7 @@ def compensation_from_proto(message: pb.CompensateRequest) -> Compensation:
         _items_from_proto(message.items),
         _amount_cents_from_proto(message.amount_cents),
         packed_clock_from_proto(message.clock),
+        message.refund_id and order_id_from_proto(message.refund_id),
     )
 
 

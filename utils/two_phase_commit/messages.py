@@ -106,6 +106,8 @@ class Compensation(msgspec.Struct, frozen=True):
     items: tuple[PricedItem, ...]
     amount_cents: int
     clock: PackedClock = b""
+    # Set if `items` is the part of the order that one refund returns. Only the database gets such a compensation.
+    refund_id: str = ""
 
 
 class Compensated(msgspec.Struct, frozen=True):

@@ -1,0 +1,158 @@
+"""Performs the steps of bills, and follows the provider's events (docs/payments.md).
+
+The executors keep no state about bills. The queue hands out one step at a time, and hands it out again until an event
+shows that it is done. Steps are idempotent and late events are harmless, so a deposed leader needs no fencing.
+
+| what happens | the result |
+|---|---|
+| The payment service, the provider or a participant is slow or down. | The queue repeats the step, with a backoff. |
+| The queue is slow or down. | The report is retried. The provider still has the money, or the refund. |
+| This leader crashes. | The next leader gets every step again, and reads the provider's events of 30 days. |
+"""
+
+import asyncio
+import time
+from collections.abc import Mapping
+from functools import partial
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from order_executor.retry_policy import OPERATION_TIMEOUT_S, REFUND_POLL_WAIT_S, until_answered
+from utils.clocks.history import DATABASE, PAYMENT
+from utils.domain.bill_events import BillEvent, NotOpened, Restocked
+from utils.domain.bill_steps import Step, StepKind
+from utils.domain.order_record import OrderRecord
+from utils.observe.counters import count
+from utils.observe.logging import get_logger
+from utils.pb import billing_pb2 as pb
+from utils.rpc.convert import order_record_from_proto, packed_clock_from_proto
+from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound, ServiceError, Unavailable
+from utils.rpc.mirror import event_from_proto, event_to_proto, struct_from_proto
+from utils.two_phase_commit.io.participant_service import Participant
+from utils.two_phase_commit.messages import Compensation
+
+log = get_logger()
+
+# Stripe allows 25 calls per second to one endpoint, and a call takes about half a second.
+STEPS_MAX: Final = 8
+_PROVIDER_TIMEOUT_S: Final = 16.0
+_DAY_MS: Final = 86_400_000
+_EVENTS_KEPT_MS: Final = 30 * _DAY_MS
+_EVENTS_RETRY_S: Final = 60.0
+
+
+class Bills:
+    def __init__(
+        self, queue: Any, provider: Any, participants: Mapping[str, Participant], *, events_interval_s: float
+    ) -> None:
+        """`queue` is a stub of BillService, and `provider` is a stub of ProviderService."""
+        self._queue = queue
+        self._provider = provider
+        self._participants = participants
+        self._events_interval_s = events_interval_s
+
+    async def run(self, epoch: int) -> None:
+        """Runs until it is cancelled."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._follow_events())
+            running: set[asyncio.Task[None]] = set()
+            while True:
+                running = {task for task in running if not task.done()}
+                if len(running) >= STEPS_MAX:
+                    await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
+                    continue
+                wait_ms = int(REFUND_POLL_WAIT_S * 1_000)
+                request = pb.PollBillsRequest(epoch=epoch, max_tasks=STEPS_MAX - len(running), wait_ms=wait_ms)
+                poll = partial(self._queue.PollBills, request, timeout=REFUND_POLL_WAIT_S + OPERATION_TIMEOUT_S)
+                response: Any = await until_answered("poll for bills", poll)
+                running.update(tasks.create_task(self._carry_out(task)) for task in response.tasks)
+
+    async def _carry_out(self, task: pb.BillTask) -> None:
+        record, step = order_record_from_proto(task.record), struct_from_proto(task.step, Step)
+        report = pb.ReportBillRequest(order_id=record.order_id, step=task.step)
+        event: BillEvent | None = None
+        try:
+            if step.kind is StepKind.RESTOCK:
+                event = await self._restock(record, step.refund_id, packed_clock_from_proto(task.clock))
+            elif step.kind is StepKind.OPEN and _now_ms() > task.record.bill.due_at_ms:
+                # No page was ever shown, so no money can arrive, whatever this clock says.
+                event = NotOpened()
+            else:
+                response = await self._provider.PerformStep(
+                    pb.PerformStepRequest(task=task), timeout=_PROVIDER_TIMEOUT_S
+                )
+                event = event_from_proto(response.event)
+        except (Unavailable, DeadlineExceeded) as error:
+            report.failed = True
+            log.warning("a bill's step failed", order_id=record.order_id, step=step.kind, error=str(error))
+        except ServiceError as error:
+            report.failed = True
+            _alarm("alarm: a bill's step failed with a non-transient error", record.order_id, error)
+        if event is not None:
+            report.event.CopyFrom(event_to_proto(event))
+        if (refusal := await self._report(report)) is not None:
+            _alarm("alarm: the queue refused a bill's event", record.order_id, refusal)
+
+    async def _restock(self, record: OrderRecord, refund_id: str, clock: bytes) -> Restocked:
+        assert record.order is not None
+        assert record.bill is not None
+        whole = part = Compensation(
+            record.order_id, record.position, record.order.items, record.order.amount_cents, clock
+        )
+        if refund_id:
+            copies = next(refund.copies for refund in record.bill.refunds if refund.refund_id == refund_id)
+            items = tuple(replace(item, quantity=copies[item.title]) for item in whole.items if item.title in copies)
+            part = replace(whole, items=items, refund_id=refund_id)
+        await self._participants[DATABASE].compensate(part)
+        # Other participants can undo only a whole order.
+        if not record.is_sold:
+            for name in self._participants.keys() - {DATABASE, PAYMENT}:
+                await self._participants[name].compensate(whole)
+        return Restocked(refund_id)
+
+    async def _report(self, report: pb.ReportBillRequest) -> ServiceError | None:
+        """Retries until the queue responds. Returns the queue's refusal, or None."""
+
+        async def send() -> ServiceError | None:
+            try:
+                await self._queue.ReportBill(report, timeout=OPERATION_TIMEOUT_S)
+            except (NotFound, FailedPrecondition, InvalidArgument) as refusal:
+                return refusal
+            return None
+
+        return await until_answered("report on a bill", send, order_id=report.order_id)
+
+    async def _follow_events(self) -> None:
+        since_ms = _now_ms() - _EVENTS_KEPT_MS
+        while True:
+            began_at_ms = _now_ms()
+            try:
+                await self._report_events(since_ms)
+            except ServiceError as error:
+                log.info("the provider's events could not be read", error=str(error))
+                await asyncio.sleep(min(_EVENTS_RETRY_S, self._events_interval_s))
+            else:
+                # The overlap covers skewed clocks, and retries an event that came before its bill was ready for it.
+                since_ms = began_at_ms - _DAY_MS
+                await asyncio.sleep(self._events_interval_s)
+
+    async def _report_events(self, since_ms: int) -> None:
+        request = pb.ListProviderEventsRequest(since_ms=since_ms)
+        while True:
+            page = await self._provider.ListProviderEvents(request, timeout=_PROVIDER_TIMEOUT_S)
+            for entry in page.entries:
+                # A refusal is normal here, because other shops may use the same account.
+                await self._report(pb.ReportBillRequest(order_id=entry.order_id, event=entry.event))
+            if not page.next:
+                return
+            request.after = page.next
+
+
+def _alarm(what: str, order_id: str, error: ServiceError) -> None:
+    count("executor.alarms")
+    log.error(what, order_id=order_id, error=str(error))
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000

@@ -1,0 +1,145 @@
+"""BillService: records what happens to bills, and hands out their steps to the executors' leader."""
+
+import time
+from collections.abc import Iterable
+from typing import Any, Final
+
+from order_queue import commands, validation
+from order_queue.changes import with_event
+from order_queue.node_servicer import NodeServicer, poll_deadline
+from order_queue.schedule import Schedule
+from order_queue.wakeups import BILLS
+from utils.clocks.history import last_clock
+from utils.domain import bill_events
+from utils.domain.bill_events import BillEvent, BillRefusedError
+from utils.domain.bill_steps import Step, StepKind
+from utils.domain.order_record import OrderRecord
+from utils.observe.counters import count
+from utils.observe.logging import get_logger
+from utils.pb import billing_pb2 as pb, billing_pb2_grpc
+from utils.rpc.convert import clock_to_proto, order_record_to_proto
+from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound
+from utils.rpc.mirror import fields_of, struct_from_proto
+
+log = get_logger()
+
+_LEASE_S: Final = 20.0
+# A refund can stay pending for days, so it is read this many times less often than a payment page.
+_PENDING_REFUND_FACTOR: Final = 20
+
+
+class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
+    def __init__(self, *shared: Any, read_interval_s: float, **options: Any) -> None:
+        """`read_interval_s` is the pause between two reads of a payment page. NodeServicer has the other arguments."""
+        super().__init__(*shared, **options)
+        self._pauses_s = {
+            StepKind.READ: read_interval_s,
+            StepKind.READ_REFUND: read_interval_s * _PENDING_REFUND_FACTOR,
+        }
+        self._schedule: Schedule[tuple[str, Step]] = Schedule(
+            self._wakeups, BILLS, lease_s=_LEASE_S, backoff_s_max=read_interval_s
+        )
+        # The queue's term and the executors' epoch that the schedule belongs to.
+        self._scheduled_for = (0, 0)
+
+    def check_soon(self, order_id: str) -> None:
+        self._schedule.hurry((order_id, Step(StepKind.READ)))
+
+    async def ChangeBill(self, request: pb.ChangeBillRequest, context: Any) -> pb.ChangeBillResponse:
+        deadline = poll_deadline(request.wait_ms, context)
+        event = validation.bill_event(request.event)
+        if not isinstance(event, bill_events.OwnerRequest) or request.event.received.session_id:
+            raise InvalidArgument("event must be one of received, cancel, refund, repaid and release")
+        operator = validation.required_text("operator", request.operator)
+        changed = await self._apply(validation.order_id(request.order_id), event, context, operator=operator)
+        record = await self._until_settled(changed.record, deadline)
+        return pb.ChangeBillResponse(record=order_record_to_proto(record), is_new=changed.is_new)
+
+    async def WithdrawOrder(self, request: pb.WithdrawOrderRequest, context: Any) -> pb.WithdrawOrderResponse:
+        deadline = poll_deadline(request.wait_ms, context)
+        record = await self._apply_if_new(validation.order_id(request.order_id), bill_events.Withdraw(), context)
+        return pb.WithdrawOrderResponse(record=order_record_to_proto(await self._until_settled(record, deadline)))
+
+    async def SetLive(self, request: pb.SetLiveRequest, context: Any) -> pb.SetLiveResponse:
+        await self._confirm_leadership(context)
+        if request.live != self._machine.is_live:
+            await self._propose(commands.SetLive(request.live), context)
+            log.info("the shop is live" if request.live else "the shop is no longer live")
+        return pb.SetLiveResponse()
+
+    async def PollBills(self, request: pb.PollBillsRequest, context: Any) -> pb.PollBillsResponse:
+        tasks_max = validation.handed_out_max("max_tasks", request.max_tasks)
+        leaders = (self._leading_term(), validation.epoch(request.epoch))
+        if leaders > self._scheduled_for:
+            self._scheduled_for = leaders
+            self._schedule.clear()
+
+        def jobs() -> Iterable[tuple[str, Step]]:
+            self._leading_term()
+            # A deposed leader's poll may outlive its caller, and would lease steps that nobody performs.
+            return self._machine.work.steps.items() if leaders == self._scheduled_for else ()
+
+        taken = await self._schedule.take(jobs, tasks_max, poll_deadline(request.wait_ms, context))
+        return pb.PollBillsResponse(tasks=[self._task(order_id, step) for order_id, step in taken])
+
+    async def ReportBill(self, request: pb.ReportBillRequest, context: Any) -> pb.ReportBillResponse:
+        order_id, event = validation.order_id(request.order_id), validation.bill_event(request.event)
+        if event is not None and not isinstance(event, bill_events.Report):
+            raise InvalidArgument("an executor cannot report the request of an owner or a customer")
+        self._leading_term()
+        if event is not None:
+            await self._apply_if_new(order_id, event, context)
+        if request.HasField("step"):
+            tried, needed = struct_from_proto(request.step, Step), self._machine.work.steps.get(order_id)
+            if needed != tried:
+                self._schedule.finish((order_id, tried))
+            elif request.failed or tried.kind not in self._pauses_s:
+                self._schedule.back_off((order_id, tried))
+            else:
+                self._schedule.pause((order_id, tried), self._pauses_s[tried.kind])
+        return pb.ReportBillResponse()
+
+    def _task(self, order_id: str, step: Step) -> pb.BillTask:
+        record = self._machine.record(order_id)
+        assert record is not None, "an order with a step is not evicted"
+        clock = clock_to_proto(last_clock(record.story).entries)
+        return pb.BillTask(record=order_record_to_proto(record), step=fields_of(step), clock=clock)
+
+    async def _apply_if_new(self, order_id: str, event: BillEvent, context: Any) -> OrderRecord:
+        """Keeps events without effect out of the log. The provider repeats them, and anybody can send a withdrawal."""
+        await self._confirm_leadership(context)
+        record = await self._read(order_id)
+        if record is None:
+            raise NotFound(f"order {order_id} is not known")
+        try:
+            changed = with_event(record, event, 0, 0)
+        except BillRefusedError as error:
+            raise _refusal(record, str(error)) from None
+        if changed is None:
+            raise _refusal(record, "")
+        return record if changed is record else (await self._apply(order_id, event, context)).record
+
+    async def _apply(self, order_id: str, event: BillEvent, context: Any, operator: str = "") -> commands.Changed:
+        now_ms = time.time_ns() // 1_000_000
+
+        def command(archived: OrderRecord | None) -> commands.Change:
+            return commands.ChangeBill(order_id, event, now_ms, archived)
+
+        result = await self._change(order_id, command, context)
+        if result.record is None:
+            raise NotFound(f"order {order_id} is not known")
+        if isinstance(result, commands.ChangeRefused):
+            raise _refusal(result.record, result.cause)
+        if result.is_new and (bill := result.record.bill) is not None:
+            fields = {"order_id": order_id, "change": type(event).__name__, "state": bill.state, "operator": operator}
+            log.info("bill changed", **fields)
+            if not operator and (bill.open_notices or (bill.owed_cents and bill.session_id)):
+                count("order_queue.alarms")
+                log.error("alarm: a bill needs the owner's attention", **fields)
+        return result
+
+
+def _refusal(record: OrderRecord, cause: str) -> FailedPrecondition:
+    is_billed = record.order is not None and record.order.terms is not None
+    no_bill = f"it is {record.state}" if is_billed or record.order is None else "its payment is simulated"
+    return FailedPrecondition(f"order {record.order_id}: {cause or f'it has no bill, because {no_bill}'}")

@@ -1,0 +1,59 @@
+"""Decides which email a change to an order causes."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from utils.domain.bill import RETURNED, Bill, Closing, RefundState
+from utils.domain.mail import Mail, MailKind, MailState
+from utils.domain.order_record import OrderRecord, OrderState
+
+# This limit bounds a record's size, even if an order is marked as shipped and unmarked again and again.
+_MAILS_MAX: Final = 500
+
+
+def with_mails(before: OrderRecord, after: OrderRecord) -> OrderRecord:
+    """Returns `after` with the messages about its change added to the outbox."""
+    if after.order is None or not after.order.notify or after.state is not OrderState.APPROVED:
+        return after
+    mails = after.mails
+    if before.is_sent and not after.is_sent:
+        unsent = Mail(MailKind.SHIPPED)
+        mails = tuple(replace(mail, state=MailState.SKIPPED) if mail == unsent else mail for mail in mails)
+    return replace(after, mails=(*mails, *_caused(before, after))[:_MAILS_MAX])
+
+
+def _caused(before: OrderRecord, after: OrderRecord) -> Iterator[Mail]:
+    assert after.order is not None
+    is_new = before.state is OrderState.PENDING
+    if after.bill is not None:
+        is_hosted = after.order.instrument.method.is_hosted
+        yield from _about_bill(before.bill or Bill(), after.bill, is_new=is_new, is_hosted=is_hosted)
+    elif is_new:
+        yield from (Mail(MailKind.RECEIPT), Mail(MailKind.NEW_ORDER))
+    elif before.refund and after.refund and after.refund.done_index != before.refund.done_index:
+        yield Mail(MailKind.REFUNDED)
+    if after.is_sent and not before.is_sent:
+        yield Mail(MailKind.SHIPPED)
+
+
+def _about_bill(before: Bill, after: Bill, *, is_new: bool, is_hosted: bool) -> Iterator[Mail]:
+    was_just_paid = after.is_paid and not before.is_paid
+    if was_just_paid:
+        yield Mail(MailKind.RECEIPT)
+    elif is_new and not is_hosted:
+        yield Mail(MailKind.INSTRUCTIONS)
+    # Many customers leave a payment page without paying, so the owner hears of such an order once it is paid.
+    if was_just_paid if is_hosted else is_new:
+        yield Mail(MailKind.NEW_ORDER)
+    if after.restocked and not before.restocked and after.closing is not Closing.WITHDRAWN:
+        yield Mail(MailKind.LAPSED)
+    earlier = {refund.refund_id: refund.state for refund in before.refunds}
+    changed = [refund for refund in after.refunds if refund.state is not earlier.get(refund.refund_id)]
+    for refund in changed:
+        if refund.state in RETURNED and refund.amount_cents:
+            yield Mail(MailKind.REFUNDED, refund_id=refund.refund_id)
+    is_unexpectedly_owed = is_hosted and any(refund.state is RefundState.OWED for refund in changed)
+    if is_unexpectedly_owed or len(after.notices) > len(before.notices):
+        yield Mail(MailKind.ATTENTION)

@@ -1,0 +1,72 @@
+"""Indexes of the orders that hold unpaid copies, need a step for their bill, or have email waiting.
+
+The indexes are derived from the records, so they are not part of a snapshot.
+"""
+
+from collections.abc import Iterator
+
+from utils.domain.bill_steps import Step, next_step
+from utils.domain.mail import MailState
+from utils.domain.order import QueuedOrder, UnpaidLimits
+from utils.domain.order_record import OrderRecord, OrderState
+
+
+class OpenWork:
+    def __init__(self) -> None:
+        self.steps: dict[str, Step] = {}
+        # For each order, the numbers of the messages that can be sent now.
+        self._mails: dict[str, tuple[int, ...]] = {}
+        self._unpaid: dict[str, QueuedOrder] = {}
+
+    def __contains__(self, order_id: str) -> bool:
+        return order_id in self.steps or order_id in self._mails or order_id in self._unpaid
+
+    def track(self, record: OrderRecord) -> None:
+        """Brings the indexes up to date with a new or changed record."""
+        order, bill = record.order, record.bill
+        if order is None or (order.terms is None and not record.mails):
+            return
+        order_id = record.order_id
+        self.steps.pop(order_id, None)
+        self._mails.pop(order_id, None)
+        self._unpaid.pop(order_id, None)
+        if bill is not None and (step := next_step(bill)) is not None:
+            self.steps[order_id] = step
+        if numbers := _next_mails(record):
+            self._mails[order_id] = numbers
+        if record.state is OrderState.PENDING or (bill is not None and bill.holds_unpaid_copies):
+            self._unpaid[order_id] = order
+
+    def mails(self) -> Iterator[tuple[str, int]]:
+        """Yields the order id and number of each message that can be sent now."""
+        return ((order_id, number) for order_id, numbers in self._mails.items() for number in numbers)
+
+    @property
+    def orders_with_mail(self) -> int:
+        return len(self._mails)
+
+    @property
+    def unpaid_copies(self) -> int:
+        return sum(order.quantity for order in self._unpaid.values())
+
+    def exceeded(self, order: QueuedOrder, limits: UnpaidLimits) -> str | None:
+        """Returns the name of the limit that this new order would exceed, or None."""
+        assert order.terms is not None
+        contact = client = total = order.quantity
+        for other in self._unpaid.values():
+            assert other.terms is not None
+            copies = other.quantity
+            total += copies
+            contact += copies if other.customer_hash == order.customer_hash else 0
+            client += copies if other.terms.client_hash == order.terms.client_hash else 0
+        counts = {"per_contact": contact, "per_client_address": client, "in_total": total}
+        return next((name for name, copies in counts.items() if copies > getattr(limits, name)), None)
+
+
+def _next_mails(record: OrderRecord) -> tuple[int, ...]:
+    """Returns each recipient's oldest waiting message, so that a refund's notice cannot overtake the receipt."""
+    first: dict[bool, int] = {}
+    for number, mail in enumerate(record.mails):
+        if mail.state is MailState.WAITING:
+            first.setdefault(mail.kind.is_for_owner, number)
+    return tuple(first.values())

@@ -1,0 +1,86 @@
+"""Decides when the queue's leader hands out each job, such as a bill's step or a message.
+
+The schedule is not replicated. A new leader hands out every job immediately, which is safe because a job may be done
+twice. The leases and pauses only avoid needless repeats.
+"""
+
+import asyncio
+import itertools
+from collections.abc import Callable, Hashable, Iterable
+from dataclasses import dataclass
+from typing import Final, Generic, TypeVar
+
+from order_queue.wakeups import Wakeups
+
+_Job = TypeVar("_Job", bound=Hashable)
+
+_FIRST_BACKOFF_S: Final = 0.5
+# Each time a job is hurried, the next hurry must wait this much longer. A client that polls forever then costs little.
+_HURRY_STEP_S: Final = 0.5
+# An entry that has been due for this long belongs to a job that no longer exists.
+_STALE_S: Final = 600.0
+
+
+@dataclass
+class _Entry:
+    due_at: float = 0.0
+    # When the last attempt ended, or None while the job is leased or if the attempt failed.
+    idle_since: float | None = None
+    failures: int = 0
+    hurries: int = 0
+
+
+class Schedule(Generic[_Job]):
+    def __init__(self, wakeups: Wakeups, topic: str, *, lease_s: float, backoff_s_max: float) -> None:
+        """`topic` is woken whenever there may be a new job."""
+        self._wakeups = wakeups
+        self._topic = topic
+        self._lease_s = lease_s
+        self._backoff_s_max = backoff_s_max
+        self._entries: dict[_Job, _Entry] = {}
+
+    async def take(self, jobs: Callable[[], Iterable[_Job]], count: int, deadline: float) -> list[_Job]:
+        """Leases up to `count` due jobs. If there are none, waits until `deadline` on the event loop's clock."""
+        while True:
+            now = _now()
+            self._entries = {job: entry for job, entry in self._entries.items() if entry.due_at > now - _STALE_S}
+            due = (job for job in jobs() if (entry := self._entries.get(job)) is None or entry.due_at <= now)
+            if (taken := list(itertools.islice(due, count))) or now >= deadline:
+                for job in taken:
+                    entry = self._entries.setdefault(job, _Entry())
+                    entry.due_at, entry.idle_since = now + self._lease_s, None
+                return taken
+            wake_at = min([deadline, *(entry.due_at for entry in self._entries.values() if entry.due_at > now)])
+            await self._wakeups.wait(self._topic, wake_at - now)
+
+    def pause(self, job: _Job, pause_s: float) -> None:
+        """Schedules a job that must be repeated, although nothing went wrong."""
+        entry, now = self._entries.setdefault(job, _Entry()), _now()
+        entry.due_at, entry.idle_since, entry.failures = now + pause_s, now, 0
+        self._wakeups.wake(self._topic)
+
+    def back_off(self, job: _Job) -> None:
+        entry = self._entries.setdefault(job, _Entry())
+        entry.due_at = _now() + min(self._backoff_s_max, _FIRST_BACKOFF_S * 2 ** min(entry.failures, 20))
+        entry.idle_since, entry.failures = None, entry.failures + 1
+        self._wakeups.wake(self._topic)
+
+    def hurry(self, job: _Job) -> None:
+        """Shortens the job's pause, if it has one."""
+        entry = self._entries.get(job)
+        if entry is None or entry.idle_since is None:
+            return
+        entry.hurries += 1
+        entry.due_at, entry.idle_since = min(entry.due_at, entry.idle_since + entry.hurries * _HURRY_STEP_S), None
+        self._wakeups.wake(self._topic)
+
+    def finish(self, job: _Job) -> None:
+        self._entries.pop(job, None)
+
+    def clear(self) -> None:
+        self._entries.clear()
+        self._wakeups.wake(self._topic)
+
+
+def _now() -> float:
+    return asyncio.get_running_loop().time()
