@@ -1,7 +1,7 @@
 """The Flask application: routes, CORS and JSON error responses."""
 
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from flask import Blueprint, Flask, Response, g, request
@@ -10,7 +10,7 @@ from werkzeug.exceptions import HTTPException
 
 from orchestrator.edge import PROBLEM
 from orchestrator.model.problems import Problem
-from orchestrator.origins import origin_patterns
+from orchestrator.origins import OWN_ORIGIN, accept_own_origin, origin_patterns
 from orchestrator.responses import error_response, json_response, problem_response
 from orchestrator.routes import Routes
 from utils.observe import metrics, tracing
@@ -21,11 +21,20 @@ log = get_logger()
 _CODES = {404: "not_found", 405: "method_not_allowed"}
 _METHODS = frozenset({"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"})
 _HEALTH_PATHS = frozenset({"/healthz", "/readyz"})
-_QUIET_ROUTES = _HEALTH_PATHS | {"/books", "/books/<book_id>", "/books/search", "/books/recommendations"}
+_QUIET_ROUTES = _HEALTH_PATHS | {
+    "/books",
+    "/books/<book_id>",
+    "/books/search",
+    "/books/recommendations",
+    "/shop",
+    "/quote",
+}
 
 
-def create_app(routes: Routes, *others: Blueprint, cors_origins: Sequence[str]) -> Flask:
-    """Browsers may call the application from pages served by `cors_origins`."""
+def create_app(
+    routes: Routes, *others: Blueprint, cors_origins: Sequence[str], shop_url: Callable[[], str] = str
+) -> Flask:
+    """Browsers may call the application from pages served by `cors_origins`, or at the shop's own address."""
     app = _Application(__name__, static_folder=None)
     # Flask would otherwise redirect similar paths, such as those with a double slash.
     app.url_map.strict_slashes = False
@@ -34,11 +43,12 @@ def create_app(routes: Routes, *others: Blueprint, cors_origins: Sequence[str]) 
         app.register_blueprint(blueprint)
     CORS(
         app,
-        origins=origin_patterns(cors_origins),
+        origins=origin_patterns([*cors_origins, OWN_ORIGIN]),
         allow_headers=["Content-Type", "Idempotency-Key", "Prefer", "traceparent"],
-        expose_headers=["Location", "Preference-Applied", "Retry-After"],
+        expose_headers=["Location", "Preference-Applied", "Retry-After", "Settings-Version"],
         max_age=600,
     )
+    app.wsgi_app = accept_own_origin(app.wsgi_app, shop_url)  # type: ignore[method-assign, assignment]
     app.register_error_handler(Problem, problem_response)
     app.register_error_handler(HTTPException, _http_error)
     app.register_error_handler(Exception, _defect)

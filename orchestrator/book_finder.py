@@ -89,10 +89,10 @@ class BookFinder:
         return [entries[0].key if entries else given for given, entries in found]
 
     def _catalogue(self, details_version: int) -> Catalogue:
-        catalogue = self._follower.wait_for(details_version, timeout_s=WAIT_S)
-        if catalogue is None:
+        loaded = self._follower.wait_for(details_version, timeout_s=WAIT_S)
+        if loaded is None:
             raise ComponentUnavailable("The catalogue is still loading. Please try again.")
-        return catalogue
+        return loaded.catalogue
 
     def _match_on_primary(self, catalogue: Catalogue, items: Sequence[RequestedItem]) -> list[list[Entry]]:
         """Matches items against the primary's data, so that newly added books are found too.

@@ -7,7 +7,9 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from utils.domain.money import CURRENCY_CODE, format_cents
+from utils.domain.money import format_cents
+from utils.domain.settings import ShopSettings
+from utils.money_text import display_amount
 
 Entry = Mapping[str, Any]
 
@@ -26,14 +28,14 @@ _CONDITIONS: Final = (
 )
 
 
-def product(book: Entry, origin: str) -> dict[str, Any]:
+def product(book: Entry, origin: str, currency: str) -> dict[str, Any]:
     """Returns the book's JSON-LD. Unknown attributes are left out."""
     url = f"{origin}/book/{book['bookId']}"
     offer = {
         "@type": "Offer",
         "url": url,
-        "price": format_cents(book["priceCents"]),
-        "priceCurrency": CURRENCY_CODE,
+        "price": format_cents(book["priceCents"], currency),
+        "priceCurrency": currency,
         "availability": _SCHEMA + ("InStock" if book["stock"] > 0 else "OutOfStock"),
         "itemCondition": _term(book["condition"], _CONDITIONS),
     }
@@ -66,8 +68,8 @@ def _known(values: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in values.items() if value}
 
 
-def _money(cents: int) -> str:
-    return f"€{cents // 100:,}.{cents % 100:02d}"
+def _money(cents: int, shop: ShopSettings) -> str:
+    return display_amount(cents, shop.currency, shop.locale)
 
 
 def _year(year: int) -> str:
@@ -78,9 +80,9 @@ def _edition(book: Entry) -> str:
     return ", ".join(filter(None, (book["format"], book["condition"])))
 
 
-def _summary(book: Entry) -> str:
+def _summary(book: Entry, shop: ShopSettings) -> str:
     """Returns the text of a link preview. The text starts with the price, because few previews read price metadata."""
-    parts = (_money(book["priceCents"]), book["author"], _edition(book), book["description"])
+    parts = (_money(book["priceCents"], shop), book["author"], _edition(book), book["description"])
     text = " ".join(" · ".join(filter(None, parts)).split())
     return text if len(text) <= SUMMARY_LENGTH_MAX else text[: SUMMARY_LENGTH_MAX - 1].rstrip() + "…"
 

@@ -1,4 +1,4 @@
-"""Serves the catalogue from memory, so that browsing never waits for the database."""
+"""Serves the catalogue and the shop's settings from memory, so that browsing never waits for the database."""
 
 import time
 from collections.abc import Iterator
@@ -6,13 +6,16 @@ from typing import Any, Final
 
 import msgspec
 
+from orchestrator import book_finder
 from orchestrator.catalogue_follower import CatalogueFollower, Loaded
 from orchestrator.model.catalogue import Entry
 from orchestrator.model.problems import BookNotFound, ComponentUnavailable
 from orchestrator.model.readiness import Component
 from orchestrator.part import LIMIT_MAX, Part
+from utils.domain.settings import ShopSettings
 
 _LOADING: Final = "prices and stock have not been loaded yet"
+_UNREADABLE: Final = "the shop's settings cannot be read"
 
 
 class CatalogueCache:
@@ -30,9 +33,29 @@ class CatalogueCache:
         loaded = self._follower.loaded
         if loaded is None or loaded.fresh_at is None:
             return Component(ready=False, detail=_LOADING)
+        if loaded.settings is None:
+            return Component(ready=False, detail=_UNREADABLE)
         sold = [sample for sample in loaded.catalogue.samples() if not sample.removed]
         listed = sum(sample.is_listed for sample in sold)
         return Component(ready=listed == len(sold), detail=f"{listed} of {len(sold)} books have a price and a stock")
+
+    def settings(self) -> ShopSettings:
+        """Waits briefly for the cache to load. Raises ComponentUnavailable, and never falls back to the defaults."""
+        return self.versioned_settings()[0]
+
+    def versioned_settings(self) -> tuple[ShopSettings, int]:
+        if (loaded := self._follower.wait_for(0, timeout_s=book_finder.WAIT_S)) is None:
+            raise ComponentUnavailable("The catalogue is still loading. Please try again.")
+        return _settings(loaded), loaded.settings_version
+
+    def known_settings(self, wait_s: float = 0.0) -> ShopSettings | None:
+        """Returns None instead of raising. A replica that cannot confirm its data may predate the settings."""
+        loaded = self._follower.wait_for(0, timeout_s=wait_s) if wait_s else self._follower.loaded
+        return loaded.settings if loaded and loaded.fresh_at is not None else None
+
+    def listed_settings(self) -> ShopSettings:
+        """Returns the settings that go with the listed books, without waiting. They may be as stale as the books."""
+        return _settings(self._loaded())
 
     def books(self, part: Part) -> dict[str, Any]:
         """Returns the response body of GET /books with parameters."""
@@ -48,11 +71,13 @@ class CatalogueCache:
         else:
             entries = catalogue.page(part.offset, part.limit)
         books = [_listed(entry) for entry in entries if entry.is_listed]
-        return {"books": books, "staleMs": _stale_ms(loaded), "total": catalogue.count()}
+        currency = _settings(loaded).currency
+        return {"books": books, "currency": currency, "staleMs": _stale_ms(loaded), "total": catalogue.count()}
 
     def all_books(self) -> Iterator[bytes]:
         """Returns the response body of GET /books without parameters. Each piece of JSON is built on demand."""
-        return _encoded_listing(self._loaded())
+        loaded = self._loaded()
+        return _encoded_listing(loaded, _settings(loaded).currency)
 
     def book(self, book_id: str) -> dict[str, Any]:
         """Returns the response body of GET /books/<id>. Raises BookNotFound unless the book is for sale."""
@@ -73,11 +98,17 @@ class CatalogueCache:
         return loaded
 
 
-def _encoded_listing(loaded: Loaded) -> Iterator[bytes]:
+def _settings(loaded: Loaded) -> ShopSettings:
+    if loaded.settings is None:
+        raise ComponentUnavailable(f"{_UNREADABLE.capitalize()}. Please try again later.")
+    return loaded.settings
+
+
+def _encoded_listing(loaded: Loaded, currency: str) -> Iterator[bytes]:
     yield b'{"books":['
     for number, page in enumerate(loaded.catalogue.pages(LIMIT_MAX)):
         yield (b"," if number else b"") + msgspec.json.encode([_listed(entry) for entry in page])[1:-1]
-    yield b'],"staleMs":%b}' % msgspec.json.encode(_stale_ms(loaded))
+    yield b"]," + msgspec.json.encode({"currency": currency, "staleMs": _stale_ms(loaded)})[1:]
 
 
 def _stale_ms(loaded: Loaded) -> int | None:

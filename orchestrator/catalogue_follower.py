@@ -1,4 +1,4 @@
-"""Keeps the catalogue in memory up to date with the database's change feed."""
+"""Keeps the catalogue and the shop's settings in memory up to date with the database's change feed."""
 
 import threading
 import time
@@ -10,9 +10,13 @@ import msgspec
 from orchestrator.clients.database import BlockingDatabase
 from orchestrator.model.catalogue import Catalogue
 from utils.catalogue import CatalogueBook
+from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import DETAILS_CHANGED
+from utils.domain.settings import ShopSettings
+from utils.formats import FormatTooNewError
 from utils.observe.logging import get_logger
 from utils.rpc.errors import ServiceError
+from utils.settings import stored
 
 log = get_logger()
 
@@ -34,18 +38,21 @@ class Loaded(msgspec.Struct, frozen=True):
     fresh_at: float | None
     # The version of the database key DETAILS_CHANGED.
     details_version: int
+    # None if the stored settings cannot be decoded.
+    settings: ShopSettings | None
+    # The version of the settings' header key, or 0 in a shop without settings.
+    settings_version: int
 
 
 class CatalogueFollower:
     """Thread-safe. One background thread applies the changes."""
 
-    def __init__(self, database: BlockingDatabase, samples: Sequence[CatalogueBook]) -> None:
+    def __init__(self, database: BlockingDatabase, samples: Sequence[CatalogueBook], *, shop_url: str = "") -> None:
+        """`shop_url`, unless it is empty, replaces the settings' `url`."""
         self._database = database
         self._samples = samples
-        self._catalogue = Catalogue(samples)
-        self._details_version = 0
-        # None until all keys have been read.
-        self.loaded: Loaded | None = None
+        self._shop_url = shop_url.rstrip("/")
+        self._start_over()
         self._refreshed = threading.Condition()
         self._wanted = threading.Event()
         self._closing = threading.Event()
@@ -61,16 +68,28 @@ class CatalogueFollower:
 
     def refresh(self) -> None:
         """Applies the database's changes. Call it only while the background thread is stopped. Raises ServiceError."""
-        self._apply_changes()
-        if self.loaded is None and not self._closing.is_set():
-            # Catch up again, because the first load can take many seconds, during which a book may have been removed.
-            self._apply_changes()
-        if not self._closing.is_set():
-            with self._refreshed:
-                self.loaded = Loaded(self._catalogue, self._database.fresh_at, self._details_version)
-                self._refreshed.notify_all()
+        # Catch up again after the first load, which can take many seconds, during which a book may have been removed.
+        # Do the same after a change of settings: only a pass that finds no further change proves that their keys, which
+        # may have arrived in different pages, belong together.
+        is_unsettled = self._apply_changes() or self.loaded is None
+        while is_unsettled and not self._closing.is_set():
+            is_unsettled = self._apply_changes()
+        if self._closing.is_set():
+            return
+        if self._has_new_settings:
+            self._adopt_settings()
+        header = self._settings_entries.get(stored.HEADER_KEY)
+        with self._refreshed:
+            self.loaded = Loaded(
+                self._catalogue,
+                self._database.fresh_at,
+                self._details_version,
+                self._settings,
+                header.version if header else 0,
+            )
+            self._refreshed.notify_all()
 
-    def wait_for(self, details_version: int, *, timeout_s: float) -> Catalogue | None:
+    def wait_for(self, details_version: int, *, timeout_s: float) -> Loaded | None:
         """Waits until the cached catalogue is at least as new as `details_version`, and returns it.
 
         `details_version` is a version of the key DETAILS_CHANGED. Returns None on timeout. All waiting threads share
@@ -81,24 +100,65 @@ class CatalogueFollower:
             while True:
                 loaded = self.loaded
                 if loaded and loaded.fresh_at is not None and loaded.details_version >= details_version:
-                    return loaded.catalogue
+                    return loaded
                 self._wanted.set()
                 if not self._refreshed.wait(deadline - time.monotonic()):
                     return None
 
-    def _apply_changes(self) -> None:
+    def _start_over(self) -> None:
+        # None until all keys have been read.
+        self.loaded: Loaded | None = None
+        self._catalogue = Catalogue(self._samples)
+        self._details_version = 0
+        self._settings: ShopSettings | None = None
+        self._settings_entries: dict[str, DatabaseEntry] = {}
+        self._has_new_settings = True
+        # Changes that arrive with or after new settings wait for them, because a price may be in a new currency.
+        self._held_back: list[DatabaseEntry] = []
+
+    def _apply_changes(self) -> bool:
+        """Returns whether a key of the settings has changed."""
+        has_changed = False
         for changes in self._database.changes():
             if changes.starts_over:
-                self.loaded, self._catalogue, self._details_version = None, Catalogue(self._samples), 0
-            for number, change in enumerate(changes.entries, 1):
-                if change.key == DETAILS_CHANGED:
-                    self._details_version = change.version
-                elif not change.key.startswith(DETAILS_CHANGED):
-                    self._catalogue.apply(change)
-                if self.loaded and number % _BATCH == 0:
-                    time.sleep(_BATCH_PAUSE_S)
+                self._start_over()
+            books = []
+            for change in changes.entries:
+                if not change.key.startswith(stored.PREFIX):
+                    books.append(change)
+                elif self._settings_entries.get(change.key) != change:
+                    self._settings_entries[change.key] = change
+                    has_changed = self._has_new_settings = True
+            if self.loaded and self._has_new_settings:
+                self._held_back += books
+            else:
+                self._apply(books)
             if self._closing.is_set():
-                return
+                break
+        return has_changed
+
+    def _apply(self, changes: Sequence[DatabaseEntry]) -> None:
+        for number, change in enumerate(changes, 1):
+            if change.key == DETAILS_CHANGED:
+                self._details_version = change.version
+            elif not change.key.startswith(DETAILS_CHANGED):
+                self._catalogue.apply(change)
+            if self.loaded and number % _BATCH == 0:
+                time.sleep(_BATCH_PAUSE_S)
+
+    def _adopt_settings(self) -> None:
+        old = self._settings
+        try:
+            settings = stored.decode({key: entry.value for key, entry in self._settings_entries.items()})
+            self._settings = msgspec.structs.replace(settings, url=self._shop_url or settings.url)
+        except (ValueError, FormatTooNewError) as error:
+            log.error("the settings cannot be decoded", error=str(error))  # noqa: TRY400
+            self._settings = None
+        if self._held_back and not (old and self._settings and old.currency == self._settings.currency):
+            # Hide the catalogue while it has prices in two currencies.
+            self.loaded = None
+        self._apply(self._held_back)
+        self._held_back, self._has_new_settings = [], False
 
     def _keep_refreshing(self) -> None:
         failing = False

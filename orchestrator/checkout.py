@@ -9,27 +9,34 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
+from orchestrator.billing import Billing, Client, too_many_unpaid
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import Deadline, ShutdownDeadline
 from orchestrator.identity import Identities
+from orchestrator.model.charges import charges_for
 from orchestrator.model.problems import (
     BookAmbiguous,
     ComponentUnavailable,
+    CurrencyChanged,
     KeyReused,
+    NotCancellable,
+    NotOffered,
     OrderNotFound,
     OrderUnconfirmed,
     QueueFull,
     RequestInvalid,
+    TooManyUnpaid,
     TotalRaised,
 )
 from orchestrator.model.schemas import CheckoutRequest, PricedCheckout, parse_checkout
-from orchestrator.pricing import Books, price_items
+from orchestrator.pricing import Books, check_currency, price_items
 from orchestrator.single_flight import SingleFlight
 from orchestrator.verification import Verdict
 from utils.clocks.history import EventHistory
-from utils.domain.money import AMOUNT_CENTS_MAX, SHIPPING_CENTS
-from utils.domain.order import ORDER_ID, QueuedOrder, Reason
+from utils.domain.money import AMOUNT_CENTS_MAX
+from utils.domain.order import ORDER_ID, QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderState
+from utils.domain.settings import ShopSettings
 from utils.observe.logging import get_logger
 from utils.rpc.errors import DeadlineExceeded, NotFound, ResourceExhausted, ServiceError, Unavailable
 from utils.rpc.transport import backoff_s
@@ -48,7 +55,13 @@ _BEST_EFFORT_TIMEOUT_S: Final = 1.0
 _ENQUEUE_WAIT_S: Final = 1.0
 # The timeout of one long poll. It is shorter than the total wait, because the queue's leader may crash meanwhile.
 _POLL_S: Final = 5.0
+# How long a status request waits for the payment page or the cancellation of an approved order, even without Prefer.
+_BILL_WAIT_S: Final = 2.0
 _TRANSIENT: Final = (Unavailable, DeadlineExceeded)
+_NOTHING_ORDERED: Final = (
+    RequestInvalid, BookAmbiguous, TotalRaised, CurrencyChanged, ComponentUnavailable, QueueFull, TooManyUnpaid,
+)  # fmt: skip
+_NO_CLIENT: Final = Client()
 _WITHDRAWN: Final = Reason(
     "withdrawn", "This order was cancelled because it had not arrived when its status was requested."
 )
@@ -84,6 +97,7 @@ class Ticket:
     waits: bool
     accept_by: Deadline
     wait_until: Deadline
+    client: Client = _NO_CLIENT
 
 
 class Checkout:
@@ -100,7 +114,14 @@ class Checkout:
         limits: CheckoutLimits | None = None,
         shutdown: ShutdownDeadline | None = None,
         sleep: Sleep | None = None,
+        settings: Callable[[], ShopSettings] = ShopSettings,
+        billing: Billing | None = None,
+        sends_email: bool = False,
     ) -> None:
+        """`settings` may raise ComponentUnavailable. A live shop needs `billing`."""
+        self._settings = settings
+        self._billing = billing
+        self.sends_email = sends_email
         self._identities = identities
         self._books = books
         self._verifier = verifier
@@ -112,7 +133,7 @@ class Checkout:
         self._flights = SingleFlight()
         self._waiting = threading.BoundedSemaphore(self._limits.waiting_max)
 
-    def begin(self, idempotency_key: str | None, *, waits: bool = False) -> Ticket:
+    def begin(self, idempotency_key: str | None, *, waits: bool = False, client: Client = _NO_CLIENT) -> Ticket:
         """Assigns the order id and starts the request's deadlines. Raises KeyInvalid."""
         return Ticket(
             order_id=self._identities.order_id(idempotency_key),
@@ -120,27 +141,35 @@ class Checkout:
             waits=waits,
             accept_by=Deadline(self._limits.accept_s, self._shutdown),
             wait_until=Deadline(self._limits.wait_s, self._shutdown),
+            client=client,
         )
 
     def accept(self, ticket: Ticket, body: Mapping[str, Any]) -> OrderRecord:
         """Returns the queue's record of the accepted or rejected order. An earlier request may have created the record.
 
-        The errors RequestInvalid, KeyReused, BookAmbiguous, TotalRaised and QueueFull mean that nothing was ordered.
         ComponentUnavailable means that this request ordered nothing, although an earlier one may have. OrderUnconfirmed
-        means that the outcome is unknown.
+        means that the outcome is unknown. Any other Problem means that nothing was ordered.
         """
-        request = parse_checkout(body)
         fingerprint = self._identities.fingerprint(body)
+        try:
+            settings = self._settings()
+            request = parse_checkout(body, settings)
+        except (NotOffered, ComponentUnavailable):
+            # An earlier request with this idempotency key may have placed its order under other settings.
+            self._flights.wait_for(ticket.order_id, timeout_s=ticket.accept_by.remaining_s(_POLL_S))
+            if ticket.keyed and (earlier := self._earlier(ticket, may_be_stale=False)):
+                return _same_body(earlier, fingerprint)
+            raise
         log.info("request received", order_id=ticket.order_id, items=len(request.items), keyed=ticket.keyed)
         if not ticket.keyed:
-            return self._run(ticket, request, fingerprint)
+            return self._run(ticket, request, settings, fingerprint)
 
         def accept_once() -> OrderRecord:
             earlier = self._earlier(ticket, may_be_stale=True)
             if earlier is None:
                 try:
-                    return self._run(ticket, request, fingerprint)
-                except (RequestInvalid, BookAmbiguous, TotalRaised, ComponentUnavailable, QueueFull):
+                    return self._run(ticket, request, settings, fingerprint)
+                except _NOTHING_ORDERED:
                     # These errors tell the client that nothing was ordered. That would be wrong if an earlier request
                     # with this idempotency key placed an order, so check before re-raising.
                     earlier = self._earlier(ticket, may_be_stale=False)
@@ -171,15 +200,15 @@ class Checkout:
         return record
 
     def wait_for_completion(self, record: OrderRecord, deadline: Deadline) -> OrderRecord:
-        """Waits for the order to complete. Returns the pending order if the deadline passes or no slot is free."""
-        if record.state is not OrderState.PENDING:
+        """Waits while the order is in progress. Returns it as it is if the deadline passes or no slot is free."""
+        if not record.is_in_progress:
             return record
         with self._long_poll_slot() as may_wait:
             return self._poll(deadline, record) if may_wait else record
 
     def _poll(self, deadline: Deadline, record: OrderRecord) -> OrderRecord:
         attempt = 0
-        while record.state is OrderState.PENDING and (remaining_s := deadline.remaining_s()) > 0:
+        while record.is_in_progress and (remaining_s := deadline.remaining_s()) > 0:
             wait_s = min(_POLL_S, remaining_s)
             try:
                 record = self._queue.get_order(record.order_id, wait_s=wait_s, timeout_s=wait_s + 1.0)
@@ -195,15 +224,43 @@ class Checkout:
 
     def order(self, order_id: str, *, wait_s: float) -> OrderRecord:
         """Returns the order, waiting up to `wait_s` for it to complete. Raises OrderNotFound, ComponentUnavailable."""
+        record = self._find(order_id, check_bill=True)
+        if record.bill is not None:
+            wait_s = max(wait_s, _BILL_WAIT_S)
+        return self.wait_for_completion(record, Deadline(wait_s, self._shutdown)) if wait_s > 0 else record
+
+    def cancel(self, order_id: str) -> OrderRecord:
+        """Withdraws an unpaid Stripe order, and waits until its bill has lapsed or has turned out to be paid.
+
+        Raises OrderNotFound, NotCancellable, ComponentUnavailable.
+        """
+        deadline = Deadline(self._limits.wait_s, self._shutdown)
+        record = self._find(order_id, check_bill=False)
+        if record.order is not None and not record.order.instrument.method.is_hosted:
+            raise NotCancellable("Only the shop can cancel this order. Please contact the shop.")
+        if record.state is OrderState.PENDING:
+            record = self.wait_for_completion(record, deadline)
+        if record.state is OrderState.REJECTED:
+            return record
+        if record.state is OrderState.PENDING:
+            raise ComponentUnavailable("The order is still being processed, and was not cancelled. Please try again.")
+        try:
+            record = self._queue.withdraw(order_id, timeout_s=_CALL_TIMEOUT_S)
+        except (*_TRANSIENT, ResourceExhausted) as error:
+            raise ComponentUnavailable(
+                "We do not know yet whether the order was cancelled. Please try again."
+            ) from error
+        return self.wait_for_completion(record, deadline)
+
+    def _find(self, order_id: str, *, check_bill: bool) -> OrderRecord:
         if not ORDER_ID.fullmatch(order_id):
             raise OrderNotFound("This is not a valid order id.")
         try:
-            record = self._queue.get_order(order_id, wait_s=0, timeout_s=_CALL_TIMEOUT_S)
+            return self._queue.get_order(order_id, wait_s=0, timeout_s=_CALL_TIMEOUT_S, check_bill=check_bill)
         except NotFound:
             raise OrderNotFound("There is no order with this id.") from None
         except _TRANSIENT as error:
             raise ComponentUnavailable("The order's status is temporarily unavailable. Please try again.") from error
-        return self.wait_for_completion(record, Deadline(wait_s, self._shutdown)) if wait_s > 0 else record
 
     def _earlier(self, ticket: Ticket, *, may_be_stale: bool) -> OrderRecord | None:
         """Returns the order from an earlier request with this idempotency key, so that a retry can skip verification.
@@ -222,9 +279,13 @@ class Checkout:
                     raise ComponentUnavailable("Ordering is temporarily unavailable. Please try again.") from error
                 self._sleep(_RETRY_DELAY_S)
 
-    def _run(self, ticket: Ticket, request: CheckoutRequest, fingerprint: bytes) -> OrderRecord:
+    def _run(self, ticket: Ticket, request: CheckoutRequest, settings: ShopSettings, fingerprint: bytes) -> OrderRecord:
         order_id = ticket.order_id
-        priced = self._price(order_id, request)
+        if request.shown_currency not in ("", settings.currency):
+            raise CurrencyChanged(
+                f"The shop's prices are in {settings.currency}; nothing was ordered. Please reload them."
+            )
+        priced = self._price(order_id, request, settings)
         if request.shown_total_cents is not None and priced.amount_cents > request.shown_total_cents:
             raise TotalRaised(
                 "The order total is higher than the one shown; nothing was ordered.", total_cents=priced.amount_cents
@@ -236,7 +297,12 @@ class Checkout:
         delivery = self._sealer.seal(request.delivery.encoded(), order_id)
         assert verdict.instrument is not None, "verification passed an order without a means of payment"
         order = priced.accepted(verdict.instrument, verdict.books, verdict.risk_score, verdict.clock)
-        record = self._enqueue(order, delivery, fingerprint, verdict.history, ticket)
+        limits = None
+        if not request.payment_method.is_simulated:
+            assert self._billing is not None, "a live shop cannot write bills"
+            order = self._billing.billed(order, settings, ticket.client, timeout_s=ticket.accept_by.remaining_s())
+            limits = settings.unpaid_limits
+        record = self._enqueue(order, delivery, fingerprint, verdict.history, ticket, limits=limits)
         log.info("accepted", order_id=order_id, amount_cents=priced.amount_cents, clock=verdict.clock.entries)
         return _same_body(record, fingerprint)
 
@@ -251,11 +317,11 @@ class Checkout:
                     raise
                 self._sleep(_RETRY_DELAY_S)
 
-    def _price(self, order_id: str, request: CheckoutRequest) -> PricedCheckout:
+    def _price(self, order_id: str, request: CheckoutRequest, settings: ShopSettings) -> PricedCheckout:
         priced = price_items(request.items, self._books)
-        shipping_cents = SHIPPING_CENTS[request.shipping_method]
-        amount_cents = sum(item.quantity * item.unit_price_cents for item in priced.items) + shipping_cents
-        if amount_cents > AMOUNT_CENTS_MAX:
+        check_currency(settings.currency, self._settings)
+        charges = charges_for(priced.items, request.option, request.country, settings)
+        if charges.total_cents > AMOUNT_CENTS_MAX:
             raise RequestInvalid("The order total exceeds the limit for a single payment.")
         return PricedCheckout(
             order_id=order_id,
@@ -263,13 +329,24 @@ class Checkout:
             requested=priced.requested,
             items=priced.items,
             unknown_titles=priced.unknown_titles,
-            shipping_cents=shipping_cents,
-            amount_cents=amount_cents,
+            shipping_cents=charges.shipping_cents,
+            amount_cents=charges.total_cents,
             customer_hash=self._identities.customer_hash(request.customer.contact),
+            currency=settings.currency,
+            tax_cents=charges.tax_cents,
+            tax_percent=charges.tax_percent,
+            notify=self.sends_email,
         )
 
     def _enqueue(
-        self, order: QueuedOrder, delivery: bytes, fingerprint: bytes, history: EventHistory, ticket: Ticket
+        self,
+        order: QueuedOrder,
+        delivery: bytes,
+        fingerprint: bytes,
+        history: EventHistory,
+        ticket: Ticket,
+        *,
+        limits: UnpaidLimits | None,
     ) -> OrderRecord:
         """Retries Enqueue until its outcome is known. The queue deduplicates by order id."""
         attempt = 0
@@ -278,11 +355,13 @@ class Checkout:
                 wait_s = ticket.wait_until.remaining_s(_ENQUEUE_WAIT_S) if may_wait else 0.0
                 try:
                     return self._queue.enqueue(
-                        order, delivery, fingerprint, history, wait_s=wait_s, timeout_s=timeout_s
+                        order, delivery, fingerprint, history, wait_s=wait_s, timeout_s=timeout_s, unpaid_limits=limits
                     )
                 except ResourceExhausted as error:
-                    # QueueFull means that nothing was ordered, which is certain only on the first attempt. On a retry,
-                    # an earlier attempt may have enqueued the order even though no response arrived.
+                    # These errors mean that nothing was ordered, which is certain only on the first attempt. On a
+                    # retry, an earlier attempt may have enqueued the order even though no response arrived.
+                    if attempt == 0 and limits and (limit := error.metadata.get("unpaid")):
+                        raise too_many_unpaid(limit, order, limits) from error
                     if attempt == 0:
                         raise QueueFull(
                             "We have too many orders right now; nothing was ordered. Please try again later."

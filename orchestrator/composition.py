@@ -5,6 +5,7 @@ from contextlib import ExitStack, closing
 from flask import Flask
 
 from orchestrator.app import create_app
+from orchestrator.billing import Billing
 from orchestrator.book_finder import BookFinder
 from orchestrator.catalogue_cache import CatalogueCache
 from orchestrator.catalogue_follower import CatalogueFollower
@@ -15,12 +16,14 @@ from orchestrator.clients.database import BlockingDatabase
 from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.probes import ReadinessProber
+from orchestrator.clients.provider import ProviderClient
 from orchestrator.clients.verification import Service, VerificationClient
 from orchestrator.config import OrchestratorConfig
 from orchestrator.covers import Covers
 from orchestrator.deadline import ShutdownDeadline
 from orchestrator.discovery import Discovery
 from orchestrator.identity import Identities
+from orchestrator.origins import Origins
 from orchestrator.pages import Pages
 from orchestrator.routes import Routes
 from orchestrator.verification import Verification
@@ -48,28 +51,39 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     # PostgreSQL needs no probe: the suggestions service is healthy only once PostgreSQL has the books.
     services = {str(name): address for name, address in verifiers.items()} | participants
     prober = stack.enter_context(closing(ReadinessProber(runtime, clusters, services)))
-    follower = CatalogueFollower(database, sample_books())
+    follower = CatalogueFollower(database, sample_books(), shop_url=config.shop_url)
     follower.start()
     stack.callback(follower.close)
     catalogue, finder = CatalogueCache(follower), BookFinder(database, follower)
     verification = Verification(verification_client, node_id=config.node_id, timeout_s=config.verification_timeout_s)
     stack.callback(verification.close)
+    identities, sealer = Identities(config.order_id_key), Sealer([*config.delivery_key.split(), config.order_id_key])
+    provider = stack.enter_context(closing(ProviderClient(runtime, config.payment_service)))
     checkout = Checkout(
-        identities=Identities(config.order_id_key),
+        identities=identities,
         books=finder,
         verifier=verification,
         queue=queue,
-        sealer=Sealer([*config.delivery_key.split(), config.order_id_key]),
+        sealer=sealer,
         limits=CheckoutLimits(
             wait_s=config.checkout_wait_s,
             # Long polls may use only three quarters of the threads, so that other requests can still be served.
             waiting_max=config.http_threads * 3 // 4,
         ),
         shutdown=shutdown,
+        settings=catalogue.settings,
+        billing=Billing(identities, provider, Origins(config.cors_origins)),
+        sends_email=bool(config.smtp_url),
     )
     histories = stack.enter_context(closing(HistoryClient(runtime, clusters, participants)))
     routes = Routes(checkout, catalogue, Discovery(guide, finder), histories, prober, finder=finder)
     images = stack.enter_context(closing(CoverClient(runtime, config.suggestions)))
     covers = Covers(images.image, catalogue.book)
-    pages = Pages(catalogue, config.shop_url)
-    return create_app(routes, covers.blueprint(), pages.blueprint(), cors_origins=config.cors_origins), stack
+    pages = Pages(catalogue, config.shop_url, catalogue.listed_settings)
+
+    def shop_url() -> str:
+        settings = catalogue.known_settings()
+        return settings.url if settings else config.shop_url.rstrip("/")
+
+    app = create_app(routes, covers.blueprint(), pages.blueprint(), cors_origins=config.cors_origins, shop_url=shop_url)
+    return app, stack

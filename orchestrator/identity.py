@@ -1,10 +1,12 @@
-"""Derives order ids, request fingerprints and customer hashes.
+"""Derives order ids, request fingerprints, and the hashes of customers and clients.
 
 They are HMACs, so nobody without the secret can predict them or test a guess against them.
 """
 
+import contextlib
 import hashlib
 import hmac
+import ipaddress
 import re
 import secrets
 from collections.abc import Mapping
@@ -13,6 +15,7 @@ from typing import Any, Final
 import msgspec
 
 from orchestrator.model.problems import KeyInvalid
+from orchestrator.model.schemas import payment_method_of
 
 KEY_LENGTH_MAX: Final = 255
 _IDEMPOTENCY_KEY = re.compile(r"[!-~]+")
@@ -33,18 +36,28 @@ class Identities:
         return self._hash("order id", idempotency_key.encode()).hex()[:32]
 
     def fingerprint(self, body: Mapping[str, Any]) -> bytes:
-        """Returns a 32-byte hash of the body, excluding the CVV.
+        """Returns a 32-byte hash of the body, excluding the CVV and, for a real payment method, all card and bank data.
 
         The hash reveals when an idempotency key is reused for a different order.
         """
         named = dict(body)
-        if isinstance(card := named.get("creditCard"), dict):
+        if (method := payment_method_of(body)) and not method.is_simulated:
+            named.pop("creditCard", None)
+            named.pop("bankAccount", None)
+        elif isinstance(card := named.get("creditCard"), dict):
             named["creditCard"] = {name: value for name, value in card.items() if name != "cvv"}
         return self._hash("fingerprint", msgspec.json.encode(named, order="sorted"))
 
     def customer_hash(self, contact: str) -> str:
         """Returns 32 hexadecimal digits. `contact` is an e-mail address or a telephone number."""
         return self._hash("customer", contact.strip().lower().encode()).hex()[:32]
+
+    def client_hash(self, address: str) -> str:
+        """Returns 32 hexadecimal digits. An IPv6 client counts as its /64, in which it can use any address."""
+        with contextlib.suppress(ValueError):
+            ipv6 = ipaddress.IPv6Address(address)
+            address = str(ipv6.ipv4_mapped or ipaddress.IPv6Network((int(ipv6), 64), strict=False))
+        return self._hash("client", address.encode()).hex()[:32]
 
     def _hash(self, purpose: str, data: bytes) -> bytes:
         return hmac.digest(self._secret, purpose.encode() + b"\0" + data, hashlib.sha256)

@@ -7,15 +7,42 @@ opens the page by the machine's name or IP address. `accept_host_aliases` treats
 import ipaddress
 import re
 import socket
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 from urllib.parse import SplitResult, urlsplit
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
+from utils.web_page import HOST
+
+# The WSGI environ key that keeps the Origin header of a request whose origin is an alias.
+ALIAS: Final = "bookstore.origin"
+# The shop's own address can change at any time, so flask-cors knows it by this fixed alias (RFC 2606).
+OWN_ORIGIN: Final = "https://shop.invalid"
 _ANY: Final = "*"
+# The longest domain name, with a port.
+_HOST_LENGTH_MAX: Final = 259
 _LOOPBACK: Final = frozenset({"localhost", "127.0.0.1", "::1"})
 # These suffixes are used for local networks and cannot be registered publicly.
 _LOCAL_SUFFIXES: Final = (".local", ".home.arpa", ".internal", ".lan")
+
+
+class Origins:
+    """Chooses the storefront to which a payment provider sends the customer back."""
+
+    def __init__(self, configured: Sequence[str]) -> None:
+        self._configured = [origin.lower() for origin in configured]
+
+    def storefront(self, origin: str, host: str, shop_url: str) -> str:
+        """Returns the request's `origin` if a page there may call this service, and otherwise the shop's address."""
+        origin, configured = origin.lower(), self._configured
+        is_allowed = (
+            origin in (*configured, shop_url.lower())
+            or _ANY in configured
+            or configured_origin(origin, host, configured) is not None
+        )
+        if is_allowed and _is_origin(origin):
+            return origin
+        return shop_url or next(filter(_is_origin, (*configured, f"http://{host}")), "http://localhost")
 
 
 def origin_patterns(origins: Sequence[str]) -> list[str | re.Pattern[str]]:
@@ -28,10 +55,18 @@ def origin_patterns(origins: Sequence[str]) -> list[str | re.Pattern[str]]:
 
 def accept_host_aliases(app: WSGIApplication, origins: Sequence[str]) -> WSGIApplication:
     """Wraps `app`. If a request's origin is an alias of a configured origin, `app` sees the configured origin."""
+    return _with_aliases(app, lambda origin, host: configured_origin(origin, host, origins))
 
+
+def accept_own_origin(app: WSGIApplication, shop_url: Callable[[], str]) -> WSGIApplication:
+    """Wraps `app`, which must allow OWN_ORIGIN, so that it also allows the shop's current address."""
+    return _with_aliases(app, lambda origin, _: OWN_ORIGIN if origin and origin == shop_url().lower() else None)
+
+
+def _with_aliases(app: WSGIApplication, resolve: Callable[[str, str], str | None]) -> WSGIApplication:
     def with_aliases(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         origin = environ.get("HTTP_ORIGIN", "")
-        configured = configured_origin(origin, environ.get("HTTP_HOST", ""), origins)
+        configured = resolve(origin, environ.get("HTTP_HOST", ""))
         if configured is None:
             return app(environ, start_response)
 
@@ -39,7 +74,7 @@ def accept_host_aliases(app: WSGIApplication, origins: Sequence[str]) -> WSGIApp
             rewritten = [(name, origin if name == "Access-Control-Allow-Origin" else value) for name, value in headers]
             return start_response(status, rewritten, *error)
 
-        return app({**environ, "HTTP_ORIGIN": configured}, start)
+        return app({ALIAS: origin, **environ, "HTTP_ORIGIN": configured}, start)
 
     return with_aliases
 
@@ -63,6 +98,11 @@ def configured_origin(origin: str, host: str, origins: Sequence[str]) -> str | N
         if known and known.hostname in _LOOPBACK and (known.scheme, known.port) == (page.scheme, page.port):
             return configured
     return None
+
+
+def _is_origin(text: str) -> bool:
+    scheme, _, host = text.partition("://")
+    return scheme in ("http", "https") and len(host) <= _HOST_LENGTH_MAX and HOST.fullmatch(host) is not None
 
 
 def _is_local_name(name: str) -> bool:

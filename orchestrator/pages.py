@@ -1,7 +1,8 @@
 """Each book's HTML page, the sitemap and robots.txt. The storefront's web server forwards these paths."""
 
+import contextlib
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Final
 
@@ -10,7 +11,8 @@ from jinja2 import ChoiceLoader, DictLoader, Environment, FileSystemLoader, Stri
 
 from orchestrator import book_markup
 from orchestrator.catalogue_cache import CatalogueCache
-from orchestrator.model.problems import BookNotFound, Problem, RequestInvalid
+from orchestrator.model.problems import BookNotFound, ComponentUnavailable, Problem, RequestInvalid
+from utils.domain.settings import ShopSettings
 from utils.web_page import HOST, security_headers
 
 # The sitemap protocol allows 50,000 URLs per file. Smaller files keep each request short.
@@ -21,9 +23,12 @@ _FOR_AN_HOUR: Final = "public, max-age=3600"
 
 
 class Pages:
-    """The Flask views. If `shop_url` is empty, absolute URLs use the host from the request."""
+    """The Flask views. Absolute URLs use `shop_url`, or else the settings' `url`, or else the request's host."""
 
-    def __init__(self, catalogue: CatalogueCache, shop_url: str) -> None:
+    def __init__(
+        self, catalogue: CatalogueCache, shop_url: str, settings: Callable[[], ShopSettings] = ShopSettings
+    ) -> None:
+        self._settings = settings
         self._catalogue = catalogue
         self._shop_url = shop_url.rstrip("/")
         self._templates = _templates()
@@ -41,8 +46,9 @@ class Pages:
 
     def get_book(self, book_id: str) -> Response:
         book = self._catalogue.book(book_id.removesuffix("/"))
-        product = book_markup.product(book, self._origin())
-        return self._page("book.html", {"book": book, "product": product})
+        shop = self._settings()
+        product = book_markup.product(book, self._origin(), shop.currency)
+        return self._page("book.html", {"book": book, "product": product, "shop": shop})
 
     def get_sitemap(self) -> Response:
         _, total = self._catalogue.book_ids(0, 1)
@@ -58,7 +64,11 @@ class Pages:
         return self._for_crawlers("robots.txt", "text/plain")
 
     def _problem_page(self, problem: Problem) -> Response:
-        response = self._page("problem.html", {"problem": problem}, problem.status)
+        # This page must also work without the settings. It uses only the shop's name.
+        shop = ShopSettings()
+        with contextlib.suppress(ComponentUnavailable):
+            shop = self._settings()
+        response = self._page("problem.html", {"problem": problem, "shop": shop}, problem.status)
         if problem.retry_after_s is not None:
             response.headers["Retry-After"] = str(problem.retry_after_s)
         return response
@@ -75,8 +85,8 @@ class Pages:
 
     def _origin(self) -> str:
         """Returns the storefront's scheme, host and port. Raises RequestInvalid."""
-        if self._shop_url:
-            return self._shop_url
+        if url := self._shop_url or self._settings().url:
+            return url
         host = request.headers.get("Host", "")
         if not HOST.fullmatch(host):
             raise RequestInvalid("The Host header should be a host name, with or without a port.")
@@ -88,6 +98,7 @@ def _templates() -> Environment:
     # The storefront's index.html is the layout template. The same file is served statically, so its Jinja blocks are
     # written as HTML comments.
     layout = re.sub(r"<!-- (block \w+|endblock) -->", r"{% \1 %}", _STOREFRONT.read_text(encoding="utf-8"))
+    layout = layout.replace(">Bookstore<", ">{{ shop.name }}<")
     templates = Environment(
         loader=ChoiceLoader([DictLoader({"layout.html": layout}), FileSystemLoader(_TEMPLATES)]),
         autoescape=True,

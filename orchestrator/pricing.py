@@ -1,11 +1,12 @@
 """Turns the items of a request into the priced items of an order."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Protocol
 
 import msgspec
 
 from orchestrator.model.catalogue import Entry
+from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.schemas import RequestedItem, field_invalid
 from utils.domain.order import (
     ATTRIBUTE_LENGTH_MAX,
@@ -15,6 +16,7 @@ from utils.domain.order import (
     OrderItem,
     PricedItem,
 )
+from utils.domain.settings import ShopSettings
 
 
 class Books(Protocol):
@@ -61,6 +63,12 @@ def price_items(items: Sequence[RequestedItem], books: Books) -> PricedItems:
     labels = {item.title: item.label for item in priced}
     requested = tuple(OrderItem(name, quantity, labels.get(name, "")) for name, quantity in quantities.items())
     return PricedItems(requested, priced, tuple(unknown))
+
+
+def check_currency(currency: str, settings: Callable[[], ShopSettings]) -> None:
+    """Call it after reading prices. Raises ComponentUnavailable if they may no longer be in `currency`."""
+    if settings().currency != currency:
+        raise ComponentUnavailable("The shop's prices are changing; nothing was ordered. Please try again.")
 
 
 def _priced(entry: Entry, quantity: int, books: Books) -> PricedItem:

@@ -8,8 +8,13 @@ import msgspec
 from flask import Response
 
 from orchestrator.model.problems import BookAmbiguous, Problem, TotalRaised
-from utils.domain.order import Book, Reason
+from utils.countries import country_code
+from utils.domain.bill import Bill, BillState
+from utils.domain.money import decimals
+from utils.domain.order import Book, PaymentMethod, QueuedOrder, Reason
+from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState, Refund
+from utils.domain.settings import ShopSettings
 from utils.observe import tracing
 
 # The `status` field of a response for each order state.
@@ -18,6 +23,10 @@ STATUSES: Final = {
     OrderState.APPROVED: "Order Approved",
     OrderState.REJECTED: "Order Rejected",
 }
+# A live shop does not say which fraud rule has applied, because that would show a fraudster what to change.
+_FRAUD: Final = Reason(
+    "fraud_suspected", "We cannot accept this order, because we suspect fraud. Please contact the shop."
+)
 
 
 def json_response(value: object, *, status: int = 200, headers: dict[str, str] | None = None) -> Response:
@@ -28,8 +37,25 @@ def order_location(order_id: str) -> str:
     return f"/v2/orders/{order_id}"
 
 
-def order_response(record: OrderRecord) -> dict[str, Any]:
+def shows_internals(settings: ShopSettings | None, record: OrderRecord | None = None) -> bool:
+    """Returns whether a response may have risk scores, clocks, traces, node names and refund reasons.
+
+    Only a demonstration shop shows them, and not for the real orders of an earlier time. A shop whose settings are not
+    known may be live.
+    """
+    is_real = record is not None and record.order is not None and record.order.terms is not None
+    return settings is not None and not settings.is_live and not is_real
+
+
+def reasons_response(record: OrderRecord, settings: ShopSettings | None) -> tuple[Reason, ...]:
+    if shows_internals(settings, record):
+        return record.reasons
+    return tuple(dict.fromkeys(_FRAUD if reason.code.startswith("fraud_") else reason for reason in record.reasons))
+
+
+def order_response(record: OrderRecord, settings: ShopSettings | None) -> dict[str, Any]:
     """Returns a body that conforms to the OpenAPI schema `Order`, and also to `EndedOrder` for a completed order."""
+    internals = shows_internals(settings, record)
     order = record.order
     body: dict[str, Any] = {
         "orderId": record.order_id,
@@ -37,21 +63,97 @@ def order_response(record: OrderRecord) -> dict[str, Any]:
         "suggestedBooks": (
             books_response(order.suggested_books) if order and record.state is OrderState.APPROVED else []
         ),
-        "reasons": record.reasons,
-        "riskScore": record.risk_score,
+        "reasons": reasons_response(record, settings),
     }
-    if record.confirmation_code:
+    if internals:
+        body["riskScore"] = record.risk_score
+    # Clients take a confirmation code for proof of payment.
+    if record.confirmation_code and (record.bill is None or record.bill.is_paid):
         body["confirmationCode"] = record.confirmation_code
     if record.orders_ahead is not None:
         body["ordersAhead"] = record.orders_ahead
     if order is not None:
+        body["orderNumber"] = number = order_number(record.position)
+        body["currency"] = order.currency
         body["amountCents"] = order.amount_cents
-        body["clock"] = tracing.without_entry(order.clock)
+        body["shippingCents"] = order.shipping_cents
+        body["taxCents"] = order.tax_cents
+        if internals:
+            body["clock"] = tracing.without_entry(order.clock)
+        if record.bill is not None:
+            body["bill"] = _bill_response(record.bill, order, number, settings)
     if record.refund is not None:
         body["refund"] = refund_response(record.refund)
+        if not internals:
+            del body["refund"]["reason"]
     if record.sent is not None:
         body["sentAt"] = _time(record.sent.sent_at_ms)
     return body
+
+
+def _bill_response(bill: Bill, order: QueuedOrder, reference: str, settings: ShopSettings | None) -> dict[str, Any]:
+    method = order.instrument.method
+    body: dict[str, Any] = {
+        "state": bill.state,
+        "method": method,
+        "amountCents": bill.amount_cents,
+        "dueAt": _time(bill.due_at_ms or order.accepted_at_ms),
+        "paidCents": bill.received_cents,
+        "refundedCents": bill.refunded_cents,
+        "reference": reference,
+    }
+    if bill.closing:
+        body["cause"] = bill.closing
+    if bill.state is BillState.DUE and bill.collecting:
+        if bill.url:
+            body["url"] = bill.url
+        if method is PaymentMethod.PREPAYMENT and settings and (bank := settings.prepayment):
+            body |= {"accountHolder": bank.account_holder, "iban": bank.iban, "bic": bank.bic, "account": bank.account}
+    return body
+
+
+def shop_response(settings: ShopSettings, *, sends_email: bool) -> dict[str, Any]:
+    """Returns a body that conforms to the OpenAPI schema `Shop`."""
+    days = {PaymentMethod.PREPAYMENT: settings.prepayment, PaymentMethod.ON_COLLECTION: settings.on_collection}
+    body: dict[str, Any] = {
+        "name": settings.name,
+        "email": settings.email,
+        "phone": settings.phone,
+        "address": settings.address,
+        "url": settings.url,
+        "currency": settings.currency,
+        "currencyDecimals": decimals(settings.currency),
+        "locale": settings.locale,
+        "timeZone": settings.time_zone,
+        "live": settings.is_live,
+        "sendsEmail": sends_email,
+        "texts": msgspec.structs.asdict(settings.texts),
+        "tax": {"percent": settings.tax.percent, "byCountry": settings.tax.by_country},
+        "delivery": [
+            {
+                "name": option.name,
+                "countries": option.countries,
+                "priceCents": option.price_cents,
+                "eachFurtherBookCents": option.each_further_book_cents,
+                "freeFromCents": option.free_from_cents,
+                "collect": option.collect,
+            }
+            for option in settings.delivery
+        ],
+        "paymentMethods": settings.payment_methods,
+        "paymentDays": {method.value: details.days for method, details in days.items() if details},
+    }
+    if country := _home_country(settings):
+        body["homeCountry"] = country
+    return body
+
+
+def _home_country(settings: ShopSettings) -> str | None:
+    """Returns the country that ends the shop's address, or else the first country that a delivery option lists."""
+    ending = settings.address.replace(",", "\n").strip().rpartition("\n")[2].strip()
+    # A short ending, such as "CA", may be a state.
+    named = country_code(ending) if len(ending) > 2 else None
+    return named or next((country for option in settings.delivery for country in option.countries), None)
 
 
 def refund_response(refund: Refund) -> dict[str, str]:

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from flask import Blueprint, Response, g, request
 
+from orchestrator.billing import Client
 from orchestrator.book_finder import BookFinder
 from orchestrator.catalogue_cache import CatalogueCache
 from orchestrator.checkout import Checkout, Ticket
@@ -18,6 +19,7 @@ from orchestrator.model.history import OrderHistory
 from orchestrator.model.problems import (
     ComponentUnavailable,
     KeyInvalid,
+    NotPublic,
     OrderNotFound,
     OrderPending,
     OrderRejected,
@@ -25,7 +27,9 @@ from orchestrator.model.problems import (
     UnsupportedMediaType,
 )
 from orchestrator.model.readiness import Component
+from orchestrator.origins import ALIAS
 from orchestrator.part import part_of
+from orchestrator.quotes import quote
 from orchestrator.responses import (
     STATUSES,
     books_response,
@@ -33,6 +37,9 @@ from orchestrator.responses import (
     json_response,
     order_location,
     order_response,
+    reasons_response,
+    shop_response,
+    shows_internals,
 )
 from utils.domain.order import ORDER_ID
 from utils.domain.order_record import OrderRecord, OrderState
@@ -45,6 +52,8 @@ _MEDIA_TYPES: Final = ("application/json", "text/plain", "")
 _CHARSETS: Final = ("utf-8", "utf8", "us-ascii", "utf-16", "utf-16le", "utf-16be")
 _WAIT = re.compile(r"wait=([0-9]{1,9})")
 _CLOCK_FORMATS: Final = ("json", "shiviz")
+# Just after a start, a response about an order waits this long for the settings, which decide what it may show.
+_SETTINGS_WAIT_S: Final = 1.0
 
 # Returns the readiness of each cluster and service that an order needs.
 Probe = Callable[[], dict[str, Component]]
@@ -75,10 +84,13 @@ class Routes:
         routes = Blueprint("bookstore", __name__)
         routes.get("/")(self.get_index)
         routes.get(_API_PATH)(self.get_api)
+        routes.get("/shop")(self.get_shop)
+        routes.post("/quote")(self.get_quote)
         routes.post("/checkout")(self.checkout)
         routes.post("/v2/checkout")(self.checkout_async)
         routes.post("/v2/checkout/outcome")(self.get_outcome)
         routes.get("/v2/orders/<order_id>")(self.get_order)
+        routes.post("/v2/orders/<order_id>/cancel")(self.cancel_order)
         routes.get("/v2/orders/<order_id>/trace")(self.get_trace)
         routes.get("/v2/orders/<order_id>/clock")(self.get_clock)
         routes.get("/books")(self.list_books)
@@ -101,20 +113,30 @@ class Routes:
     def get_api(self) -> Response:
         return Response(self._api, mimetype="application/yaml", headers={"Cache-Control": "no-cache"})
 
+    def get_shop(self) -> Response:
+        settings, version = self._cache.versioned_settings()
+        body = shop_response(settings, sends_email=self._checkout.sends_email)
+        return json_response(body, headers={"Settings-Version": str(version)})
+
+    def get_quote(self) -> Response:
+        return json_response(quote(_body(), self._finder, self._cache.settings))
+
     def checkout(self) -> Response:
         ticket, record = self._accepted(waits=True)
         record = self._checkout.wait_for_completion(record, ticket.wait_until)
-        if record.state is OrderState.PENDING:
+        if record.is_in_progress:
             raise OrderPending(
                 "Your order is accepted and still being processed; you do not need to order again.",
                 order_id=record.order_id,
             )
-        return json_response(order_response(record))
+        return self._order(record)
 
     def checkout_async(self) -> Response:
         _, record = self._accepted(waits=False)
         if record.order is None:
-            raise _rejected(record)
+            reasons = reasons_response(record, self._cache.known_settings(_SETTINGS_WAIT_S))
+            causes = " ".join(reason.message for reason in reasons)
+            raise OrderRejected(f"Order Rejected: {causes}", reasons=reasons, order_id=record.order_id)
         headers = {"Location": order_location(record.order_id)}
         status = 200
         if "respond-async" in _preferences():
@@ -131,10 +153,15 @@ class Routes:
             raise KeyInvalid("Idempotency-Key is required: send the key of the checkout to look up.")
         record = self._checkout.outcome(key)
         g.order_id = record.order_id
-        return json_response(order_response(record))
+        return self._order(record)
 
     def get_order(self, order_id: str) -> Response:
-        return json_response(order_response(self._checkout.order(order_id, wait_s=_wait_s())))
+        return self._order(self._checkout.order(order_id, wait_s=_wait_s()))
+
+    def cancel_order(self, order_id: str) -> Response:
+        record = self._checkout.cancel(order_id)
+        g.order_id = record.order_id
+        return self._order(record)
 
     def get_trace(self, order_id: str) -> Response:
         return json_response(trace_response(self._history(order_id)))
@@ -179,6 +206,8 @@ class Routes:
     def get_readiness(self) -> Response:
         # The response calls the catalogue cache "shelf", because that name is part of the released API.
         components = {**self._probe(), "shelf": self._cache.component()}
+        if not shows_internals(self._cache.known_settings()):
+            components = {name: component.without_node_name() for name, component in components.items()}
         unready = [name for name, component in components.items() if not component.ready]
         body: dict[str, Any] = {"ready": not unready, "components": components}
         if not unready:
@@ -187,15 +216,29 @@ class Routes:
         return json_response(body, status=503, headers={"Retry-After": "1"})
 
     def _accepted(self, *, waits: bool) -> tuple[Ticket, OrderRecord]:
-        ticket = self._checkout.begin(request.headers.get("Idempotency-Key"), waits=waits)
+        environ = request.environ
+        client = Client(
+            address=request.remote_addr or "",
+            origin=environ.get(ALIAS) or environ.get("HTTP_ORIGIN", ""),
+            host=environ.get("HTTP_HOST", ""),
+        )
+        ticket = self._checkout.begin(request.headers.get("Idempotency-Key"), waits=waits, client=client)
         g.order_id = ticket.order_id
         return ticket, self._checkout.accept(ticket, _body())
+
+    def _order(self, record: OrderRecord) -> Response:
+        return json_response(order_response(record, self._cache.known_settings(_SETTINGS_WAIT_S)))
 
     def _history(self, order_id: str) -> OrderHistory:
         if not ORDER_ID.fullmatch(order_id):
             raise OrderNotFound("This is not a valid order id.")
         g.order_id = order_id
-        return self._histories.history(order_id)
+        settings = self._cache.settings()
+        if shows_internals(settings) and shows_internals(
+            settings, (history := self._histories.history(order_id)).record
+        ):
+            return history
+        raise NotPublic("This shop does not publish the event history of this order.")
 
 
 def _body() -> dict[str, Any]:
@@ -217,8 +260,3 @@ def _preferences() -> set[str]:
 def _wait_s() -> float:
     waits = [int(match[1]) for part in _preferences() if (match := _WAIT.fullmatch(part))]
     return float(min([*waits, WAIT_S_MAX])) if waits else 0.0
-
-
-def _rejected(record: OrderRecord) -> OrderRejected:
-    causes = " ".join(reason.message for reason in record.reasons)
-    return OrderRejected(f"Order Rejected: {causes}", reasons=record.reasons, order_id=record.order_id)

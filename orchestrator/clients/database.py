@@ -1,4 +1,4 @@
-"""The catalogue, prices and stock from the database cluster, over gRPC."""
+"""The settings, catalogue, prices and stock from the database cluster, over gRPC."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -10,6 +10,7 @@ from utils.db_client.keys import DETAILS_CHANGED, DETAILS_PREFIX, PRICE_PREFIX, 
 from utils.db_client.watch import Changes, Watcher
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.errors import NotFound
+from utils.settings import stored
 
 TIMEOUT_S: Final = 3.0
 
@@ -29,7 +30,8 @@ class BlockingDatabase:
 
     async def _open(self, addresses: Sequence[str]) -> None:
         self._client = DatabaseClient(addresses)
-        self._watcher = Watcher(self._client, (DETAILS_CHANGED, DETAILS_PREFIX, PRICE_PREFIX, STOCK_PREFIX))
+        prefixes = (stored.PREFIX, DETAILS_CHANGED, DETAILS_PREFIX, PRICE_PREFIX, STOCK_PREFIX)
+        self._watcher = Watcher(self._client, prefixes)
 
     @property
     def fresh_at(self) -> float | None:
@@ -37,7 +39,7 @@ class BlockingDatabase:
         return self._watcher.fresh_at
 
     def changes(self) -> Iterator[Changes]:
-        """Yields the catalogue's changes since the last call, from any replica.
+        """Yields the changes to the settings and the catalogue since the last call, from any replica.
 
         Call this method from one thread only.
         """

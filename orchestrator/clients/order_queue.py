@@ -6,12 +6,13 @@ from typing import Any
 import msgspec
 
 from utils.clocks.history import EventHistory
-from utils.domain.order import QueuedOrder, Reason
+from utils.domain.order import QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_record import OrderRecord
-from utils.pb import order_queue_pb2 as pb, order_queue_pb2_grpc
+from utils.pb import billing_pb2, billing_pb2_grpc, order_queue_pb2 as pb, order_queue_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import order_record_from_proto, queued_order_to_proto, reason_to_proto
+from utils.rpc.mirror import fields_of
 
 
 class BlockingOrderQueue:
@@ -27,6 +28,7 @@ class BlockingOrderQueue:
     async def _open(self, addresses: Sequence[str]) -> None:
         self._channel = ClusterChannel(addresses)
         self._stub: Any = order_queue_pb2_grpc.OrderQueueServiceStub(self._channel)  # type: ignore[arg-type]
+        self._bills: Any = billing_pb2_grpc.BillServiceStub(self._channel)  # type: ignore[arg-type]
 
     def enqueue(
         self,
@@ -37,6 +39,7 @@ class BlockingOrderQueue:
         *,
         wait_s: float,
         timeout_s: float,
+        unpaid_limits: UnpaidLimits | None = None,
     ) -> OrderRecord:
         """Enqueues the order and returns its record. If the order id already has a record, returns that record.
 
@@ -48,6 +51,7 @@ class BlockingOrderQueue:
             fingerprint=fingerprint,
             story=history,
             wait_ms=int(wait_s * 1_000),
+            unpaid_limits=unpaid_limits and fields_of(unpaid_limits),
         )
         return order_record_from_proto(self._runtime.run(self._stub.Enqueue(request, timeout=timeout_s)).record)
 
@@ -71,17 +75,27 @@ class BlockingOrderQueue:
         )
         return order_record_from_proto(self._runtime.run(self._stub.RecordRejection(request, timeout=timeout_s)).record)
 
-    def get_order(self, order_id: str, *, wait_s: float, timeout_s: float, may_be_stale: bool = False) -> OrderRecord:
-        """Returns the order, waiting up to `wait_s` for it to complete. Raises NotFound.
+    def get_order(
+        self, order_id: str, *, wait_s: float, timeout_s: float, may_be_stale: bool = False, check_bill: bool = False
+    ) -> OrderRecord:
+        """Returns the order, waiting up to `wait_s` while it is in progress. Raises NotFound.
 
-        A read with `may_be_stale` is cheaper, but can miss the latest changes.
+        A read with `may_be_stale` is cheaper, but can miss the latest changes. With `check_bill`, the provider is
+        soon asked whether the bill was paid.
         """
-        request = pb.GetOrderRequest(order_id=order_id, wait_ms=int(wait_s * 1_000), may_be_stale=may_be_stale)
+        request = pb.GetOrderRequest(
+            order_id=order_id, wait_ms=int(wait_s * 1_000), may_be_stale=may_be_stale, check_bill=check_bill
+        )
         response = self._runtime.run(self._stub.GetOrder(request, timeout=timeout_s))
         record = order_record_from_proto(response.record)
         if response.HasField("orders_ahead"):
             record = msgspec.structs.replace(record, orders_ahead=response.orders_ahead)
         return record
+
+    def withdraw(self, order_id: str, *, timeout_s: float) -> OrderRecord:
+        """Starts to close the order's Stripe bill, unless it is paid."""
+        request = billing_pb2.WithdrawOrderRequest(order_id=order_id)
+        return order_record_from_proto(self._runtime.run(self._bills.WithdrawOrder(request, timeout=timeout_s)).record)
 
     def close(self) -> None:
         self._runtime.run(self._channel.close())

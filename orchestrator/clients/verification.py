@@ -187,11 +187,14 @@ class VerificationClient:
             log.warning("a Stop or Forget call failed", order_id=order_id, peer=service, error=error.message)
 
     async def _verify_transaction(self, order: PricedCheckout, run: VerificationRun) -> Finding:
+        delivery = order.request.delivery
         response = await self._transaction_verification.VerifyTransaction(
             transaction_verification_pb2.VerifyTransactionRequest(
                 **self._order_fields(order, run, Service.TRANSACTION_VERIFICATION),
                 unknown_titles=order.unknown_titles,
                 terms_accepted=order.request.terms_accepted,
+                shipping_address=delivery.billing_address and asdict(delivery.address),
+                collect=delivery.collect,
             ),
             timeout=run.timeout_s,
         )
@@ -203,6 +206,7 @@ class VerificationClient:
             fraud_detection_pb2.DetectFraudRequest(
                 **self._order_fields(order, run, Service.FRAUD_DETECTION),
                 amount_cents=order.amount_cents,
+                currency=order.currency,
                 device_language=order.request.device_language,
             ),
             timeout=run.timeout_s,
@@ -226,6 +230,7 @@ class VerificationClient:
         """The request fields that are sent to both transaction verification and fraud detection."""
         request = order.request
         by_card = request.payment_method is PaymentMethod.CARD
+        by_transfer = request.payment_method is PaymentMethod.BANK_TRANSFER
         with_cvv = service is Service.TRANSACTION_VERIFICATION
         return {
             "start": self._start(run, service),
@@ -234,7 +239,7 @@ class VerificationClient:
             "items": [asdict(item) for item in order.requested],
             "payment_method": convert.payment_method_to_proto(request.payment_method),
             "card": convert.card_to_proto(request.card, with_cvv=with_cvv) if by_card else None,
-            "bank_account": None if by_card else asdict(request.bank_account),
+            "bank_account": asdict(request.bank_account) if by_transfer else None,
         }
 
     def _start(self, run: VerificationRun, service: Service) -> verification_pb2.RunStart:

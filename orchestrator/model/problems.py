@@ -38,6 +38,10 @@ class RequestInvalid(Problem, status=400, code="request_invalid"):
     """A field has the wrong type or is outside its limits. `reasons` names the field."""
 
 
+class NotOffered(RequestInvalid, status=400, code="request_invalid"):
+    """The shop's current settings do not allow a field's value. Earlier settings may have allowed it."""
+
+
 class KeyInvalid(Problem, status=400, code="idempotency_key_invalid"):
     """The Idempotency-Key is malformed or missing."""
 
@@ -55,6 +59,10 @@ class OrderRejected(Problem, status=400, code="order_rejected"):
 
 class OrderNotFound(Problem, status=404, code="order_not_found"):
     """No order has this id."""
+
+
+class NotPublic(Problem, status=404, code="not_public"):
+    """A live shop does not show an order's event history."""
 
 
 class BookNotFound(Problem, status=404, code="book_not_found"):
@@ -90,6 +98,14 @@ class TotalRaised(Problem, status=409, code="total_raised"):
         self.total_cents = total_cents
 
 
+class CurrencyChanged(Problem, status=409, code="currency_changed"):
+    """Nothing was ordered, because the customer saw prices in another currency."""
+
+
+class NotCancellable(Problem, status=409, code="not_cancellable"):
+    """Only the shop can cancel this order."""
+
+
 class BodyTooSlow(Problem, status=408, code="body_too_slow"):
     """The body did not arrive in time."""
 
@@ -108,6 +124,10 @@ class KeyReused(Problem, status=422, code="idempotency_key_reused"):
 
 class TooManyRequests(Problem, status=429, code="too_many_requests", retry_after_s=1):
     """The client's IP address has too many requests in flight."""
+
+
+class TooManyUnpaid(Problem, status=429, code="too_many_unpaid"):
+    """Nothing was ordered, because the order would exceed a limit on unpaid copies."""
 
 
 class Overloaded(Problem, status=503, code="overloaded", retry_after_s=1):

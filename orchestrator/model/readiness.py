@@ -1,5 +1,6 @@
 """The readiness of a cluster or service, as GET /readyz reports it."""
 
+import re
 from collections.abc import Sequence
 
 import msgspec
@@ -10,6 +11,9 @@ from utils.node_status import NodeStatus
 class Component(msgspec.Struct, frozen=True):
     ready: bool
     detail: str
+
+    def without_node_name(self) -> "Component":
+        return Component(self.ready, re.sub(r"\A\S+(?= leads )", "one node", self.detail))
 
 
 def cluster_component(statuses: Sequence[NodeStatus], nodes: int) -> Component:

@@ -12,10 +12,13 @@ from typing import Any, Final
 
 import msgspec
 
-from orchestrator.model.problems import RequestInvalid
+from orchestrator.model.charges import options_named, options_serving
+from orchestrator.model.problems import NotOffered, RequestInvalid
 from utils.clocks.vector_clock import VectorClock
+from utils.countries import country_code
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
+from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import (
     ITEMS_MAX,
     QUANTITY_MAX,
@@ -33,18 +36,19 @@ from utils.domain.order import (
     QueuedOrder,
     Reason,
 )
+from utils.domain.settings import DeliveryOption, ShopSettings
 
 _NUMBER_LENGTH_MAX: Final = 64
 _PREFERENCES_MAX: Final = 20
 _CENTS_MAX: Final = 2**63 - 1
 
-# Maps each accepted spelling, normalized by `spelling.key`, to its canonical value.
-_SHIPPING_METHODS: Final = {
-    "": "Standard", "standard": "Standard", "express": "Express", "nextday": "Next-Day", "overnight": "Next-Day",
-}  # fmt: skip
+_NO_SETTINGS: Final = ShopSettings()
+_NO_ADDRESS: Final = Address("", "", "", "", "")
+# Maps each accepted spelling, normalized by `spelling.key`, to its method.
 _PAYMENT_METHODS: Final = {
-    "": "card", "card": "card", "creditcard": "card", "debitcard": "card", "banktransfer": "bankTransfer",
-}  # fmt: skip
+    **dict.fromkeys(("", "creditcard", "debitcard"), PaymentMethod.CARD),
+    **{spelling.key(method): method for method in PaymentMethod},
+}
 
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 # Multi-line text may contain tabs and line breaks.
@@ -66,17 +70,33 @@ class CheckoutRequest(msgspec.Struct, frozen=True):
     billing_address: Address
     items: tuple[RequestedItem, ...]
     payment_method: PaymentMethod
-    # Empty for a bank transfer.
+    # Empty unless the method is the simulated card.
     card: PaymentCard
-    # Empty for a card payment.
+    # Empty unless the method is the simulated bank transfer.
     bank_account: BankAccount
     terms_accepted: bool
     # The total that the customer saw, or None if the client did not send it.
     shown_total_cents: int | None
-    shipping_method: str
+    # The currency that the customer saw, or empty.
+    shown_currency: str
+    option: DeliveryOption
+    # The ISO 3166 code of the parcel's destination. Empty for collection, and in a shop without settings.
+    country: str
     discount_code: str
     device_language: str
     delivery: Delivery
+
+    @property
+    def shipping_method(self) -> str:
+        return self.option.name
+
+
+class QuoteRequest(msgspec.Struct, frozen=True):
+    items: tuple[RequestedItem, ...]
+    # The requested options that serve the country.
+    options: tuple[DeliveryOption, ...]
+    # The ISO 3166 code, or empty.
+    country: str
 
 
 class PricedCheckout(msgspec.Struct, frozen=True):
@@ -92,6 +112,10 @@ class PricedCheckout(msgspec.Struct, frozen=True):
     shipping_cents: int
     amount_cents: int
     customer_hash: str
+    currency: str = CURRENCY_CODE
+    tax_cents: int = 0
+    tax_percent: str = ""
+    notify: bool = False
 
     def accepted(
         self, instrument: PaymentInstrument, suggested_books: tuple[Book, ...], risk_score: int, clock: VectorClock
@@ -111,6 +135,10 @@ class PricedCheckout(msgspec.Struct, frozen=True):
             clock=clock.entries,
             accepted_at_ms=time.time_ns() // 1_000_000,
             customer_hash=self.customer_hash,
+            currency=self.currency,
+            tax_cents=self.tax_cents,
+            tax_percent=self.tax_percent,
+            notify=self.notify,
         )
 
 
@@ -151,12 +179,6 @@ class _Object:
             raise self.invalid(name, "should not contain control characters")
         return text
 
-    def choice(self, name: str, choices: Mapping[str, str]) -> str:
-        written = self.members.get(name, "")
-        if isinstance(written, str) and (value := choices.get(spelling.key(written))) is not None:
-            return value
-        raise self.invalid(name, f"should be one of: {', '.join(dict.fromkeys(choices.values()))}")
-
     def whole_number(self, name: str, least: int, most: int) -> int:
         """Reads an integer. A number such as 1.0 is accepted, because JSON Schema counts it as an integer."""
         number: Any = self.members.get(name)
@@ -178,55 +200,150 @@ class _Object:
         return value
 
 
-def field_invalid(path: str, what: str) -> RequestInvalid:
+def field_invalid(path: str, what: str, kind: type[RequestInvalid] = RequestInvalid) -> RequestInvalid:
     """Builds the error for the field at a JSON pointer. The message never quotes the value, which may be card data."""
     message = f"{path[1:].replace('/', '.')} {what}"
-    return RequestInvalid(message, reasons=(Reason("field_invalid", message, path),))
+    return kind(message, reasons=(Reason("field_invalid", message, path),))
 
 
-def parse_checkout(body: Mapping[str, Any]) -> CheckoutRequest:
-    """Parses a body from `decode_object`. Raises RequestInvalid, whose reason names the field."""
+def parse_checkout(body: Mapping[str, Any], settings: ShopSettings = _NO_SETTINGS) -> CheckoutRequest:
+    """Parses a body from `decode_object`. Raises RequestInvalid, whose reason names the field.
+
+    The error is a NotOffered if other settings might allow the value.
+    """
     checkout = _Object(body)
     _check_unused(checkout)
-    user, address, card = (checkout.object(name) for name in ("user", "billingAddress", "creditCard"))
+    user, shipping = checkout.object("user"), checkout.object("shippingAddress")
     customer = Customer(user.line("name"), user.line("contact", _contact))
-    billing_address = Address(
-        street=address.line("street"),
-        city=address.line("city"),
-        state=address.line("state"),
-        zip=address.line("zip", spelling.code),
-        country=address.line("country"),
-    )
-    payment_card = PaymentCard(
-        *(card.line(name, spelling.code, length_max=_NUMBER_LENGTH_MAX) for name in ("number", "expirationDate", "cvv"))
-    )
-    iban = checkout.object("bankAccount").line("iban", _iban, length_max=_NUMBER_LENGTH_MAX)
-    payment_method = PaymentMethod(checkout.choice("paymentMethod", _PAYMENT_METHODS))
-    by_card = payment_method is PaymentMethod.CARD
-    shipping_method = checkout.choice("shippingMethod", _SHIPPING_METHODS)
+    billing_address = _address(checkout.object("billingAddress"))
+    shipping_address = _address(shipping) if shipping.members else None
+    address = shipping_address or billing_address or _NO_ADDRESS
+    billing_address = billing_address or address
+    items = _items(checkout.array("items", ITEMS_MAX))
+    payment_method = payment_method_of(body)
+    if payment_method is None or payment_method not in settings.payment_methods:
+        raise field_invalid("/paymentMethod", f"should be one of: {', '.join(settings.payment_methods)}", NotOffered)
+    card, bank_account = _payment_details(checkout, payment_method)
+    country = _destination(address.country, settings)
+    country_field = "/shippingAddress/country" if shipping_address else "/billingAddress/country"
+    option = _option(checkout, settings, payment_method, country, country_field)
+    if option.collect:
+        address, country = billing_address, ""
     return CheckoutRequest(
         customer=customer,
         billing_address=billing_address,
-        items=_items(checkout.array("items", ITEMS_MAX)),
+        items=items,
         payment_method=payment_method,
-        card=payment_card if by_card else PaymentCard("", "", ""),
-        bank_account=BankAccount("" if by_card else iban),
+        card=card,
+        bank_account=bank_account,
         terms_accepted=checkout.flag("termsAndConditionsAccepted", default=checkout.flag("termsAccepted")),
         shown_total_cents=(
             None if body.get("shownTotalCents") is None else checkout.whole_number("shownTotalCents", 0, _CENTS_MAX)
         ),
-        shipping_method=shipping_method,
+        shown_currency=checkout.line("shownCurrency").upper(),
+        option=option,
+        country=country or "",
         discount_code=checkout.line("discountCode"),
         device_language=checkout.line("deviceLanguage"),
         delivery=Delivery(
             customer=customer,
-            address=billing_address,
-            shipping_method=shipping_method,
+            address=address,
+            shipping_method=option.name,
             gift_wrapping=checkout.flag("giftWrapping"),
             gift_message=checkout.lines("giftMessage"),
             comment=checkout.lines("userComment"),
+            recipient=shipping.line("name"),
+            billing_address=None if billing_address == address else billing_address,
+            collect=option.collect,
         ),
     )
+
+
+def parse_quote(body: Mapping[str, Any], settings: ShopSettings) -> QuoteRequest:
+    """Raises RequestInvalid."""
+    quote = _Object(body)
+    written = quote.line("country")
+    country = _destination(written, settings) if written else ""
+    options = options_serving(_options_named(quote, settings) or settings.delivery, country)
+    return QuoteRequest(_items(quote.array("items", ITEMS_MAX)), tuple(options), country or "")
+
+
+def payment_method_of(body: Mapping[str, Any]) -> PaymentMethod | None:
+    """Returns None if the body names an unknown method."""
+    written = body.get("paymentMethod", "")
+    return _PAYMENT_METHODS.get(spelling.key(written)) if isinstance(written, str) else None
+
+
+def _payment_details(checkout: _Object, method: PaymentMethod) -> tuple[PaymentCard, BankAccount]:
+    """An order with a real method has no such details, so any that a client sends are not even read."""
+    no_card = PaymentCard("", "", "")
+    if not method.is_simulated:
+        return no_card, BankAccount("")
+    card = checkout.object("creditCard")
+    payment_card = PaymentCard(
+        *(card.line(name, spelling.code, length_max=_NUMBER_LENGTH_MAX) for name in ("number", "expirationDate", "cvv"))
+    )
+    iban = checkout.object("bankAccount").line("iban", _iban, length_max=_NUMBER_LENGTH_MAX)
+    return (payment_card, BankAccount("")) if method is PaymentMethod.CARD else (no_card, BankAccount(iban))
+
+
+def _address(fields: _Object) -> Address | None:
+    """Returns None if every field is empty."""
+    address = Address(
+        street=fields.line("street"),
+        city=fields.line("city"),
+        state=fields.line("state"),
+        zip=fields.line("zip", spelling.code),
+        country=fields.line("country"),
+    )
+    return None if address == _NO_ADDRESS else address
+
+
+def _destination(country: str, settings: ShopSettings) -> str | None:
+    """Returns the country's code, or None if it is not recognized.
+
+    A shop without settings ships anywhere, and leaves the country to verification. Its `url` may come from SHOP_URL.
+    """
+    return "" if msgspec.structs.replace(settings, url="") == _NO_SETTINGS else country_code(country) or None
+
+
+def _options_named(request: _Object, settings: ShopSettings) -> list[DeliveryOption]:
+    """Returns the options that `shippingMethod` names, or none if it is empty."""
+    name = request.line("shippingMethod")
+    named = options_named(settings.delivery, name)
+    if spelling.key(name) and not named:
+        names = dict.fromkeys(option.name for option in settings.delivery)
+        raise field_invalid("/shippingMethod", f"should be one of: {', '.join(names)}", NotOffered)
+    return named
+
+
+def _option(
+    checkout: _Object, settings: ShopSettings, method: PaymentMethod, country: str | None, country_field: str
+) -> DeliveryOption:
+    must_collect = method is PaymentMethod.ON_COLLECTION
+    # Collection is not a fallback for an unserved country: the customer would wait for a parcel that never comes.
+    wanted = (
+        _options_named(checkout, settings)
+        or [option for option in settings.delivery if option.collect == must_collect]
+        or settings.delivery
+    )
+    if must_collect and not (wanted := [option for option in wanted if option.collect]):
+        message = "You can pay on collection only if you collect the books in the shop."
+        raise _not_offered("collection_required", message, "/paymentMethod")
+    if serving := options_serving(wanted, country):
+        return serving[0]
+    if country is None:
+        message = "The country is missing, or we do not recognise it. Please give its name or its two-letter code."
+        raise _not_offered("country_unknown", message, country_field)
+    others = ", ".join(option.name for option in options_serving(settings.delivery, country) if not option.collect)
+    message = (
+        f"For this country, delivery should be one of: {others}." if others else "We do not deliver to this country."
+    )
+    raise _not_offered("country_not_served", message, country_field)
+
+
+def _not_offered(code: str, message: str, field: str) -> NotOffered:
+    return NotOffered(message, reasons=(Reason(code, message, field),))
 
 
 def _items(items: _Object) -> tuple[RequestedItem, ...]:

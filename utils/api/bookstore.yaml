@@ -4,10 +4,14 @@ info:
   version: 1.0.0
   summary: Order books and track orders.
   description: |
-    Money is in integer cents. Every error is JSON: `{"error": {"code", "message"}}`. The `code` is for programs, and
-    the `message` for people. `reasons` name the invalid fields. A 503 or 504 never means that an order was rejected;
-    its message says what to do. An unknown path gets 404 `not_found`, and an unsupported method gets 405
-    `method_not_allowed`, with `Allow`.
+    Money is an integer number of the currency's minor units, which field names call cents. Every error is JSON:
+    `{"error": {"code", "message"}}`. The `code` is for programs, and the `message` for people. `reasons` name the
+    invalid fields. A 503 or 504 never means that an order was rejected; its message says what to do. An unknown path
+    gets 404 `not_found`, and an unsupported method gets 405 `method_not_allowed`, with `Allow`.
+
+    A shop that offers a real payment method is live. There, "Order Approved" means that the copies are reserved, and
+    `bill.state` says whether they are paid. A live shop shows no risk score, vector clock, event history, node name,
+    fraud rule or refund reason.
 
     A checkout is safe to retry with the same `Idempotency-Key`. The same body gives the same order and the same
     response, and a different body gives 422. After a 503, the retry is processed again. Without a key, each request is
@@ -57,14 +61,66 @@ paths:
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
+  /shop:
+    get:
+      operationId: getShop
+      summary: The shop's settings
+      description: The settings come from the same cache as the prices, so a change takes about a second to appear.
+      responses:
+        "200":
+          description: The current settings, or those of the demonstration shop if none were imported.
+          headers:
+            Settings-Version:
+              description: The version of the settings in the database, or 0 if there are none.
+              schema: {type: integer, minimum: 0}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Shop"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /quote:
+    post:
+      operationId: quote
+      summary: What a basket costs with each delivery option
+      description: Orders nothing, and does not check the stock.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/QuoteRequest"}
+      responses:
+        "200":
+          description: The totals that a checkout would charge now.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Quote"}
+        "400":
+          description: |
+            `body_invalid` or `request_invalid`, as for a checkout. The reason `book_unknown` means that the shop does
+            not sell one of the books.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "409":
+          description: "`book_ambiguous`: an item's `name` matches several books. Use the id of one of `candidates`."
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "413": {$ref: "#/components/responses/BodyTooLarge"}
+        "415": {$ref: "#/components/responses/UnsupportedMediaType"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
   /checkout:
     post:
       operationId: checkout
       summary: Order books and wait for the result
       description: |
-        Responds when the order has completed. A rejected order is a 200 with `"status": "Order Rejected"` and all
-        reasons. A 400 means that the body is malformed: it is not JSON, or a field has the wrong type or exceeds a
-        limit.
+        Responds when the order has completed and, for Stripe, has its `bill.url`. A rejected order is a 200 with
+        `"status": "Order Rejected"` and all reasons. A 400 means that the body is malformed, or asks for something that
+        the shop does not offer.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
@@ -86,7 +142,7 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         "504":
           description: |
-            `order_pending`: the order was accepted but has not completed yet. Poll `Location` for its status.
+            `order_pending`: the order was accepted, but has not completed or has no payment page yet. Poll `Location`.
           headers:
             Location: {$ref: "#/components/headers/Location"}
             Retry-After: {$ref: "#/components/headers/RetryAfter"}
@@ -176,7 +232,10 @@ paths:
     get:
       operationId: getOrder
       summary: An order's status
-      description: "Linearizable. `Prefer: wait=N` long-polls for up to N seconds (at most 20) until the order completes."
+      description: |
+        Linearizable. `Prefer: wait=N` long-polls for up to N seconds (at most 20) until the order completes and its
+        bill has a payment page or has finished closing. Such a bill is awaited for 2 s even without the header. The
+        request also prompts the shop to ask Stripe about a due bill, so a later request can show the payment.
       parameters:
         - $ref: "#/components/parameters/OrderId"
         - name: Prefer
@@ -194,6 +253,32 @@ paths:
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
+  /v2/orders/{orderId}/cancel:
+    post:
+      operationId: cancelOrder
+      summary: Give up an unpaid Stripe order
+      description: |
+        Makes the payment page expire, returns the copies to the stock, and waits for the outcome. If the payment came
+        first, the order stands. The request is safe to repeat.
+      parameters:
+        - $ref: "#/components/parameters/OrderId"
+      responses:
+        "200":
+          description: |
+            The order's current state. `bill.state` is `lapsed` if the order is cancelled, and `closing` if Stripe has
+            not confirmed that yet. A paid or rejected order is returned unchanged.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/EndedOrder"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "409":
+          description: "`not_cancellable`: the order has another payment method, so only the shop can cancel it."
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
   /v2/orders/{orderId}/trace:
     get:
       operationId: traceOrder
@@ -202,7 +287,7 @@ paths:
         Lists the order's events in causal order, with their vector clocks. It also shows the order's position in the
         queue, each two-phase commit attempt with the participants' votes, the decision, and which participants have
         applied it. `pending` lists the remaining steps, `missing` the services that did not respond, and `unrecorded`
-        the events that happened but that no service has a record of.
+        the events that happened but that no service has a record of. A live shop responds with 404 `not_public`.
       parameters:
         - $ref: "#/components/parameters/OrderId"
       responses:
@@ -222,6 +307,7 @@ paths:
       description: |
         A cluster counts as one host. With `format=shiviz` the response is a log for the default parser of
         [ShiViz](https://bestchai.bitbucket.io/shiviz), with two lines for each event: its text, and `host {clock}`.
+        A live shop responds with 404 `not_public`.
       parameters:
         - $ref: "#/components/parameters/OrderId"
         - name: format
@@ -284,11 +370,12 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [books, staleMs]
+                required: [books, currency, staleMs]
                 properties:
                   books:
                     type: array
                     items: {$ref: "#/components/schemas/ShelfBook"}
+                  currency: {$ref: "#/components/schemas/Currency"}
                   staleMs:
                     description: An upper bound on the age of prices and stock in milliseconds, or null if unknown.
                     type: [integer, "null"]
@@ -569,6 +656,10 @@ components:
       description: |
         `body_invalid`: the body is not a JSON object. `request_invalid`: a field has the wrong type or exceeds a limit,
         or the total exceeds the limit for a single payment. `idempotency_key_invalid`: the key is malformed.
+
+        `request_invalid` also refuses what the shop does not offer. Its reason is then `country_not_served`,
+        `country_unknown`, `collection_required`, `amount_not_accepted` (by Stripe), or `field_invalid` for an unknown
+        delivery option or payment method.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
@@ -580,7 +671,9 @@ components:
     QueryTooLong:
       description: The URL and the headers exceed 16 KiB. Split the list of books. This response has no body.
     NotFound:
-      description: "`order_not_found`, `book_not_found`, `cover_not_found`, or `not_found` if there is no such path."
+      description: |
+        `order_not_found`, `book_not_found`, `cover_not_found`, `not_public` for an event history in a live shop, or
+        `not_found` if there is no such path.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
@@ -592,7 +685,8 @@ components:
     CheckoutConflict:
       description: |
         `total_raised`: the order's total, `totalCents`, is higher than `shownTotalCents`. `book_ambiguous`: an item's
-        `name` matches several books; choose one of `candidates`, and send its `bookId`. Nothing was ordered.
+        `name` matches several books; choose one of `candidates`, and send its `bookId`. `currency_changed`: the shop's
+        currency is not `shownCurrency`. Nothing was ordered.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
@@ -616,7 +710,10 @@ components:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
     TooManyRequests:
-      description: "`too_many_requests`: the client's address has 128 requests in progress. Nothing was ordered."
+      description: |
+        `too_many_requests`: the client's address has 128 requests in progress. `too_many_unpaid`: a checkout would
+        exceed the limit on unpaid copies for the contact, the client's address or the shop; it has no `Retry-After`,
+        and its message says what to do. Nothing was ordered.
       headers:
         Retry-After: {$ref: "#/components/headers/RetryAfter"}
       content:
@@ -674,7 +771,10 @@ components:
               maxLength: 64
             cvv: {type: string, maxLength: 64}
         paymentMethod:
-          enum: [card, bankTransfer]
+          description: |
+            One of the `paymentMethods` of `GET /shop`. `card` and `bankTransfer` are simulated, and a live shop refuses
+            them. The other methods ignore `creditCard` and `bankAccount`. `onCollection` needs a collection option.
+          enum: [card, bankTransfer, stripe, prepayment, onCollection]
           default: card
         bankAccount:
           type: object
@@ -700,19 +800,23 @@ components:
                 maxLength: 200
               quantity: {type: integer, minimum: 1, maximum: 10000}
         billingAddress:
-          type: object
+          description: If it is absent or empty, `shippingAddress` is used. Collection needs no address.
+          $ref: "#/components/schemas/Address"
+        shippingAddress:
+          description: Where the parcel goes. If every field except `name` is empty, it goes to `billingAddress`.
+          $ref: "#/components/schemas/Address"
           properties:
-            street: {$ref: "#/components/schemas/Line"}
-            city: {$ref: "#/components/schemas/Line"}
-            state: {$ref: "#/components/schemas/Line"}
-            zip: {$ref: "#/components/schemas/Line"}
-            country: {$ref: "#/components/schemas/Line"}
+            name:
+              description: The recipient. The default is the customer.
+              $ref: "#/components/schemas/Line"
         shippingMethod:
           description: |
-            Standard is free, Express costs 499 cents, Next-Day 999. Other spellings are accepted, such as `next day`
-            and `Overnight`. An empty text means Standard.
-          enum: [Standard, Express, Next-Day]
-          default: Standard
+            The name of a `delivery` option of `GET /shop`. Case, accents and punctuation are ignored, and `Overnight`
+            means Next-Day. An empty text means the first option that delivers to the country; it means collection only
+            with `onCollection`, or if the shop delivers nowhere. In a shop without settings, Standard is free, Express
+            costs 499 cents, and Next-Day 999.
+          $ref: "#/components/schemas/Line"
+          examples: [Standard, Express, Next-Day]
         giftWrapping: {type: boolean}
         giftMessage: {$ref: "#/components/schemas/Text"}
         termsAndConditionsAccepted: {type: boolean}
@@ -723,6 +827,9 @@ components:
           description: The total that the customer saw. If the order costs more, the response is 409 `total_raised`.
           type: integer
           minimum: 0
+        shownCurrency:
+          description: The currency that the customer saw. If it is not the shop's, the response is 409 `currency_changed`.
+          $ref: "#/components/schemas/Currency"
         userComment: {$ref: "#/components/schemas/Text"}
         discountCode:
           description: The code is stored, but no discount is applied.
@@ -756,6 +863,115 @@ components:
         shippingMethod: Standard
         giftWrapping: false
         termsAndConditionsAccepted: true
+    Address:
+      type: object
+      properties:
+        street: {$ref: "#/components/schemas/Line"}
+        city: {$ref: "#/components/schemas/Line"}
+        state: {$ref: "#/components/schemas/Line"}
+        zip: {$ref: "#/components/schemas/Line"}
+        country:
+          description: A name in any common language, or an ISO 3166 code.
+          $ref: "#/components/schemas/Line"
+    Currency:
+      description: An ISO 4217 code.
+      type: string
+      pattern: "^[A-Z]{3}$"
+    Cents: {type: integer, minimum: 0}
+    Percent:
+      description: A decimal number, such as `5.5`.
+      type: string
+    Shop:
+      type: object
+      required:
+        [name, email, phone, address, url, currency, currencyDecimals, locale, timeZone, live, sendsEmail, texts, tax,
+         delivery, paymentMethods, paymentDays]
+      properties:
+        name: {type: string}
+        email: {type: string}
+        phone: {type: string}
+        address: {description: "The postal address, in lines.", type: string}
+        url: {description: "The storefront's address, or empty.", type: string}
+        currency: {$ref: "#/components/schemas/Currency"}
+        currencyDecimals: {description: "2 if 1250 cents are 12.50, and 0 if they are 1250.", type: integer}
+        locale: {description: The language tag for writing amounts and dates., type: string}
+        timeZone: {description: "An IANA name, or empty.", type: string}
+        live: {description: Whether the payment methods are real ones., type: boolean}
+        sendsEmail: {type: boolean}
+        texts:
+          description: Plain text, in which an empty line starts a new paragraph.
+          type: object
+          required: [terms, returns, privacy]
+          additionalProperties: {type: string}
+        tax:
+          description: The rates that prices include.
+          type: object
+          required: [percent, byCountry]
+          properties:
+            percent: {$ref: "#/components/schemas/Percent"}
+            byCountry:
+              type: object
+              additionalProperties: {$ref: "#/components/schemas/Percent"}
+        delivery:
+          description: Options for different countries may share a name. Use `POST /quote` for totals.
+          type: array
+          items:
+            type: object
+            required: [name, countries, priceCents, eachFurtherBookCents, freeFromCents, collect]
+            properties:
+              name: {type: string}
+              countries:
+                description: ISO 3166 codes. If empty, the option serves the countries that no other of its name lists.
+                type: array
+                items: {type: string}
+              priceCents: {$ref: "#/components/schemas/Cents"}
+              eachFurtherBookCents: {$ref: "#/components/schemas/Cents"}
+              freeFromCents: {description: Delivery is free if the books cost this much., type: [integer, "null"]}
+              collect: {description: Whether the customer collects the books in the shop., type: boolean}
+        paymentMethods:
+          type: array
+          items: {$ref: "#/components/schemas/CheckoutRequest/properties/paymentMethod"}
+        paymentDays:
+          description: The days that a customer has to pay, for each of these methods that the shop offers.
+          type: object
+          properties:
+            prepayment: {type: integer}
+            onCollection: {type: integer}
+        homeCountry:
+          description: The code of the country in the shop's address, or else of the first one that it delivers to.
+          type: string
+    QuoteRequest:
+      type: object
+      properties:
+        items: {$ref: "#/components/schemas/CheckoutRequest/properties/items"}
+        country:
+          description: A name or an ISO 3166 code. If it is empty, the options that list countries are left out.
+          $ref: "#/components/schemas/Line"
+        shippingMethod:
+          description: If it is given, only the option with this name is quoted.
+          $ref: "#/components/schemas/Line"
+      example:
+        items: [{name: Book A, quantity: 2}]
+        country: Germany
+    Quote:
+      type: object
+      required: [currency, itemsCents, options]
+      properties:
+        currency: {$ref: "#/components/schemas/Currency"}
+        itemsCents: {$ref: "#/components/schemas/Cents"}
+        options:
+          description: The options that serve the country, and collection. There may be none.
+          type: array
+          items:
+            type: object
+            required: [name, collect, shippingCents, totalCents, taxCents, taxPercent]
+            properties:
+              name: {type: string}
+              collect: {type: boolean}
+              shippingCents: {$ref: "#/components/schemas/Cents"}
+              totalCents: {$ref: "#/components/schemas/Cents"}
+              taxCents: {description: The tax that the total includes., $ref: "#/components/schemas/Cents"}
+              taxPercent: {$ref: "#/components/schemas/Percent"}
     Line:
       description: Text of one line, without control characters.
       type: string
@@ -830,7 +1046,7 @@ components:
         status: {const: PENDING}
     Order:
       type: object
-      required: [orderId, status, suggestedBooks, reasons, riskScore]
+      required: [orderId, status, suggestedBooks, reasons]
       properties:
         orderId: {$ref: "#/components/schemas/OrderId"}
         status: {enum: [PENDING, Order Approved, Order Rejected]}
@@ -843,14 +1059,14 @@ components:
           type: array
           items: {$ref: "#/components/schemas/Reason"}
         confirmationCode:
-          description: The payment's confirmation code. Present only for an approved order.
+          description: The payment's confirmation code. Present only once the order is approved and paid.
           type: string
         ordersAhead:
           description: The number of queued orders ahead of this one. Present only for a pending order.
           type: integer
           minimum: 0
         riskScore:
-          description: The fraud risk, from 0 to 100.
+          description: The fraud risk, from 0 to 100. Absent in a live shop.
           type: integer
           minimum: 0
           maximum: 100
@@ -860,8 +1076,15 @@ components:
             was never accepted.
           type: integer
           minimum: 0
+        orderNumber:
+          description: A short number for people, such as `001-041`. Present if `amountCents` is, like the next three.
+          type: string
+        currency: {$ref: "#/components/schemas/Currency"}
+        shippingCents: {$ref: "#/components/schemas/Cents"}
+        taxCents: {description: The tax that `amountCents` includes., $ref: "#/components/schemas/Cents"}
+        bill: {$ref: "#/components/schemas/Bill"}
         clock:
-          description: The final vector clock of verification. Absent for an order that was never accepted.
+          description: The final vector clock of verification. Absent in a live shop, and if the order was never accepted.
           type: object
           additionalProperties: {type: integer, minimum: 0}
         refund: {$ref: "#/components/schemas/Refund"}
@@ -869,15 +1092,47 @@ components:
           description: When the shop marked the order as shipped. Absent until then.
           type: string
           format: date-time
+    Bill:
+      description: The bill of an approved order with a real payment method. It also holds that order's refunds.
+      type: object
+      required: [state, method, amountCents, dueAt, paidCents, refundedCents, reference]
+      properties:
+        state:
+          description: |
+            `closing` ends as `lapsed`, unless the payment came first. A bill is `paid` again after a partial refund.
+            `refundOwed` means that the shop must return money by hand.
+          enum: [due, paid, closing, lapsed, refunding, refunded, refundOwed]
+        method: {enum: [stripe, prepayment, onCollection]}
+        amountCents: {$ref: "#/components/schemas/Cents"}
+        dueAt: {type: string, format: date-time}
+        paidCents:
+          description: The money that has arrived. A wrong amount leaves the bill due.
+          $ref: "#/components/schemas/Cents"
+        refundedCents: {$ref: "#/components/schemas/Cents"}
+        url:
+          description: |
+            Stripe's payment page, present only while the bill can be paid there. Afterwards Stripe sends the customer
+            to `/?order={orderId}` on the storefront, whether or not they have paid.
+          type: string
+        cause:
+          description: Why the bill was closed. `notOpened` means that the shop could not get a payment page.
+          enum: [expired, cancelled, withdrawn, notOpened]
+        reference: {description: "The reference for a bank transfer, which is the order number.", type: string}
+        accountHolder:
+          description: Present only for a due prepayment, like the next three, which may be empty.
+          type: string
+        iban: {type: string}
+        bic: {type: string}
+        account: {description: The account details in a country without IBANs., type: string}
     Refund:
       description: >-
         The shop is refunding, or has refunded, this approved order. A requested refund always completes. The customer
         gets the full amount back, and the copies are restocked unless they were lost. The order stays approved.
       type: object
-      required: [status, reason, requestedAt]
+      required: [status, requestedAt]
       properties:
         status: {enum: [REQUESTED, REFUNDED]}
-        reason: {type: string}
+        reason: {description: Absent in a live shop., type: string}
         requestedAt: {type: string, format: date-time}
         refundCode:
           description: The refund's confirmation code. Absent until the refund has completed.

@@ -24,7 +24,8 @@ from utils.clocks.vector_clock import VectorClock
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import DETAILS_CHANGED, details_key, price_key, stock_key
 from utils.db_client.watch import Changes
-from utils.domain.order import Book, PaymentInstrument, PaymentMethod, QueuedOrder, Reason
+from utils.domain import bill_events
+from utils.domain.order import Book, PaymentInstrument, PaymentMethod, QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.rpc.errors import NotFound, ServiceError
 from utils.sealing import Sealer
@@ -146,6 +147,8 @@ class FakeQueue(BlockingOrderQueue):
         self.records: dict[str, OrderRecord] = {}
         self.histories: dict[str, EventHistory] = {}
         self.calls: list[str] = []
+        self.unpaid_limits: UnpaidLimits | None = None
+        self.bill_checks = 0
         # If True, stale reads find no order.
         self.is_behind = False
         # These hooks run before and after each call. They are passed the method's name and how many times it has been
@@ -162,7 +165,9 @@ class FakeQueue(BlockingOrderQueue):
         *,
         wait_s: float,
         timeout_s: float,
+        unpaid_limits: UnpaidLimits | None = None,
     ) -> OrderRecord:
+        self.unpaid_limits = unpaid_limits
         self.histories[order.order_id] = history
         record = OrderRecord(
             order.order_id,
@@ -196,7 +201,11 @@ class FakeQueue(BlockingOrderQueue):
         record = OrderRecord(order_id, OrderState.REJECTED, 1, fingerprint, reasons=reasons, risk_score=risk_score)
         return self._call("record_rejection", lambda: self.records.setdefault(order_id, record))
 
-    def get_order(self, order_id: str, *, wait_s: float, timeout_s: float, may_be_stale: bool = False) -> OrderRecord:
+    def get_order(
+        self, order_id: str, *, wait_s: float, timeout_s: float, may_be_stale: bool = False, check_bill: bool = False
+    ) -> OrderRecord:
+        self.bill_checks += check_bill
+
         def find() -> OrderRecord:
             if order_id not in self.records or (self.is_behind and may_be_stale):
                 raise NotFound(f"order {order_id} is not known")
@@ -206,10 +215,21 @@ class FakeQueue(BlockingOrderQueue):
 
         return self._call("get_order", find)
 
+    def withdraw(self, order_id: str, *, timeout_s: float) -> OrderRecord:
+        return self._call("withdraw", lambda: self.change_bill(order_id, bill_events.Withdraw()))
+
+    def change_bill(self, order_id: str, event: bill_events.BillEvent) -> OrderRecord:
+        record = self.records[order_id]
+        assert record.order is not None
+        assert record.bill is not None
+        self.complete(order_id, record.state, bill=bill_events.apply(record.order, record.bill, event, 1))
+        return self.records[order_id]
+
     def on_wait(self, record: OrderRecord) -> None:
         """Approves a pending order as soon as a request waits for it."""
         if record.state is OrderState.PENDING:
-            self.complete(record.order_id, OrderState.APPROVED, confirmation_code="OK-1")
+            bill = bill_events.new_bill(record.order) if record.order and record.order.terms else None
+            self.complete(record.order_id, OrderState.APPROVED, confirmation_code="OK-1", bill=bill)
 
     def complete(self, order_id: str, state: OrderState, **fields: Any) -> None:
         self.records[order_id] = msgspec.structs.replace(self.records[order_id], state=state, **fields)
@@ -277,6 +297,7 @@ class FakeDatabase(BlockingDatabase):
         self.stocks = stock
         self.stale_ms = stale_ms
         self.details: dict[str, BookDetails] = {}
+        self.settings: list[DatabaseEntry] = []
         self.failure: ServiceError | None = None
         self.reads: list[str] = []
         self._delivered: dict[str, DatabaseEntry] = {}
@@ -303,6 +324,7 @@ class FakeDatabase(BlockingDatabase):
             yield Changes((), starts_over=True)
         self._respond("changes")
         entries = [
+            *self.settings,
             DatabaseEntry(DETAILS_CHANGED, 0, self._version()),
             *(DatabaseEntry(details_key(key), encode(details), 1) for key, details in self.details.copy().items()),
             *(DatabaseEntry(price_key(key), price, 1) for key, price in self.prices_cents.copy().items()),

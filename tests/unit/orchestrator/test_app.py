@@ -94,7 +94,11 @@ def test_checkout_responds_with_the_completed_order(shop: Shop) -> None:
         "reasons": [],
         "riskScore": 7,
         "confirmationCode": "OK-1",
+        "orderNumber": "000-013",
+        "currency": "EUR",
         "amountCents": 1999,
+        "shippingCents": 499,
+        "taxCents": 0,
         "clock": {"orchestrator": 1},
     }
 

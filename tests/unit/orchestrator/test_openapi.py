@@ -67,7 +67,7 @@ def test_limits_are_those_of_the_code() -> None:
     assert items["items"]["properties"]["name"]["maxLength"] == TITLE_LENGTH_MAX
     assert schemas["Line"]["maxLength"] == schemas["Text"]["maxLength"] == TEXT_LENGTH_MAX
     shipping = CHECKOUT["properties"]["shippingMethod"]
-    assert shipping["enum"] == list(SHIPPING_CENTS)
+    assert shipping["examples"] == list(SHIPPING_CENTS)
     assert all(str(cents) in shipping["description"] for cents in SHIPPING_CENTS.values() if cents)
     assert f"{BODY_BYTES_MAX // 1024} KiB" in API["components"]["requestBodies"]["Checkout"]["description"]
     assert f"at most {WAIT_S_MAX}" in API["paths"]["/v2/orders/{orderId}"]["get"]["description"]
@@ -93,7 +93,7 @@ def test_the_example_is_an_order() -> None:
 
 @pytest.mark.parametrize("name", CHECKOUT["properties"])
 def test_every_described_field_is_read_with_its_described_type(name: str) -> None:
-    wrong: Any = [{}] if CHECKOUT["properties"][name].get("type") == "object" else {"a": 1}
+    wrong: Any = [{}] if resolve(CHECKOUT["properties"][name]).get("type") == "object" else {"a": 1}
     assert not schema(f"/components/schemas/CheckoutRequest/properties/{name}").is_valid(wrong)
     with pytest.raises(RequestInvalid) as refused:
         parse_checkout({name: wrong})

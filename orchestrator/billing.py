@@ -1,0 +1,86 @@
+"""Prepares the bill of an order with a real payment method.
+
+If the payment service or Stripe is slow or down, a Stripe order gets 503 and reserves nothing. The other methods do not
+call the payment service here.
+"""
+
+from typing import Final
+
+import msgspec
+
+from orchestrator.clients.provider import ProviderClient
+from orchestrator.identity import Identities
+from orchestrator.model.problems import ComponentUnavailable, RequestInvalid, TooManyUnpaid
+from orchestrator.origins import Origins
+from utils.domain.order import BillTerms, PaymentMethod, QueuedOrder, Reason, UnpaidLimits
+from utils.domain.settings import ShopSettings
+from utils.observe.logging import get_logger
+from utils.rpc.errors import FailedPrecondition, ServiceError
+
+log = get_logger()
+
+_CHECK_TIMEOUT_S: Final = 8.0
+_MINUTE_MS: Final = 60_000
+_DAY_MS: Final = 24 * 60 * _MINUTE_MS
+
+
+class Client(msgspec.Struct, frozen=True):
+    """Where a request came from."""
+
+    address: str = ""
+    # The request's Origin and Host headers, which have not been checked.
+    origin: str = ""
+    host: str = ""
+
+
+class Billing:
+    def __init__(self, identities: Identities, provider: ProviderClient, origins: Origins) -> None:
+        self._identities = identities
+        self._provider = provider
+        self._origins = origins
+
+    def billed(self, order: QueuedOrder, settings: ShopSettings, client: Client, *, timeout_s: float) -> QueuedOrder:
+        """Returns the order with its bill's terms. Raises RequestInvalid, ComponentUnavailable."""
+        method = order.instrument.method
+        if method.is_hosted and order.amount_cents:
+            self._check_provider(order, min(timeout_s, _CHECK_TIMEOUT_S))
+        storefront = self._origins.storefront(client.origin, client.host, settings.url)
+        terms = BillTerms(
+            due_at_ms=order.accepted_at_ms + _time_to_pay_ms(method, settings),
+            client_hash=self._identities.client_hash(client.address),
+            shop_name=settings.name,
+            return_url=f"{storefront}/?order={order.order_id}",
+        )
+        return msgspec.structs.replace(order, terms=terms)
+
+    def _check_provider(self, order: QueuedOrder, timeout_s: float) -> None:
+        try:
+            self._provider.check(order.instrument.method, order.currency, order.amount_cents, timeout_s=timeout_s)
+        except FailedPrecondition as error:
+            reason = Reason("amount_not_accepted", error.message, "/paymentMethod")
+            raise RequestInvalid(error.message, reasons=(reason,)) from error
+        except ServiceError as error:
+            log.warning("the payment provider cannot be used", order_id=order.order_id, error=error.message)
+            raise ComponentUnavailable(
+                "Card payment is temporarily unavailable; nothing was ordered. Please try again later."
+            ) from error
+
+
+def too_many_unpaid(limit: str, order: QueuedOrder, limits: UnpaidLimits) -> TooManyUnpaid:
+    """`limit` names the field of UnpaidLimits that the queue has applied."""
+    if order.quantity > (most := min(msgspec.structs.astuple(limits))):
+        advice = f"One order can have at most {most} copies. Please order fewer, or contact the shop."
+    elif limit == "in_total":
+        advice = "The shop is waiting for too many payments. Please try again later, or contact the shop."
+    else:
+        whose = "your network" if limit == "per_client_address" else "you"
+        advice = f"Too many copies ordered by {whose} are not paid yet. Please pay for them first, or contact the shop."
+    return TooManyUnpaid(f"Nothing was ordered. {advice}")
+
+
+def _time_to_pay_ms(method: PaymentMethod, settings: ShopSettings) -> int:
+    if method is PaymentMethod.STRIPE and settings.stripe:
+        return settings.stripe.minutes * _MINUTE_MS
+    details = settings.prepayment if method is PaymentMethod.PREPAYMENT else settings.on_collection
+    assert details is not None, "an order has a payment method that the shop does not offer"
+    return details.days * _DAY_MS

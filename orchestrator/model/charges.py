@@ -1,0 +1,61 @@
+"""Which delivery options serve a country, and what an order costs with one of them. All amounts include tax."""
+
+import math
+from collections.abc import Sequence
+from fractions import Fraction
+
+import msgspec
+
+from utils.domain.order import PricedItem
+from utils.domain.settings import DeliveryOption, ShopSettings
+from utils.domain.spelling import key
+
+
+class Charges(msgspec.Struct, frozen=True):
+    shipping_cents: int
+    total_cents: int
+    # The tax that the total includes.
+    tax_cents: int
+    # Empty in a shop without tax.
+    tax_percent: str
+
+
+def options_named(options: Sequence[DeliveryOption], name: str) -> list[DeliveryOption]:
+    """Ignores case, accents and punctuation, unless an option has exactly this name."""
+    if exact := [option for option in options if option.name == name]:
+        return exact
+    wanted = key(name)
+    # Existing clients call the fastest option "Overnight".
+    for spelled in (wanted, "nextday") if wanted == "overnight" else (wanted,):
+        if spelled and (found := [option for option in options if key(option.name) == spelled]):
+            return found
+    return []
+
+
+def options_serving(options: Sequence[DeliveryOption], country: str | None) -> list[DeliveryOption]:
+    """`country` is an ISO 3166 code, "" for any country that no option lists, or None if nothing can be sent there."""
+    listed = {option.name for option in options if country in option.countries}
+    return [
+        option
+        for option in options
+        if option.collect
+        or country in option.countries
+        or (country is not None and not option.countries and option.name not in listed)
+    ]
+
+
+def items_cents(items: Sequence[PricedItem]) -> int:
+    return sum(item.quantity * item.unit_price_cents for item in items)
+
+
+def charges_for(items: Sequence[PricedItem], option: DeliveryOption, country: str, settings: ShopSettings) -> Charges:
+    """Delivery is taxed at the rate of the books. The tax is rounded once, on the total, with halves rounded up."""
+    books_cents, further_books = items_cents(items), max(0, sum(item.quantity for item in items) - 1)
+    is_free = option.free_from_cents is not None and books_cents >= option.free_from_cents
+    shipping_cents = 0 if is_free else option.price_cents + further_books * option.each_further_book_cents
+    total_cents, tax = books_cents + shipping_cents, settings.tax
+    if tax.percent == "0" and not tax.by_country:
+        return Charges(shipping_cents, total_cents, 0, "")
+    percent = tax.percent if option.collect else tax.by_country.get(country, tax.percent)
+    rate = Fraction(percent)
+    return Charges(shipping_cents, total_cents, math.floor(total_cents * rate / (100 + rate) + Fraction(1, 2)), percent)

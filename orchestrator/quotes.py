@@ -1,0 +1,36 @@
+"""Tells a customer what a basket would cost with each delivery option. A quote orders nothing."""
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from orchestrator.model.charges import charges_for, items_cents
+from orchestrator.model.problems import RequestInvalid
+from orchestrator.model.schemas import parse_quote
+from orchestrator.pricing import Books, check_currency, price_items
+from utils.domain.order import Reason
+from utils.domain.settings import ShopSettings
+
+
+def quote(body: Mapping[str, Any], books: Books, current_settings: Callable[[], ShopSettings]) -> dict[str, Any]:
+    """Returns the response body of POST /quote. Raises RequestInvalid, BookAmbiguous, ComponentUnavailable."""
+    settings = current_settings()
+    request = parse_quote(body, settings)
+    priced = price_items(request.items, books)
+    check_currency(settings.currency, current_settings)
+    if priced.unknown_titles:
+        message = "The basket has a book that we do not sell."
+        raise RequestInvalid(message, reasons=(Reason("book_unknown", message, "/items"),))
+    options = []
+    for option in request.options:
+        charges = charges_for(priced.items, option, request.country, settings)
+        options.append(
+            {
+                "name": option.name,
+                "collect": option.collect,
+                "shippingCents": charges.shipping_cents,
+                "totalCents": charges.total_cents,
+                "taxCents": charges.tax_cents,
+                "taxPercent": charges.tax_percent or "0",
+            }
+        )
+    return {"currency": settings.currency, "itemsCents": items_cents(priced.items), "options": options}
