@@ -1,15 +1,17 @@
-"""`python -m payment`: the simulated payment provider."""
+"""`python -m payment`: the simulated bank, and the providers that collect real payments."""
 
 import asyncio
 from pathlib import Path
 
-from payment.config import PaymentConfig
+from payment.config import PaymentConfig, StripeConfig
 from payment.payments import Charge, Payments, open_journal
+from payment.provider_servicer import ProviderServicer
 from payment.servicer import PaymentServicer
 from payment.simulated_gateway import SimulatedGateway
 from utils.clocks.history import PAYMENT
 from utils.config import from_environment
 from utils.observe.logging import configure_logging
+from utils.pb.billing_pb2_grpc import add_ProviderServiceServicer_to_server
 from utils.pb.payment_pb2_grpc import add_PaymentServiceServicer_to_server
 from utils.rpc.service import run_service
 from utils.two_phase_commit.io.journal import JournalledParticipant
@@ -20,6 +22,11 @@ from utils.two_phase_commit.participant import Record
 async def main(stopping: asyncio.Event) -> None:
     config = from_environment(PaymentConfig)
     configure_logging("payment", config.node_id)
+    stripe = None
+    if (stripe_config := from_environment(StripeConfig)).key:
+        from payment.stripe_provider import StripeProvider  # noqa: PLC0415 - the SDK is large, and most shops lack a key
+
+        stripe = StripeProvider(stripe_config)
     journal = open_journal(Path(config.data_dir) / "payment.sqlite")
     payments = Payments(
         journal.database, SimulatedGateway(config.seed, config.card_success_rate, config.bank_success_rate)
@@ -27,7 +34,12 @@ async def main(stopping: asyncio.Event) -> None:
     participant = JournalledParticipant(journal, payments, Record[Charge], host=PAYMENT)
     server = config.server()
     add_PaymentServiceServicer_to_server(PaymentServicer(participant, payments), server)  # type: ignore[arg-type]
-    await serve_participant(participant, server, config, stopping)
+    add_ProviderServiceServicer_to_server(ProviderServicer(stripe), server)  # type: ignore[arg-type]
+    try:
+        await serve_participant(participant, server, config, stopping)
+    finally:
+        if stripe is not None:
+            await stripe.disconnect()
 
 
 if __name__ == "__main__":

@@ -1,8 +1,9 @@
 """Settings of the payment service."""
 
+import re
 from dataclasses import dataclass
 
-from utils.config import variable
+from utils.config import ConfigError, variable
 from utils.two_phase_commit.io.process import ParticipantConfig
 
 
@@ -14,3 +15,27 @@ class PaymentConfig(ParticipantConfig):
     bank_success_rate: float = variable("PAYMENT_BANK_SUCCESS_RATE", default=0.90, minimum=0, maximum=1)
     # The simulated gateway derives each outcome deterministically from this seed and the order id.
     seed: str = variable("PAYMENT_SEED", default="bookstore")
+
+
+@dataclass(frozen=True, kw_only=True)
+class StripeConfig:
+    """Without a key, the shop cannot use Stripe."""
+
+    secret_key: str = variable("STRIPE_SECRET_KEY", default="", secret=True)
+    # Only tests change the address.
+    api_base: str | None = variable("STRIPE_API_BASE", default=None)
+
+    def __post_init__(self) -> None:
+        if self.key and not re.fullmatch(r"[sr]k_(live|test)_[A-Za-z0-9_]+", self.key):
+            found = "is a publishable key" if self.key.startswith("pk_") else "is not a Stripe key"
+            raise ConfigError(f"STRIPE_SECRET_KEY {found}: use the secret key, which starts with sk_test_ or sk_live_")
+        if self.api_base and not re.fullmatch(r"https?://[^\s/@]+/?", self.api_base):
+            raise ConfigError("STRIPE_API_BASE must be an address without a path, such as http://127.0.0.1:12111")
+
+    @property
+    def key(self) -> str:
+        return self.secret_key.strip()
+
+    @property
+    def is_live(self) -> bool:
+        return self.key.startswith(("sk_live_", "rk_live_"))

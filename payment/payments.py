@@ -1,7 +1,8 @@
-"""The payment service's resource manager, which authorises, captures, voids and refunds payments.
+"""The payment service's resource manager, which authorises, captures, voids and refunds simulated payments.
 
-Each order has one row, which is never deleted. An authorisation never expires: only a decision or a newer attempt of
-the same order ends it.
+Each such payment has one row, which is never deleted. An authorisation never expires: only a decision or a newer
+attempt of the same order ends it. An order with a real payment method has no row, and always gets a vote to commit: its
+bill collects the money afterwards.
 """
 
 import enum
@@ -46,6 +47,8 @@ SCHEMA = (
     DROP TABLE orders;
     CREATE INDEX captures ON payments (order_id) WHERE captured;
     """,  # noqa: S608 - RECORDS is a constant
+    # From this version on, a journal record can hold a real payment method.
+    "",
 )
 
 
@@ -93,6 +96,8 @@ class Payments:
 
     def hold(self, attempt: Attempt, work: Charge) -> HoldResult:
         """Authorises the payment."""
+        if not work.instrument.method.is_simulated:
+            return HoldResult(VoteKind.COMMIT)
         if (reason := self._gateway.why_declined(attempt.order_id, work.instrument)) is not None:
             self.put(Payment(attempt, PaymentState.DECLINED, work))
             return HoldResult(VoteKind.ABORT, (reason,))
@@ -102,12 +107,14 @@ class Payments:
     def commit(self, attempt: Attempt, work: Charge) -> str:
         """Captures the payment."""
         code = self._gateway.confirmation_code(attempt)
-        self.put(Payment(attempt, PaymentState.CAPTURED, work, code))
+        if work.instrument.method.is_simulated:
+            self.put(Payment(attempt, PaymentState.CAPTURED, work, code))
         return code
 
     def release(self, attempt: Attempt, work: Charge) -> None:
         """Voids the authorisation."""
-        self.put(Payment(attempt, PaymentState.VOIDED, work))
+        if work.instrument.method.is_simulated:
+            self.put(Payment(attempt, PaymentState.VOIDED, work))
 
     def compensate(self, compensation: Compensation) -> Compensated:
         """Refunds a captured payment in full, with no time limit."""

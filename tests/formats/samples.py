@@ -182,6 +182,12 @@ PAYMENTS: Final[tuple[tuple[Record[Charge], Payment | None], ...]] = (
         Record(_FOURTH, Phase.COMMITTED, 4, confirmation_code="PAY-4"),
         Payment(_FOURTH, PaymentState.REFUNDED, _CHARGE, "PAY-4", "REF-4"),
     ),
+    (
+        Record(
+            Attempt("e" * 32, 4, 1), Phase.PREPARED, 5, Charge(990, PaymentInstrument(PaymentMethod.STRIPE, "", ""))
+        ),
+        None,
+    ),
 )
 FINISHED_BELOW: Final = 1
 

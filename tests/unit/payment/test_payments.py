@@ -188,3 +188,13 @@ def test_an_older_journal_is_migrated_and_then_supports_refunds(version: int, tm
     assert core.compensate(compensation(order=2)).refund_code
     assert core.decide(commit(attempt(order=1))).done
     core.journal.close()
+
+
+@pytest.mark.parametrize("method", [method for method in PaymentMethod if not method.is_simulated])
+def test_an_order_with_a_real_method_commits_without_a_simulated_payment(method: PaymentMethod) -> None:
+    core, instrument = PaymentCore(NEVER), PaymentInstrument(method, "", "")
+    for number in (1, 2):
+        assert core.prepare(transaction(attempt(number), instrument=instrument)).kind is VoteKind.COMMIT
+    assert core.decide(commit(attempt(2))).confirmation_code
+    assert core.state(order_id(1)) is None
+    assert core.payments.captures("", 10) == []

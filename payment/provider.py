@@ -1,0 +1,77 @@
+"""The interface of the providers that collect bills, and the provider for money that the owner handles."""
+
+from typing import Protocol
+
+import msgspec
+
+from utils.domain.bill import Bill, BillRefund, RefundState
+from utils.domain.bill_events import Expired, RefundReported, Report
+from utils.domain.order import QueuedOrder
+
+
+class BilledOrder(msgspec.Struct, frozen=True):
+    order: QueuedOrder
+    # The short order number that people see.
+    number: str
+    bill: Bill
+
+
+class EventPage(msgspec.Struct, frozen=True):
+    # Each entry is an order id and an event.
+    entries: tuple[tuple[str, Report], ...] = ()
+    # The cursor of the next page. Empty on the last page.
+    next: str = ""
+
+
+class Provider(Protocol):
+    """Performs the steps of utils/domain/bill_steps.py. A step returns None if there is nothing new.
+
+    A provider keeps no state about bills, and any step can be repeated, also concurrently. Every method raises
+    Unavailable while the provider cannot be used.
+    """
+
+    async def open(self, billed: BilledOrder) -> Report | None: ...
+
+    async def read(self, billed: BilledOrder) -> Report | None: ...
+
+    async def close(self, billed: BilledOrder) -> Report | None: ...
+
+    async def refund(self, billed: BilledOrder, refund: BillRefund) -> Report | None: ...
+
+    async def read_refund(self, billed: BilledOrder, refund: BillRefund) -> Report | None:
+        """Never creates a refund."""
+
+    async def events(self, since_ms: int, after: str = "") -> EventPage:
+        """Lists what has happened at the provider. An event may be listed more than once."""
+
+    async def check(self, amount_cents: int, currency: str) -> None:
+        """Raises FailedPrecondition, with a message for the customer, if the provider does not take the amount."""
+
+
+class ManualProvider(Provider):
+    """Bank transfers and payments at the counter. Only the owner sees this money, and only the owner can return it."""
+
+    async def open(self, billed: BilledOrder) -> None:
+        return None
+
+    async def read(self, billed: BilledOrder) -> None:
+        return None
+
+    async def close(self, billed: BilledOrder) -> Expired:
+        return Expired()
+
+    async def refund(self, billed: BilledOrder, refund: BillRefund) -> RefundReported:
+        return owed(refund, "The payment was made to the shop directly, so the shop must return it.")
+
+    async def read_refund(self, billed: BilledOrder, refund: BillRefund) -> None:
+        return None
+
+    async def events(self, since_ms: int, after: str = "") -> EventPage:
+        return EventPage()
+
+    async def check(self, amount_cents: int, currency: str) -> None:
+        return None
+
+
+def owed(refund: BillRefund, detail: str) -> RefundReported:
+    return RefundReported(RefundState.OWED, refund.refund_id, amount_cents=refund.amount_cents, detail=detail)

@@ -1,0 +1,127 @@
+"""The fields of Stripe's objects that the shop relies on, and the bill events that they mean.
+
+The SDK does not validate responses. Decoding them into these structs ensures that a malformed one changes no bill.
+"""
+
+from typing import Annotated, Any, Final, Generic, Literal, TypeVar
+
+import msgspec
+
+from payment.stripe_amounts import from_units
+from utils.domain.bill import RefundState
+from utils.domain.bill_events import Noticed, Received, RefundReported
+from utils.domain.order import ORDER_ID
+
+_T = TypeVar("_T")
+_Id = Annotated[str, msgspec.Meta(min_length=1, max_length=255)]
+_Units = Annotated[int, msgspec.Meta(ge=0, le=10**12)]
+
+_REFUND_STATES: Final = {
+    "pending": RefundState.PENDING,
+    "requires_action": RefundState.PENDING,
+    "succeeded": RefundState.SUCCEEDED,
+    "failed": RefundState.FAILED,
+    "canceled": RefundState.FAILED,
+}
+
+
+class Page(msgspec.Struct, Generic[_T]):
+    """Stripe lists the newest object first."""
+
+    data: list[_T]
+    has_more: bool
+
+
+class Tagged(msgspec.Struct, kw_only=True):
+    id: _Id
+    metadata: dict[str, str] | None = None
+
+    def tag(self, key: str) -> str:
+        return (self.metadata or {}).get(key, "")
+
+    def our_id(self, key: Literal["order_id", "refund_id"]) -> str:
+        """Returns "" unless the value has the form of our ids. Other programs on the account may use the same keys."""
+        return self.tag(key) if ORDER_ID.fullmatch(self.tag(key)) else ""
+
+
+class PaymentIntent(Tagged):
+    status: str
+
+
+class Session(Tagged):
+    status: Literal["open", "complete", "expired"]
+    payment_status: str
+    amount_total: _Units
+    currency: str
+    livemode: bool
+    expires_at: _Units
+    # This is only an id unless the request has expanded it.
+    payment_intent: PaymentIntent | str | None
+    url: Annotated[str, msgspec.Meta(pattern="^https?://")] | None = None
+
+    def payment(self, currency: str, *, is_live: bool) -> Received | Noticed:
+        """Returns the event for a paid session. `currency` is the order's, and `is_live` is the key's mode."""
+        intent = self.payment_intent
+        payment_id = intent.id if isinstance(intent, PaymentIntent) else intent
+        amount_cents = from_units(self.amount_total, currency)
+        if self.livemode != is_live:
+            problem = f"in {'live' if self.livemode else 'test'} mode, which is not the mode of the shop's key"
+        elif self.currency.upper() != currency:
+            problem = f"in {self.currency.upper()} instead of {currency}"
+        elif not amount_cents or not payment_id:
+            problem = "without a valid amount or id"
+        else:
+            return Received(amount_cents, self.id, payment_id)
+        return Noticed(self.id, f"Stripe reports a payment {problem}. Look for {payment_id or self.id} in Stripe.")
+
+
+class Refund(Tagged):
+    status: Literal["pending", "requires_action", "succeeded", "failed", "canceled"]
+    amount: _Units
+    currency: str
+    payment_intent: str | None
+    failure_reason: str | None = None
+
+    @property
+    def state(self) -> RefundState:
+        return _REFUND_STATES[self.status]
+
+    def report(self, refund_id: str) -> RefundReported | Noticed:
+        """`refund_id` is our id of the refund, or empty if the shop did not request it."""
+        if not (amount_cents := from_units(self.amount, self.currency.upper())):
+            return Noticed(self.id, f"Stripe reports a refund without a valid amount. Look for {self.id} in Stripe.")
+        detail = f"Stripe reports {self.failure_reason or self.status}." if self.state is RefundState.FAILED else ""
+        return RefundReported(self.state, refund_id, self.id, amount_cents, detail)
+
+
+class Dispute(msgspec.Struct):
+    id: _Id
+    payment_intent: str | None
+
+    def notice(self) -> Noticed:
+        return Noticed(self.id, f"The customer's bank disputes the payment. Respond to {self.id} in Stripe.")
+
+
+class Event(msgspec.Struct):
+    """Only `id` is required, so that one strange event cannot make a whole page unreadable."""
+
+    id: _Id
+    type: Any = None
+    livemode: Any = None
+    data: Any = None
+
+    def subject(self) -> Session | Refund | Dispute | None:
+        """Returns None for an event of another type or shape."""
+        try:
+            return msgspec.convert(self.data["object"], EVENT_SUBJECTS[self.type])
+        except (msgspec.ValidationError, LookupError, TypeError):
+            return None
+
+
+EVENT_SUBJECTS: Final[dict[str, type[Session | Refund | Dispute]]] = {
+    "checkout.session.completed": Session,
+    "refund.created": Refund,
+    "refund.updated": Refund,
+    "refund.failed": Refund,
+    "charge.dispute.created": Dispute,
+}
