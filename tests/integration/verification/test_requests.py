@@ -28,6 +28,40 @@ async def test_a_bank_transfer_is_checked_by_its_iban(services: VerificationServ
     assert not detected.outcome.stopped
 
 
+async def outcomes(services: VerificationServices, verify: dict[str, Any], detect: dict[str, Any]) -> Any:
+    """Verifies an order with a real payment method. `verify` and `detect` override the fields of the two requests."""
+    start = services.start_message(deadline_s=30)
+    real: dict[str, Any] = {"payment_method": order_pb2.PAYMENT_METHOD_STRIPE, "card": None}
+    return await asyncio.gather(services.verify(start, **real | verify), services.detect(start, **real | detect))
+
+
+@pytest.mark.parametrize("method", ["STRIPE", "PREPAYMENT", "ON_COLLECTION"])
+async def test_a_real_method_needs_no_card_and_collection_no_address(
+    services: VerificationServices, method: str
+) -> None:
+    fields = {"payment_method": f"PAYMENT_METHOD_{method}", "billing_address": None}
+    verified, detected = await outcomes(services, fields | {"collect": True}, fields | {"device_language": "en-GB"})
+    assert verified.instrument == order_pb2.PaymentInstrument(method=f"PAYMENT_METHOD_{method}")
+    assert (list(verified.outcome.reasons), detected.outcome.stopped, detected.risk_score) == ([], False, 0)
+
+
+async def test_a_shipping_address_is_checked_like_the_billing_address(services: VerificationServices) -> None:
+    address = order_pb2.Address(city="Austin", zip="787", country="US")
+    verified, _ = await outcomes(services, {"shipping_address": address}, {})
+    assert [(reason.field, reason.message) for reason in verified.outcome.reasons] == [
+        ("/shippingAddress/street", "Your shipping address has no street."),
+        ("/shippingAddress/zip", "Enter a valid postal code for US, for example 95014."),
+    ]
+
+
+@pytest.mark.parametrize(("currency", "score"), [("", 20), ("GBP", 20), ("JPY", 0), ("IDR", 0)])
+async def test_an_amount_is_high_only_in_a_currency_like_the_euro(
+    services: VerificationServices, currency: str, score: int
+) -> None:
+    _, detected = await outcomes(services, {}, {"amount_cents": 20_000_000, "currency": currency})
+    assert detected.risk_score == score
+
+
 REFUSED_BY_BOTH: list[dict[str, Any]] = [
     {"items": items(101)},
     {"items": items(1, quantity=10_001)},
@@ -49,7 +83,9 @@ async def test_requests_beyond_the_limits_are_refused_without_a_verdict(
             await call(services.start_message(), **fields)
 
 
-@pytest.mark.parametrize("fields", [{"card": CARD}, {"amount_cents": 10**12 + 1}, {"device_language": LONG}])
+@pytest.mark.parametrize(
+    "fields", [{"card": CARD}, {"amount_cents": 10**12 + 1}, {"device_language": LONG}, {"currency": "euro"}]
+)
 async def test_fraud_detection_refuses_a_security_code_and_what_is_out_of_bounds(
     services: VerificationServices, fields: dict[str, Any]
 ) -> None:

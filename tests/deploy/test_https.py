@@ -1,0 +1,179 @@
+"""Runs docker/Caddyfile with Caddy, which gets its certificate from the ACME test server Pebble, all on loopback."""
+
+import json
+import os
+import shutil
+import socket
+import ssl
+import subprocess
+import threading
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+import uvicorn
+import yaml
+
+from bookstore.launcher.ports import is_in_use, reserve_ports
+from deploy.compose_file import ROOT
+from frontend.proxy import Proxy
+from frontend.server import PAGE, page_app
+from orchestrator.edge import Edge
+from tests.support.needs import needs
+from tests.support.platforms import needs_loopback_aliases
+from tests.support.waiting import eventually
+from tests.unit.orchestrator.test_edge import echo
+from utils.identity.authority import Authorities
+from utils.identity.distribution import CertificateOwner, distribute
+from utils.identity.files import CERTIFICATE, KEY, TRUSTED
+from utils.web_page import security_headers
+
+pytestmark = [
+    needs("caddy", is_there=bool(shutil.which("caddy")), otherwise="Caddy is not installed"),
+    needs("pebble", is_there=bool(shutil.which("pebble-challtestsrv")), otherwise="Pebble is not installed"),
+]
+
+# Only Pebble's mock DNS server is asked for this name.
+DOMAIN = "shop.example.org"
+
+
+@dataclass(frozen=True)
+class Site:
+    http_port: int
+    https_port: int
+    # Trusts only Pebble's root certificate.
+    trust: ssl.SSLContext
+    log: Path
+
+    def request(self, path: str, method: str = "GET", *, visitor: str = "127.0.0.1", **headers: str) -> httpx.Response:
+        transport = httpx.HTTPTransport(verify=self.trust, local_address=visitor)
+        with httpx.Client(transport=transport, timeout=60, trust_env=False) as http:
+            url = f"https://127.0.0.1:{self.https_port}{path}"
+            return http.request(method, url, headers={"Host": DOMAIN, **headers}, extensions={"sni_hostname": DOMAIN})
+
+    def has_certificate(self) -> bool:
+        try:
+            return self.request("/config.json").is_success
+        except httpx.ConnectError:
+            return False
+
+
+@contextmanager
+def running(log: Path, port: int, *command: str | Path, **variables: object) -> Iterator[None]:
+    """Runs a server that listens on `port`. It inherits no proxy settings, and its home is the log's directory."""
+    environment = {"PATH": os.environ["PATH"], "HOME": log.parent, **variables}
+    with (
+        log.open("w") as output,
+        subprocess.Popen(
+            command, env={name: str(value) for name, value in environment.items()}, stdout=output, stderr=output
+        ) as process,
+    ):
+        try:
+            eventually(lambda: is_in_use(port), log.read_text)
+            yield
+        finally:
+            process.kill()
+
+
+@contextmanager
+def serving(app: Any) -> Iterator[str]:
+    """Serves an ASGI application, and yields its address."""
+    config = uvicorn.Config(app, lifespan="off", ws="none", proxy_headers=False, log_config=None)
+    server = uvicorn.Server(config)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        thread = threading.Thread(target=server.run, args=([listener],))
+        thread.start()
+        try:
+            yield f"127.0.0.1:{listener.getsockname()[1]}"
+        finally:
+            server.should_exit = True
+            thread.join()
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    home = tmp_path_factory.mktemp("https")
+    http, https, acme, management, dns, dns_management, unused = reserve_ports(7)
+    # Pebble's own HTTPS needs a certificate for localhost.
+    authorities = Authorities(home / "authority", lifetime=timedelta(days=1), overlap=timedelta(hours=1))
+    distribute(authorities, [CertificateOwner.parse("payment/pebble")], home)
+    tls = home / "pebble"
+    pebble = {
+        "listenAddress": f"127.0.0.1:{acme}", "managementListenAddress": f"127.0.0.1:{management}",
+        "certificate": str(tls / CERTIFICATE), "privateKey": str(tls / KEY), "httpPort": http, "tlsPort": https,
+    }  # fmt: skip
+    (home / "pebble.json").write_text(json.dumps({"pebble": pebble}))
+    with ExitStack() as stack:
+        stack.enter_context(running(
+            home / "dns.log", dns, "pebble-challtestsrv", f"-dns01=127.0.0.1:{dns}", "-defaultIPv6=",
+            f"-management=127.0.0.1:{dns_management}", "-http01=", "-https01=", "-tlsalpn01=",
+        ))  # fmt: skip
+        stack.enter_context(running(
+            home / "pebble.log", acme, "pebble", "-config", home / "pebble.json", "-dnsserver", f"127.0.0.1:{dns}",
+            PEBBLE_VA_NOSLEEP=1, PEBBLE_WFE_NONCEREJECT=0,
+        ))  # fmt: skip
+        stack.enter_context(running(
+            home / "caddy.log", https, "caddy", "run", "--config", ROOT / "docker/Caddyfile",
+            SHOP_DOMAIN=DOMAIN, ACME_CA=f"https://localhost:{acme}/dir", SSL_CERT_FILE=tls / TRUSTED,
+            BIND_HOST="127.0.0.1", HTTP_PORT=http, HTTPS_PORT=https,
+            ORCHESTRATOR=stack.enter_context(serving(api)),
+            FRONTEND=stack.enter_context(serving(page_app(8081, Proxy("127.0.0.1", unused, PAGE / "unavailable.html")))),
+        ))  # fmt: skip
+        eventually(lambda: is_in_use(management), "Pebble serves its root certificate")
+        of_pebble = ssl.create_default_context(cafile=tls / TRUSTED)
+        root = httpx.get(f"https://localhost:{management}/roots/0", verify=of_pebble, timeout=60, trust_env=False)
+        site = Site(http, https, ssl.create_default_context(cadata=root.text), home / "caddy.log")
+        eventually(site.has_certificate, site.log.read_text)
+        yield site
+
+
+async def api(scope: dict[str, Any], receive: Any, send: Any) -> None:
+    """The orchestrator's edge in front of an echo application. For a lost order, it drops the connection."""
+    if scope["path"] == "/v2/orders/lost":
+        send.__self__.transport.abort()
+        return
+    edge = Edge(echo, trusted_proxies=["127.0.0.1"])
+    await edge(scope, receive, send)
+    await edge.close()
+
+
+def test_the_page_is_served_with_a_certificate_from_acme_and_may_call_only_its_own_origin(site: Site) -> None:
+    response = site.request("/")
+    assert response.content == (PAGE / "index.html").read_bytes()
+    expected = {**security_headers("'self'"), "Strict-Transport-Security": "max-age=31536000"}
+    assert {name: response.headers.get(name) for name in expected} == expected
+    assert site.request("/config.json").json() == {"orchestratorPort": site.https_port}
+
+
+def test_http_redirects_to_https(site: Site) -> None:
+    url = f"http://127.0.0.1:{site.http_port}/book/dune?x=1"
+    response = httpx.get(url, headers={"Host": DOMAIN}, timeout=60, trust_env=False)
+    assert (response.status_code, response.headers["Location"]) == (308, f"https://{DOMAIN}/book/dune?x=1")
+
+
+def test_every_route_of_the_api_is_public_except_the_internal_ones(site: Site) -> None:
+    paths = yaml.safe_load((ROOT / "utils/api/bookstore.yaml").read_text())["paths"]
+    of_the_page = {path for path in paths if path.startswith(("/book/", "/covers/", "/sitemap", "/robots"))} | {"/"}
+    statuses = {path: site.request(path).status_code for path in paths.keys() - of_the_page}
+    assert {path: status for path, status in statuses.items() if status != 200} == {
+        "/readyz": 404,
+        "/api/database/stock/{book}": 404,
+    }
+
+
+@needs_loopback_aliases
+@pytest.mark.parametrize("forged", [{}, {"X-Forwarded-For": "203.0.113.7"}])
+def test_the_orchestrator_sees_the_visitor_s_address_and_no_forged_one(site: Site, forged: dict[str, str]) -> None:
+    echoed = site.request("/v2/checkout", "POST", visitor="127.0.0.2", **forged).json()
+    assert (echoed["REMOTE_ADDR"], echoed["HTTP_X_FORWARDED_FOR"]) == ("127.0.0.2", "127.0.0.2")
+
+
+def test_a_failed_request_is_logged_without_the_visitor_s_data(site: Site) -> None:
+    assert site.request("/v2/orders/lost", **{"Idempotency-Key": "private"}).status_code == 502
+    eventually(lambda: '"status":502' in site.log.read_text(), "Caddy logs the failure")
+    assert [word for word in ("orders/lost", "private", "remote_ip") if word in site.log.read_text()] == []
