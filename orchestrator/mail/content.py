@@ -1,0 +1,102 @@
+"""What a message says. It is rendered from the order's current record, which may have changed since it was queued.
+
+Each kind has one template, which is rendered twice: with the macros of text.jinja, and with those of html.jinja.
+"""
+
+import functools
+import re
+import textwrap
+from datetime import UTC, datetime
+from typing import Any
+from zoneinfo import ZoneInfo
+
+import jinja2
+from babel import Locale
+from babel.dates import format_date
+from utils.addresses import address_lines
+
+from utils.domain.bill import RETURNED, BillRefund, BillState
+from utils.domain.delivery import Delivery
+from utils.domain.mail import Mail, MailKind, MailState
+from utils.domain.money import format_cents
+from utils.domain.order import Confidential
+from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord
+from utils.domain.settings import ShopSettings
+from utils.money_text import display_amount
+
+
+class Content(Confidential, frozen=True):
+    # ASCII, without any text from customers or settings.
+    subject: str
+    text: str
+    html: str
+
+
+def is_true(record: OrderRecord, mail: Mail) -> bool:
+    """Returns False if later events have made the message wrong or pointless."""
+    bill = record.bill
+    match mail.kind:
+        case MailKind.INSTRUCTIONS:
+            return bill is not None and bill.state is BillState.DUE and bill.received_cents < bill.amount_cents
+        case MailKind.SHIPPED:
+            return record.is_sent and bool(record.items_left)
+        case MailKind.REFUNDED if bill is not None:
+            return (refund := _refund(record, mail)) is not None and refund.state in RETURNED
+        case MailKind.LAPSED:
+            return bill is not None and bill.closing is not None
+        case MailKind.ATTENTION:
+            return bill is not None and bool(bill.open_notices or bill.owed_cents)
+    return True
+
+
+def render(record: OrderRecord, number: int, delivery: Delivery | None, settings: ShopSettings) -> Content:
+    order, mail = record.order, record.mails[number]
+    assert order is not None, "only an approved order has mail"
+    zone, locale = ZoneInfo(settings.time_zone) if settings.time_zone else UTC, Locale.parse(settings.locale, sep="-")
+    earlier = (it for it in record.mails[:number] if not it.kind.is_for_owner)
+    values = {
+        "record": record,
+        "order": order,
+        "bill": record.bill,
+        "method": order.instrument.method,
+        "refund": _refund(record, mail),
+        "delivery": delivery,
+        "shop": settings,
+        "number": order_number(record.position),
+        "is_for_owner": mail.kind.is_for_owner,
+        "is_first": not any(it.state is MailState.SENT for it in earlier),
+        "money": lambda cents: display_amount(cents, order.currency, settings.locale),
+        "plain_amount": lambda cents: format_cents(cents, order.currency),
+        "date": lambda at_ms: format_date(datetime.fromtimestamp(at_ms / 1_000, zone).date(), "long", locale),
+    }
+    text: Any
+    text, html = (
+        _environment(form).get_template(f"{mail.kind}.jinja").make_module(values) for form in ("text", "html")
+    )
+    return Content(text.subject, re.sub(r"\n{3,}", "\n\n", str(text)).strip() + "\n", str(html))
+
+
+def _refund(record: OrderRecord, mail: Mail) -> BillRefund | None:
+    return next((it for it in record.bill.refunds if it.refund_id == mail.refund_id), None) if record.bill else None
+
+
+def _one_line(text: str) -> str:
+    """Removes line breaks, with which a name could imitate the shop's own text, and control and bidi characters."""
+    return re.sub(r"[\x00-\x20\x7f-\x9f\u2028-\u202e\u2066-\u2069]+", " ", text).strip()
+
+
+@functools.cache
+def _environment(form: str) -> jinja2.Environment:
+    environment = jinja2.Environment(
+        loader=jinja2.PackageLoader("orchestrator.mail"),
+        autoescape=form == "html",  # noqa: S701 - the other form is plain text
+        undefined=jinja2.StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+    )
+    wrap = functools.partial(textwrap.fill, width=76, break_long_words=False, break_on_hyphens=False)
+    environment.filters |= {"one_line": _one_line, "wrap": wrap}
+    environment.globals["address_lines"] = address_lines
+    environment.globals["ui"] = environment.get_template(f"{form}.jinja").module
+    return environment

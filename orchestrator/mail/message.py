@@ -1,0 +1,90 @@
+"""Turns an outbox entry into a MIME message.
+
+The only header that a customer can influence is the address, which `mailbox` has checked.
+"""
+
+import email.policy
+import hashlib
+import re
+from datetime import UTC, datetime
+from email.header import Header
+from email.message import EmailMessage
+from email.utils import format_datetime
+from typing import Final
+
+from orchestrator.mail.content import is_true, render
+from orchestrator.mail.mailbox import mailbox
+from orchestrator.mail.smtp_url import SmtpServer
+from utils.domain.delivery import Delivery
+from utils.domain.mail import MailKind
+from utils.domain.order import Confidential
+from utils.domain.order_record import OrderRecord
+from utils.domain.settings import ShopSettings
+from utils.sealing import Sealer
+
+# Only a local mail server accepts this sender.
+_LAST_RESORT_SENDER: Final = "bookstore@localhost"
+# Headers are encoded here and written as they are. The standard library would decode any text that looks encoded.
+_POLICY: Final = email.policy.SMTPUTF8.clone(cte_type="7bit", refold_source="none")
+
+
+class Message(Confidential, frozen=True):
+    sender: str
+    recipient: str
+    content: bytes
+
+
+class SkippedError(Exception):
+    """The message must not be sent. The text says why, and can be logged."""
+
+
+def message_id(order_id: str, number: int) -> str:
+    """The id hides the order id, which gives access to the order. It has no part that settings could change."""
+    return f"<{hashlib.sha256(f'mail {order_id} {number}'.encode()).hexdigest()[:32]}@bookstore.invalid>"
+
+
+def compose(record: OrderRecord, number: int, settings: ShopSettings, server: SmtpServer, sealer: Sealer) -> Message:
+    """Builds the message `record.mails[number]`. Raises SkippedError or CannotOpenError."""
+    mail = record.mails[number]
+    if not is_true(record, mail):
+        raise SkippedError("the order has changed since")
+    delivery = None
+    # A warning about money has no personal data, and must reach the owner even after that data is erased.
+    if mail.kind is not MailKind.ATTENTION:
+        if not record.delivery:
+            raise SkippedError("the customer's data is erased")
+        delivery = Delivery.decoded(sealer.open(record.delivery, record.order_id))
+    owner, customer = mailbox(settings.email), delivery and mailbox(delivery.customer.contact)
+    recipient, reply_to = (owner, customer) if mail.kind.is_for_owner else (customer, owner)
+    if not recipient:
+        raise SkippedError(
+            "the settings have no email" if mail.kind.is_for_owner else "the contact is no email address"
+        )
+    sender = server.sender or owner or mailbox(server.username) or _LAST_RESORT_SENDER
+    content = render(record, number, delivery, settings)
+    headers = {
+        "From": f"{_phrase(settings.name)} <{sender}>",
+        "To": recipient,
+        "Subject": content.subject,
+        "Date": format_datetime(datetime.now(UTC)),
+        "Message-ID": message_id(record.order_id, number),
+        # These ask for no out-of-office reply (RFC 3834, and Exchange).
+        "Auto-Submitted": "auto-generated",
+        "X-Auto-Response-Suppress": "OOF, AutoReply",
+    }
+    # A non-ASCII address here would make the whole message depend on SMTPUTF8.
+    if reply_to and reply_to != sender and reply_to.isascii():
+        headers["Reply-To"] = reply_to
+    message = EmailMessage(_POLICY)
+    for name, value in headers.items():
+        message.set_raw(name, value)
+    message.set_content(content.text, cte="quoted-printable")
+    message.add_alternative(content.html, subtype="html", cte="quoted-printable")
+    return Message(sender, recipient, message.as_bytes())
+
+
+def _phrase(name: str) -> str:
+    name = " ".join(name.split())
+    if re.fullmatch(r"[A-Za-z0-9 .,'&()!:-]*", name):
+        return f'"{name}"'
+    return Header(name, "utf-8", header_name="From").encode()
