@@ -1,0 +1,78 @@
+"""A shop, a customer and their orders, for the tests of email."""
+
+from msgspec.structs import replace
+
+from orchestrator.mail.message import compose
+from orchestrator.mail.smtp_url import parse_smtp_url
+from tests.support.mail_server import ReceivedMail
+from utils.domain import bill_events
+from utils.domain.delivery import Delivery
+from utils.domain.mail import Mail, MailKind
+from utils.domain.order import Address, BillTerms, Customer, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
+from utils.domain.order_record import OrderRecord, OrderState
+from utils.domain.settings import Prepayment, ShopSettings, Texts
+from utils.sealing import Sealer
+
+ORDER_ID = "0123456789abcdef" * 2
+SEALER = Sealer(["a key for the tests of email"])
+# 30 June 2026, 23:30 UTC, which is already 1 July in London.
+ORDERED_AT_MS = 1_782_862_200_000
+DAY_MS = 86_400_000
+
+SHOP = ShopSettings(
+    name="Moor Books",
+    email="shop@moor.example",
+    phone="01947 000000",
+    address="2 Fell Road\nKendal LA9 4AA",
+    url="https://moor.example",
+    currency="GBP",
+    locale="en-GB",
+    time_zone="Europe/London",
+    texts=Texts(terms="We ship within a week.", returns="Return a book within 30 days.\n\nWe pay the postage."),
+    prepayment=Prepayment("Moor Books Ltd", "GB82WEST12345698765432"),
+)
+DELIVERY = Delivery(
+    Customer("Ann Reader", "ann@example.org"),
+    Address("5 Elm Street", "Austin", "TX", "78701", "US"),
+    "Standard",
+    recipient="Bob Reader",
+    billing_address=Address("1 High Street", "York", "", "YO1 7HH", "GB"),
+)
+
+
+def order_of(method: PaymentMethod, order_id: str = ORDER_ID, currency: str = "GBP") -> QueuedOrder:
+    return QueuedOrder(
+        order_id,
+        (PricedItem("emma", 2, 1_250, "Emma (paperback)", location="Shelf 9"), PricedItem("Persuasion", 1, 800)),
+        shipping_cents=290,
+        amount_cents=3_590,
+        instrument=PaymentInstrument(method, "", ""),
+        accepted_at_ms=ORDERED_AT_MS,
+        currency=currency,
+        tax_cents=235,
+        tax_percent="7",
+        notify=True,
+        terms=None if method.is_simulated else BillTerms(ORDERED_AT_MS + 7 * DAY_MS),
+    )
+
+
+def record_of(
+    method: PaymentMethod, *events: bill_events.BillEvent, delivery: Delivery = DELIVERY, currency: str = "GBP"
+) -> OrderRecord:
+    """Returns the approved order 001-041, after the events have happened to its bill."""
+    order = order_of(method, currency=currency)
+    bill = None if method.is_simulated else bill_events.new_bill(order)
+    for event in events:
+        bill = bill_events.apply(order, bill, event, ORDERED_AT_MS + DAY_MS)
+    sealed = SEALER.seal(delivery.encoded(), ORDER_ID)
+    return OrderRecord(ORDER_ID, OrderState.APPROVED, 104, b"", order=order, bill=bill, delivery=sealed)
+
+
+def mail_about(
+    record: OrderRecord, kind: MailKind, shop: ShopSettings = SHOP, smtp_url: str = "smtp://localhost"
+) -> ReceivedMail:
+    """Adds a message to the outbox, and returns it as its recipient would get it."""
+    refund_id = record.bill.refunds[-1].refund_id if kind is MailKind.REFUNDED and record.bill else ""
+    record = replace(record, mails=(*record.mails, Mail(kind, refund_id=refund_id)))
+    message = compose(record, len(record.mails) - 1, shop, parse_smtp_url(smtp_url), SEALER)
+    return ReceivedMail(message.sender, (message.recipient,), message.content)

@@ -1,0 +1,235 @@
+import html
+import re
+
+import pytest
+from msgspec.structs import replace
+
+from orchestrator.mail.message import SkippedError
+from tests.support.mail_server import ReceivedMail
+from tests.unit.mail.examples import DAY_MS, DELIVERY, ORDER_ID, ORDERED_AT_MS, SHOP, mail_about, record_of
+from utils.domain import bill_events as events
+from utils.domain.bill import RefundState
+from utils.domain.mail import Mail, MailKind, MailState
+from utils.domain.order import Address, Customer, PaymentMethod
+from utils.domain.order_record import OrderRecord, Sent
+from utils.domain.settings import ShopSettings
+
+CARD, STRIPE, PREPAYMENT = PaymentMethod.CARD, PaymentMethod.STRIPE, PaymentMethod.PREPAYMENT
+OPENED = events.Opened("cs_1", "https://pay.example/cs_1")
+PAID = (OPENED, events.Received(3_590, "cs_1", "pi_1"))
+ONE_EMMA = events.Refund("one", "Olga", "A rude customer", copies={"emma": 1})
+COLLECTION = replace(DELIVERY, collect=True, shipping_method="Collection", address=Address("", "", "", "", ""))
+SENT = Sent("Olga", "list-1", ORDERED_AT_MS + 2 * DAY_MS)
+
+
+def reported(state: RefundState) -> events.RefundReported:
+    return events.RefundReported(state, events.refund_id_of(ORDER_ID, "one"), "re_1", detail="The card is closed.")
+
+
+def with_contact(contact: str) -> OrderRecord:
+    return record_of(CARD, delivery=replace(DELIVERY, customer=Customer("Ann", contact)))
+
+
+def expect(mail: ReceivedMail, *phrases: str, never: tuple[str, ...] = ()) -> None:
+    """Checks what a reader sees, in both forms of the message."""
+    for body in (mail.text, html.unescape(re.sub(r"<[^>]*>", " ", mail.html))):
+        seen = " ".join(body.replace(": ", " ").split())
+        assert [phrase for phrase in phrases if phrase not in seen] == [], seen
+        assert [phrase for phrase in never if phrase in seen] == [], seen
+
+
+def test_a_receipt_states_the_order_and_the_shops_terms() -> None:
+    mail = mail_about(record_of(STRIPE, *PAID), MailKind.RECEIPT)
+    assert (mail.sender, mail.recipients) == ("shop@moor.example", ("ann@example.org",))
+    assert (mail.subject, mail.message["Auto-Submitted"]) == ("Receipt for order 001-041", "auto-generated")
+    expect(
+        mail,
+        "your payment of £35.90 by card on 2 July 2026",
+        "Order 001-041 of 1 July 2026",
+        "2 × Emma (paperback) (£12.50 each) £25.00 1 × Persuasion £8.00 Delivery (Standard) £2.90 Total £35.90",
+        "Included tax (7%) £2.35",
+        "Bob Reader 5 Elm Street Austin, TX 78701 United States",
+        "Ann Reader 1 High Street York YO1 7HH United Kingdom",
+        "We ship within a week.",
+        "Return a book within 30 days. We pay the postage.",
+        "Moor Books 2 Fell Road Kendal LA9 4AA 01947 000000 shop@moor.example",
+        never=("Shelf 9", "simulated"),
+    )
+    link = f"https://moor.example/?order={ORDER_ID}"
+    assert link in mail.text.splitlines()
+    assert f'href="{link}"' in mail.html
+
+
+def test_amounts_are_in_the_orders_currency_after_the_shop_has_changed_its_own() -> None:
+    expect(mail_about(record_of(STRIPE, *PAID, currency="JPY"), MailKind.RECEIPT), "Total JP¥3,590", never=("£",))
+
+
+@pytest.mark.parametrize(("state", "has_terms"), [(MailState.SENT, False), (MailState.SKIPPED, True)])
+def test_the_terms_are_in_the_first_message_that_the_customer_gets(state: MailState, has_terms: bool) -> None:
+    earlier = (Mail(MailKind.INSTRUCTIONS, state), Mail(MailKind.NEW_ORDER, MailState.SENT))
+    record = replace(record_of(PREPAYMENT, events.Received(3_590)), mails=earlier)
+    assert ("We ship within a week." in mail_about(record, MailKind.RECEIPT).text) == has_terms
+
+
+@pytest.mark.parametrize("kind", [MailKind.RECEIPT, MailKind.REFUNDED, MailKind.NEW_ORDER])
+def test_a_simulated_payment_is_called_simulated(kind: MailKind) -> None:
+    mail = mail_about(record_of(CARD), kind)
+    assert mail.subject.endswith("001-041 (simulated payment)")
+    expect(mail, "was simulated")
+
+
+def test_instructions_say_how_to_pay_what_is_still_due() -> None:
+    expect(
+        mail_about(record_of(PREPAYMENT), MailKind.INSTRUCTIONS),
+        "transfer £35.90 by 8 July 2026",
+        "Account holder Moor Books Ltd IBAN GB82 WEST 1234 5698 7654 32 Amount £35.90 Reference 001-041",
+    )
+    expect(mail_about(record_of(PREPAYMENT, events.Received(590)), MailKind.INSTRUCTIONS), "transfer £30.00 by")
+    expect(mail_about(record_of(PREPAYMENT), MailKind.INSTRUCTIONS, replace(SHOP, prepayment=None)), "ask us for our")
+    expect(
+        mail_about(record_of(PaymentMethod.ON_COLLECTION, delivery=COLLECTION), MailKind.INSTRUCTIONS),
+        "collect them by 8 July 2026, and pay £35.90 in the shop",
+        "Moor Books 2 Fell Road",
+        never=("IBAN", "Delivery"),
+    )
+
+
+def test_a_shipping_notice_lists_only_the_books_that_were_not_refunded() -> None:
+    mail = mail_about(replace(record_of(STRIPE, *PAID, ONE_EMMA), sent=SENT), MailKind.SHIPPED)
+    assert mail.subject == "Order 001-041 has been shipped"
+    expect(mail, "on 3 July 2026. 1 × Emma (paperback) 1 × Persuasion", "Bob Reader")
+    mail = mail_about(replace(record_of(STRIPE, *PAID, delivery=COLLECTION), sent=SENT), MailKind.SHIPPED)
+    assert mail.subject == "Order 001-041 is ready for collection"
+    expect(mail, "Collect your books at", never=("shipped",))
+
+
+def test_a_refund_notice_has_the_amount_and_nothing_private() -> None:
+    mail = mail_about(record_of(STRIPE, *PAID, ONE_EMMA, reported(RefundState.SUCCEEDED)), MailKind.REFUNDED)
+    expect(mail, "refunded £12.50", "back to your card", "1 × Emma (paperback)", never=("rude", "Olga", "Persuasion"))
+
+
+@pytest.mark.parametrize(
+    ("record", "phrases"),
+    [
+        (record_of(STRIPE, events.NotOpened()), ("This was our fault", "not been charged")),
+        (record_of(STRIPE, OPENED, events.Expired("cs_1")), ("time to pay for order 001-041 has run out",)),
+        (record_of(STRIPE, events.Withdraw()), ("as you asked",)),
+        (record_of(PREPAYMENT, events.Cancel()), ("We have cancelled order 001-041. Please do not pay",)),
+        (record_of(PREPAYMENT, events.Cancel(), events.Received(3_590)), ("We owe you £35.90",)),
+    ],
+)
+def test_a_lapse_notice_gives_the_cause(record: OrderRecord, phrases: tuple[str, ...]) -> None:
+    expect(mail_about(record, MailKind.LAPSED), *phrases)
+
+
+def test_the_owner_hears_of_an_order_and_can_reply_to_the_customer() -> None:
+    mail = mail_about(record_of(PREPAYMENT), MailKind.NEW_ORDER)
+    assert (mail.recipients, mail.message["Reply-To"]) == (("shop@moor.example",), "ann@example.org")
+    expect(mail, "not paid yet", "bookstore orders paid 001-041 --amount 35.90", "Total £35.90", "Bob Reader")
+    expect(mail_about(record_of(PREPAYMENT, events.Received(3_590)), MailKind.NEW_ORDER), "is paid", never=("not",))
+    expect(mail_about(with_contact("+44 20 7946 0000"), MailKind.NEW_ORDER), "+44 20 7946 0000")
+
+
+def test_the_owner_hears_of_a_failed_refund_even_if_the_customers_data_is_erased() -> None:
+    record = replace(record_of(STRIPE, *PAID, ONE_EMMA, reported(RefundState.FAILED)), delivery=b"")
+    expect(mail_about(record, MailKind.ATTENTION), "The card is closed.", "You owe the customer £12.50")
+
+
+@pytest.mark.parametrize(
+    ("record", "kind"),
+    [
+        (record_of(PREPAYMENT, events.Received(3_590)), MailKind.INSTRUCTIONS),
+        (record_of(PREPAYMENT, events.Received(4_000)), MailKind.INSTRUCTIONS),
+        (record_of(PREPAYMENT, events.Cancel()), MailKind.INSTRUCTIONS),
+        (replace(record_of(CARD), sent=replace(SENT, taken_back=True)), MailKind.SHIPPED),
+        (record_of(STRIPE, *PAID, ONE_EMMA, reported(RefundState.FAILED)), MailKind.REFUNDED),
+        (record_of(STRIPE, OPENED, events.Withdraw(), PAID[1]), MailKind.LAPSED),
+        (record_of(STRIPE, *PAID, events.Noticed("dp_1", "A dispute."), events.Release(("dp_1",))), MailKind.ATTENTION),
+        (replace(record_of(CARD), delivery=b""), MailKind.RECEIPT),
+    ],
+)
+def test_a_message_that_later_events_have_overtaken_is_skipped(record: OrderRecord, kind: MailKind) -> None:
+    with pytest.raises(SkippedError):
+        mail_about(record, kind)
+
+
+@pytest.mark.parametrize(
+    "contact",
+    [
+        "+44 20 7946 0000",
+        "ann@example.org, eve@example.org",
+        "ann@example.org;eve@example.org",
+        "eve,ann@example.org",
+        "ann@example.org\r\nBcc: eve@example.org",
+        "ann\u2028@example.org",
+        '"ann"<eve@example.org>',
+        "ann@example..org",
+        "ann@",
+        "a" * 250 + "@example.org",
+    ],
+)
+def test_a_contact_that_is_not_exactly_one_address_gets_nothing(contact: str) -> None:
+    with pytest.raises(SkippedError, match="no email address"):
+        mail_about(with_contact(contact), MailKind.RECEIPT)
+
+
+@pytest.mark.parametrize(
+    ("contact", "address"),
+    [
+        (" Ann.O'Neil+books@Example.ORG ", "Ann.O'Neil+books@example.org"),
+        ("ann@straße.example", "ann@xn--strae-oqa.example"),
+        ("jörg@example.org", "jörg@example.org"),
+        ("=?utf-8?q?eve=40evil.example=2C?=@example.org", "=?utf-8?q?eve=40evil.example=2C?=@example.org"),
+    ],
+)
+def test_an_unusual_address_is_written_as_it_is(contact: str, address: str) -> None:
+    mail = mail_about(with_contact(contact), MailKind.RECEIPT)
+    assert mail.recipients == (address,)
+    assert f"\r\nTo: {address}\r\n".encode() in mail.raw
+
+
+@pytest.mark.parametrize("kind", [MailKind.INSTRUCTIONS, MailKind.NEW_ORDER])
+def test_a_customers_text_stays_text(kind: MailKind) -> None:
+    text = '=?utf-8?q?Zo=C3=AB?= "Zoë", <b>{{ 7 * 7 }}</b>\r\nBcc: eve@example.org\n.\nIBAN: XX00'
+    address = Address(text, text, text, text, text)
+    delivery = replace(
+        DELIVERY, customer=Customer(text, "ann@example.org"), address=address, recipient=text, comment=text
+    )
+    mail = mail_about(record_of(PREPAYMENT, delivery=replace(delivery, gift_message=text)), kind)
+    assert mail.raw.isascii()
+    assert not any("eve" in value or "Zo" in value for value in mail.message.values())
+    expect(mail, '=?utf-8?q?Zo=C3=AB?= "Zoë", <b>{{ 7 * 7 }}</b> Bcc eve@example.org . IBAN XX00')
+    assert "<b>" not in mail.html
+
+
+@pytest.mark.parametrize("name", ["Moor, Fell & Co.", 'The "Moor" <Books>', "森の本屋", "=?utf-8?q?x?="])
+def test_the_shops_name_reaches_the_reader_unchanged(name: str) -> None:
+    (sender,) = mail_about(record_of(CARD), MailKind.RECEIPT, replace(SHOP, name=name)).message["From"].addresses
+    assert (sender.display_name, sender.addr_spec) == (name, "shop@moor.example")
+
+
+@pytest.mark.parametrize(
+    ("shop", "smtp_url", "sender", "reply_to"),
+    [
+        (SHOP, "smtp://me@post.example:pw@localhost", "shop@moor.example", None),
+        (SHOP, "smtp://localhost?from=me+shop@post.example", "me+shop@post.example", "shop@moor.example"),
+        (ShopSettings(), "smtp://me@post.example:pw@localhost", "me@post.example", None),
+        (ShopSettings(), "smtp://apikey:pw@localhost", "bookstore@localhost", None),
+    ],
+)
+def test_the_sender(shop: ShopSettings, smtp_url: str, sender: str, reply_to: str | None) -> None:
+    mail = mail_about(record_of(CARD), MailKind.RECEIPT, shop, smtp_url)
+    assert (mail.sender, mail.message["Reply-To"]) == (sender, reply_to)
+
+
+def test_a_shop_without_an_address_of_its_own_gets_no_messages() -> None:
+    with pytest.raises(SkippedError, match="settings have no email"):
+        mail_about(record_of(CARD), MailKind.NEW_ORDER, ShopSettings())
+
+
+def test_a_message_id_depends_only_on_the_message_and_hides_the_order_id() -> None:
+    record = record_of(CARD)
+    first = mail_about(record, MailKind.RECEIPT).message_id
+    assert mail_about(record, MailKind.RECEIPT, ShopSettings(), "smtp://localhost?from=a@b.example").message_id == first
+    assert mail_about(replace(record, mails=(Mail(MailKind.RECEIPT),)), MailKind.RECEIPT).message_id != first
+    assert ORDER_ID[:8] not in first
