@@ -10,6 +10,9 @@ from bookstore.cli.nodes import Commands, addressed_nodes
 from bookstore.shop import imports
 from bookstore.shop.book_lists.rows import BookRows
 from bookstore.shop.connection import Shop
+from bookstore.shop.errors import InvalidInputError
+from bookstore.shop.settings import read_settings
+from utils.domain.money import CURRENCY_CODE
 
 SHOWN_MAX: Final = 20
 
@@ -35,9 +38,19 @@ def add_action(actions: Commands) -> None:
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
-    # Parse first, so that an invalid file is reported even if no shop is running.
-    rows = _read(arguments)
-    with Shop(database_nodes=addressed_nodes(data_directory, arguments, "db_node")) as shop:
+    try:
+        nodes = addressed_nodes(data_directory, arguments, "db_node")
+    except SystemExit:
+        # Report an unusable file even if no shop is running. A question about columns may be due to the currency, which
+        # only the shop knows.
+        try:
+            _read(arguments, CURRENCY_CODE)
+        except InvalidInputError as error:
+            if not error.argument:
+                raise
+        raise
+    with Shop(database_nodes=nodes) as shop:
+        rows = _read(arguments, read_settings(shop).currency)
         preview = imports.preview_import(shop, rows, again=arguments.again, restore=arguments.restore)
         _show_sources(rows)
         _show_preview(preview, None if arguments.all else SHOWN_MAX, is_encoding_guessed=rows.is_encoding_guessed)
@@ -66,14 +79,14 @@ def _assignment(text: str) -> tuple[str, str]:
     return field.strip().lower(), value
 
 
-def _read(arguments: argparse.Namespace) -> BookRows:
+def _read(arguments: argparse.Namespace, currency: str) -> BookRows:
     columns, defaults = dict(arguments.column), dict(arguments.default)
     if len(columns) < len(arguments.column) or len(defaults) < len(arguments.default):
         sys.exit("--column and --default may each name a field only once")
     try:
         with arguments.file.open("rb") as file:
             return imports.read_list(
-                file, sheet=arguments.sheet, encoding=arguments.encoding, columns=columns, defaults=defaults
+                file, sheet=arguments.sheet, encoding=arguments.encoding, columns=columns, defaults=defaults, currency=currency
             )
     except OSError as error:
         sys.exit(f"{arguments.file} cannot be read: {error.strerror}")

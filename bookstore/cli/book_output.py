@@ -8,6 +8,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
 
 from bookstore.cli.table import print_table, table_of
 from bookstore.shop.book_lists.shop_book import Change, ShopBook
+from utils.money_text import display_amount
 
 LISTED_MAX: Final = 200
 _LONG_FIELDS: Final = ("subjects", "description")
@@ -93,4 +94,4 @@ def _marks(book: ShopBook) -> str:
 
 
 def _price(book: ShopBook) -> str:
-    return f"€{book.price_cents / 100:,.2f}"
+    return display_amount(book.price_cents, book.currency)

@@ -28,7 +28,7 @@ def add_command(commands: Commands, name: str, summary: str, description: str | 
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument(
-        "--nodes", "--address", type=_addresses, metavar="HOST:PORT", help="the nodes to call, separated by commas"
+        "--nodes", "--address", type=parse_addresses, metavar="HOST:PORT", help="the nodes to call, separated by commas"
     )
     parser.set_defaults(run=run)
     return parser.add_subparsers(dest="action", required=True, metavar="action")
@@ -79,5 +79,5 @@ def parse_address(text: str) -> str:
     return address
 
 
-def _addresses(text: str) -> list[str]:
+def parse_addresses(text: str) -> list[str]:
     return [parse_address(address) for address in text.split(",")]

@@ -16,7 +16,8 @@ from msgspec.structs import replace
 from bookstore.shop import storage
 from bookstore.shop.book_lists import names
 from bookstore.shop.book_lists.changes import Comparison
-from bookstore.shop.book_lists.rows import read_fields
+from bookstore.shop.book_lists.rows import BookRow, read_fields
+from bookstore.shop.book_lists.currencies import prices_in
 from bookstore.shop.book_lists.shop_book import Change, ShopBook
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
@@ -31,7 +32,7 @@ __all__ = [
     "list_books", "remove_book", "restore_book", "search", "set_covers", "take_copies",
 ]  # fmt: skip
 
-# The sample books do not count towards this limit. Each book uses three of the database's 1,000,000 keys.
+# The sample books do not count towards this limit. Each book uses up to four of the database's 1,000,000 keys.
 BOOKS_MAX: Final = 200_000
 _REFERENCE_PREFIX: Final = "stock-change:"
 _OWN_ID: Final = re.compile(r"own-[0-9a-f]{24}")
@@ -78,17 +79,17 @@ def get_book(shop: Shop, name: str, *, include_removed: bool = False) -> ShopBoo
 
 def add_book(shop: Shop, title: str, **fields: Unpack[BookFields]) -> ShopBook:
     """Adds a book, which needs `price` and `copies`. Raises RefusedError if the shop already sells it."""
-    row = read_fields({"title": title, **fields})
+    currency, row = _read_fields(shop, {"title": title, **fields})
     # Default to the condition "New". Otherwise the book could match a used copy that is already in the catalogue.
     stated = replace(row, condition=row.condition or "New")
 
     def add() -> ShopBook:
-        inventory = storage.read_inventory(shop)
+        inventory = _inventory_in(shop, currency)
         # If the new book has an SKU, never match it to a book without one. An import would match the two and assign the
         # SKU to the existing book, but here the user wants a separate item.
         books = [book for book in inventory.books if book.details.sku or not row.sku]
         taken = {*inventory.other_keys, *(book.key for book in inventory.books)}
-        compared = Comparison([stated], books, other_keys=taken, again=True, restore=True)
+        compared = Comparison([stated], books, other_keys=taken, again=True, restore=True, currency=currency)
         if compared.problems:
             raise InvalidInputError(f"“{title}” {compared.problems[0].message}")
         change = next(iter(compared.changes), None)
@@ -97,7 +98,7 @@ def add_book(shop: Shop, title: str, **fields: Unpack[BookFields]) -> ShopBook:
             raise RefusedError(f"the shop already sells {sold}: a separate item needs its own SKU, condition or format")
         change = replace(change, after=change.after.with_details(condition=row.condition))
         check_limit(inventory.books, [change])
-        storage.Writer(shop, inventory.identities_version).write([change], storage.PUBLISH)
+        _write(shop, inventory, change)
         return change.after
 
     return _retry_conflicts(add)
@@ -110,7 +111,7 @@ def edit_book(shop: Shop, name: str, *, title: str | None = None, **fields: Unpa
     """
     given: Mapping[str, object] = fields if title is None else {"title": title, **fields}
     filled = {field: text for field, text in given.items() if str(text).strip()}
-    row = read_fields(filled)
+    currency, row = _read_fields(shop, filled)
     values = {field: getattr(row, "price_cents" if field == "price" else field) for field in filled}
     if empty := [field for field in given if field not in DETAIL_FIELDS and values.get(field) in (None, "")]:
         raise InvalidInputError(f"a book must have a value for {' and '.join(empty)}")
@@ -120,15 +121,16 @@ def edit_book(shop: Shop, name: str, *, title: str | None = None, **fields: Unpa
     sku = names.sku_key(row.sku)
 
     def edit() -> Change:
-        inventory = storage.read_inventory(shop)
+        inventory = _inventory_in(shop, currency)
         book = find_book(inventory.books, name, partial=True)
         for other in inventory.books if sku else ():
             if names.sku_key(other.details.sku) == sku and other.key != book.key:
                 raise RefusedError(f"that SKU belongs to {other.describe()}")
         price_cents, copies = values.get("price", book.price_cents), values.get("copies", book.copies)
-        change = Change(book, replace(book.with_details(**details), price_cents=price_cents, copies=copies))
+        after = replace(book.with_details(**details), price_cents=price_cents, copies=copies)
+        change = Change(book, replace(after, currency=currency) if "price" in values else after)
         if change.after != book:
-            storage.Writer(shop, inventory.identities_version).write([change], storage.PUBLISH)
+            _write(shop, inventory, change)
         return change
 
     return _retry_conflicts(edit)
@@ -142,12 +144,23 @@ def remove_book(shop: Shop, name: str) -> ShopBook:
 
 
 def restore_book(shop: Shop, name: str) -> ShopBook:
-    """Puts a removed book back on sale, with its price and stock. Raises RefusedError if it is already on sale."""
-    book = _find(shop, name, prefer_removed=True)
-    if not book.details.removed:
-        raise RefusedError(f"“{book.title}” is already on sale")
-    _set_details(shop, [(book, {"removed": False})])
-    return book.with_details(removed=False)
+    """Puts a removed book back on sale, with its price and stock.
+
+    Raises RefusedError if it is already on sale, or if its price is in an earlier currency of the shop.
+    """
+
+    def restore() -> ShopBook:
+        inventory = storage.read_inventory(shop)
+        book = find_book(inventory.books, name, prefer_removed=True)
+        if not book.details.removed:
+            raise RefusedError(f"“{book.title}” is already on sale")
+        if objection := book.why_not_restorable(inventory.currency):
+            raise RefusedError(f"{objection}: edit its price first")
+        change = Change(book, book.with_details(removed=False))
+        _write(shop, inventory, change)
+        return change.after
+
+    return _retry_conflicts(restore)
 
 
 def set_covers(shop: Shop, covers: Sequence[tuple[ShopBook, str]]) -> None:
@@ -208,10 +221,28 @@ def check_limit(books: Sequence[ShopBook], changes: Sequence[Change]) -> None:
         raise RefusedError(f"this would exceed the shop's limit of {BOOKS_MAX:,} books, which includes removed books")
 
 
-def _find(shop: Shop, name: str, *, partial: bool = False, prefer_removed: bool = False) -> ShopBook:
+def _read_fields(shop: Shop, fields: Mapping[str, object]) -> tuple[str, BookRow]:
+    """Returns the shop's currency, and the fields as read in that currency."""
+    currency = storage.read_stored_settings(shop).settings.currency
+    with prices_in(currency):
+        return currency, read_fields(fields)
+
+
+def _inventory_in(shop: Shop, currency: str) -> storage.Inventory:
+    inventory = storage.read_inventory(shop)
+    if inventory.currency != currency:
+        raise RefusedError(f"the shop's currency has just changed from {currency} to {inventory.currency}")
+    return inventory
+
+
+def _write(shop: Shop, inventory: storage.Inventory, change: Change) -> None:
+    storage.Writer(shop, inventory.identities_version, inventory.settings_version).write([change], storage.PUBLISH)
+
+
+def _find(shop: Shop, name: str, *, partial: bool = False) -> ShopBook:
     if _OWN_ID.fullmatch(name) and (book := storage.read_book(shop, name)):
         return book
-    return find_book(storage.read_inventory(shop).books, name, partial=partial, prefer_removed=prefer_removed)
+    return find_book(storage.read_inventory(shop).books, name, partial=partial)
 
 
 def _on_sale(book: ShopBook) -> ShopBook:

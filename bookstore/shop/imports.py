@@ -22,6 +22,8 @@ from bookstore.shop.book_lists.tables import read_tables
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
 from utils.db_client.client import Operation
+from bookstore.shop.book_lists.currencies import prices_in
+from utils.domain.money import CURRENCY_CODE
 from utils.observe.counters import BOOKS_WITHOUT_VECTOR
 from utils.pb.introspection_pb2 import GetCountersRequest
 
@@ -51,6 +53,7 @@ class _Plan(msgspec.Struct, frozen=True):
     progress_key: str
     progress_version: int
     identities_version: int
+    settings_version: int
 
 
 class ImportPreview(msgspec.Struct, frozen=True):
@@ -75,12 +78,15 @@ def read_list(
     encoding: str | None = None,
     columns: Mapping[str, str] | None = None,
     defaults: Mapping[str, str] | None = None,
+    currency: str = CURRENCY_CODE,
 ) -> BookRows:
     """Parses a CSV, TSV, Excel, JSON or ONIX file. Raises InvalidInputError if the file as a whole is unusable.
 
-    `columns` maps a field to the header to use, and `defaults` maps a field to the text for its empty cells.
+    `columns` maps a field to the header to use, and `defaults` maps a field to the text for its empty cells. `currency`
+    must be the shop's: `read_settings(shop).currency`.
     """
-    return read_rows(read_tables(file, encoding), sheet, columns=columns or {}, defaults=defaults or {})
+    with prices_in(currency):
+        return read_rows(read_tables(file, encoding), sheet, columns=columns or {}, defaults=defaults or {})
 
 
 def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: bool = False) -> ImportPreview:
@@ -88,7 +94,7 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
 
     With `again`, the list's stock counts are applied even if the list was already imported or looks outdated. With
     `restore`, removed books in the list go back on sale. Raises RefusedError if the catalogue would grow beyond its
-    limit.
+    limit, or if the prices were read in another currency than the shop's.
     """
     is_delivery = any(row.copies_added for row in rows.rows)
     # A delivery is identified by its books and quantities, not by the order of its rows. Sort the rows, so that an
@@ -105,6 +111,11 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
         warnings.append(f"This list was already imported on {stored.written_at}.")
         is_repeat = not again
     inventory = storage.read_inventory(shop)
+    if rows.currency != inventory.currency and any(row.price_cents for row in listed):
+        raise RefusedError(
+            f"the list was read in {rows.currency}, but the shop's currency is {inventory.currency}: "
+            "read the list again in that currency"
+        )
     compared = Comparison(
         listed,
         inventory.books,
@@ -113,6 +124,7 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
         restore=progress.restore,
         rows_done=progress.rows_done,
         layout=rows.layout,
+        currency=inventory.currency,
     )
     catalogue.check_limit(inventory.books, compared.changes)
     problems = sorted((*rows.problems, *compared.problems), key=lambda problem: problem.row)
@@ -128,7 +140,7 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
         progress = msgspec.structs.replace(stored, rows_done=total)
         writes = [_without_count(change) for change in compared.changes]
     version = entry.version if entry else 0
-    plan = _Plan(writes, compared.positions, total, progress, key, version, inventory.identities_version)
+    plan = _Plan(writes, compared.positions, total, progress, key, version, inventory.identities_version, inventory.settings_version)
     needs_again = is_repeat and _changes_stock(compared, restore=restore)
     return ImportPreview(compared.changes, compared.unchanged, problems, notes, warnings, needs_again, plan)
 
@@ -143,7 +155,7 @@ def apply_import(
     """
     check_import(preview, skip_problems=skip_problems)
     plan = preview.plan
-    writer, version = storage.Writer(shop, plan.identities_version), plan.progress_version
+    writer, version = storage.Writer(shop, plan.identities_version, plan.settings_version), plan.progress_version
 
     def write(changes: Sequence[Change], rows_done: int, *others: Operation) -> None:
         nonlocal version

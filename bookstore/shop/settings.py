@@ -1,16 +1,150 @@
-"""Reads and changes the shop's settings."""
+"""Reads the shop's settings, and imports new ones in three steps: `read_file`, `preview_settings`, `apply_settings`.
 
+The settings are in the database, but the order queue must also know whether the shop is live. The order of the writes
+ensures that the queue treats simulated orders as test orders whenever the stored settings are live.
+
+| what happens | outcome |
+|---|---|
+| The queue is unavailable. | A shop does not go live. Other settings are stored, and the error says so. |
+| The database is unavailable, or the process dies. | The settings are all old or all new. Repeat the import. |
+| Another import, or a change of the catalogue that matters, comes first. | ConflictError, and nothing is written. |
+"""
+
+from collections.abc import Sequence
+
+import msgspec
+
+from bookstore.shop import storage
+from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import RefusedError
+from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
+from bookstore.shop.settings_file.reading import read_file
+from bookstore.shop.settings_file.writing import Difference, differences, export_settings
+from utils.db_client import keys
+from utils.db_client.client import Operation
 from utils.domain.settings import ShopSettings
-from utils.formats import FormatTooNewError
+from utils.money_text import display_amount
+from utils.pb.billing_pb2 import SetLiveRequest
 from utils.settings import stored
+
+__all__ = [
+    "SettingsPreview", "apply_settings", "check_settings", "export_settings", "preview_settings", "read_file",
+    "read_settings",
+]  # fmt: skip
+
+
+class SettingsPreview(msgspec.Struct, frozen=True):
+    before: ShopSettings
+    after: ShopSettings
+    changes: Sequence[Difference]
+    # The books on sale are read only if the currency changes or the shop goes live. A sample book whose price was
+    # edited counts as one of the shop's own.
+    own_books: Sequence[ShopBook]
+    sample_books: Sequence[ShopBook]
+    # True if the stored settings are damaged. `before` then holds the defaults.
+    repairs: bool
+    # The database version of the settings that are replaced.
+    version: int
+    operations: Sequence[Operation]
+
+    @property
+    def changes_currency(self) -> bool:
+        return self.before.currency != self.after.currency
+
+    def price_example(self, verb: str) -> str:
+        """Returns, for example, "Dune: €12.50 would become ¥1,250". There must be a book on sale."""
+        book = (self.own_books or self.sample_books)[0]
+        old, new = (display_amount(book.price_cents, each.currency) for each in (self.before, self.after))
+        return f"{book.title}: {old} {verb} {new}"
 
 
 def read_settings(shop: Shop) -> ShopSettings:
     """Returns the defaults if no settings were imported. Raises RefusedError if the stored ones cannot be read."""
-    entries = shop.run(shop.database.read_all, stored.PREFIX, timeout_s=TIMEOUT_S)
+    return storage.read_stored_settings(shop).settings
+
+
+def preview_settings(shop: Shop, settings: ShopSettings) -> SettingsPreview:
+    """Returns what replacing all settings would change, without writing anything."""
+    current = storage.read_stored_settings(shop, may_be_damaged=True)
     try:
-        return stored.decode({entry.key: entry.value for entry in entries})
-    except (FormatTooNewError, ValueError) as error:
-        raise RefusedError(str(error)) from error
+        # Keys cannot be deleted, so the leftover parts of longer settings are emptied.
+        entries = dict.fromkeys(current.keys, "") | stored.encode(settings)
+    except ValueError as error:
+        raise InvalidInputError(str(error)) from None
+    operations = [
+        Operation(key, value, None, current.version if key == stored.HEADER_KEY else None)
+        for key, value in entries.items()
+    ]
+    before, books = current.settings, []
+    if before.currency != settings.currency or (settings.is_live and not before.is_live):
+        published = storage.read_entry(shop, keys.DETAILS_CHANGED)
+        inventory = storage.read_inventory(shop, current)
+        books = [book for book in inventory.books if not book.details.removed]
+        if before.currency != settings.currency:
+            # A book that goes on sale after this preview must not get the new currency unnoticed.
+            operations += [
+                Operation(keys.DETAILS_CHANGED, expected_version=published.version if published else 0),
+                Operation(storage.IDENTITIES_KEY, expected_version=inventory.identities_version),
+            ]
+    own, samples = [book for book in books if not _is_sample(book)], list(filter(_is_sample, books))
+    changes = differences(before, settings)
+    return SettingsPreview(before, settings, changes, own, samples, current.is_damaged, current.version, operations)
+
+
+def check_settings(preview: SettingsPreview, *, keep_prices: bool = False) -> None:
+    """Raises RefusedError if `apply_settings` would refuse the preview."""
+    if preview.changes_currency and preview.own_books and not keep_prices:
+        raise RefusedError(
+            f"currency: prices are not converted from {preview.before.currency} to {preview.after.currency}, and the "
+            f"shop sells {len(preview.own_books):,} of your own books. {preview.price_example('would become')}",
+            argument="keep_prices",
+        )
+
+
+def apply_settings(shop: Shop, preview: SettingsPreview, *, keep_prices: bool = False) -> int:
+    """Stores the settings, and returns their version. The Shop needs both `database_nodes` and `queue_nodes`.
+
+    With `keep_prices`, a new currency is accepted although the prices of the shop's own books keep their digits.
+    After UnavailableError, repeat the import. It also repairs an import that was interrupted.
+    """
+    check_settings(preview, keep_prices=keep_prices)
+    # Raise NotConfiguredError before anything is written.
+    _ = shop.bills.SetLive
+    conflict = storage.ConflictError("another command changed the settings or the catalogue at the same time")
+    if preview.after.is_live:
+        # Test orders remain test orders, so do not go live for a preview that is already outdated.
+        if _version(shop) != preview.version:
+            raise conflict
+        shop.run(shop.bills.SetLive, SetLiveRequest(live=True), timeout=TIMEOUT_S)
+    try:
+        storage.transact(shop, preview.operations, ())
+    except storage.ConflictError:
+        _inform_queue(shop)
+        raise conflict from None
+    try:
+        _inform_queue(shop)
+    except UnavailableError as error:
+        message = f"the settings are stored, but the order queue may not know whether the shop is live: {error}"
+        raise UnavailableError(message, code=error.code) from error
+    return preview.version + 1
+
+
+def _inform_queue(shop: Shop) -> None:
+    """Tells the queue whether the stored settings are live.
+
+    If another import replaced the settings meanwhile, this call may have overwritten that import's, so it is repeated.
+    """
+    while True:
+        current = storage.read_stored_settings(shop)
+        shop.run(shop.bills.SetLive, SetLiveRequest(live=current.settings.is_live), timeout=TIMEOUT_S)
+        if _version(shop) == current.version:
+            return
+
+
+def _version(shop: Shop) -> int:
+    header = storage.read_entry(shop, stored.HEADER_KEY)
+    return header.version if header else 0
+
+
+def _is_sample(book: ShopBook) -> bool:
+    return bool(book.sample_id) and book.price_cents == storage.samples()[book.key].price_cents

@@ -1,4 +1,4 @@
-"""Reads books from the database, and writes changes as transactions that cannot overwrite a concurrent change."""
+"""Reads books and settings from the database, and writes transactions that cannot overwrite a concurrent change."""
 
 import functools
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -13,11 +13,18 @@ from utils.catalogue import CatalogueBook, load_catalogue
 from utils.catalogue.details import BookDetails, decode, details_of, encode, own_book_id
 from utils.db_client import keys
 from utils.db_client.client import DatabaseEntry, Operation
+from utils.domain.money import CURRENCY_CODE
+from utils.domain.settings import ShopSettings
+from utils.formats import FormatTooNewError
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unimplemented
+from utils.settings import stored as stored_settings
 
-# Every transaction that adds a book or assigns an SKU also updates this key by compare-and-set. This prevents two
-# concurrent writers from adding the same book or assigning the same SKU.
-_IDENTITIES_KEY: Final = "books:identities"
+# Every transaction that puts a book on sale or assigns an SKU also updates this key by compare-and-set. This prevents
+# two concurrent writers from adding the same book or assigning the same SKU.
+IDENTITIES_KEY: Final = "books:identities"
+# These keys hold the currency of a removed book's price, which a change of the shop's currency leaves alone. Books that
+# were removed before shops had settings lack the key. A longer prefix would not fit the longest book keys.
+_CURRENCY_PREFIX: Final = "money:"
 # Every command that changes a book must include this operation in its last transaction. The orchestrator uses the key's
 # version to check that its cache is current, and older services reload book details only when the key is written.
 PUBLISH: Final = Operation(keys.DETAILS_CHANGED, put=1)
@@ -32,12 +39,23 @@ class ConflictError(RefusedError):
     """Another writer changed the catalogue after it was read. The transaction had no effect."""
 
 
+class StoredSettings(msgspec.Struct, frozen=True):
+    """`version` is 0 if no settings were imported. `keys` are the database keys that hold settings."""
+
+    settings: ShopSettings
+    version: int
+    keys: Sequence[str]
+    is_damaged: bool = False
+
+
 class Inventory(msgspec.Struct, frozen=True):
     """All books, including removed ones. The keys of these books and `other_keys` are unavailable for new books."""
 
     books: Sequence[ShopBook]
     other_keys: frozenset[str]
     identities_version: int
+    currency: str = CURRENCY_CODE
+    settings_version: int = 0
 
 
 @functools.cache
@@ -52,20 +70,38 @@ def read_entry(shop: Shop, key: str) -> DatabaseEntry | None:
         return None
 
 
-def read_inventory(shop: Shop) -> Inventory:
+def read_stored_settings(shop: Shop, *, may_be_damaged: bool = False) -> StoredSettings:
+    """Raises RefusedError if the settings cannot be read. With `may_be_damaged`, damaged ones count as the defaults."""
+    entries = {each.key: each for each in shop.run(shop.database.read_all, stored_settings.PREFIX, timeout_s=TIMEOUT_S)}
+    version = header.version if (header := entries.get(stored_settings.HEADER_KEY)) else 0
+    try:
+        settings = stored_settings.decode({key: entry.value for key, entry in entries.items()})
+    except FormatTooNewError as error:
+        raise RefusedError(str(error)) from error
+    except ValueError as error:
+        if not may_be_damaged:
+            raise RefusedError(f"{error}. Import the settings again") from error
+        return StoredSettings(ShopSettings(), version, tuple(entries), is_damaged=True)
+    return StoredSettings(settings, version, tuple(entries))
+
+
+def read_inventory(shop: Shop, settings: StoredSettings | None = None) -> Inventory:
+    """Reads the settings too, unless the caller has already read them."""
     # Read each version before the data that it guards. That way, if someone writes during this scan, any transaction
     # based on the scan fails with a conflict.
-    identities = read_entry(shop, _IDENTITIES_KEY)
+    settings = settings or read_stored_settings(shop)
+    identities = read_entry(shop, IDENTITIES_KEY)
     details, prices, stock = (_read_all(shop, p) for p in (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFIX))
+    currency, currencies = settings.settings.currency, _read_all(shop, _CURRENCY_PREFIX)
     has_samples = samples().keys() <= prices.keys()
     books = [
         # Use `pop` to free each JSON string as soon as it is decoded.
-        _book(key, details.pop(key, None), price, stock[key], has_samples=has_samples)
+        _book(key, details.pop(key, None), price, stock[key], currency, currencies.get(key), has_samples=has_samples)
         for key, price in prices.items()
         if key in stock and (key in details or not key.startswith(keys.LAB_EDITION))
     ]
     other_keys = frozenset({*details, *prices, *stock}.difference(book.key for book in books).union(samples()))
-    return Inventory(books, other_keys, identities.version if identities else 0)
+    return Inventory(books, other_keys, identities.version if identities else 0, currency, settings.version)
 
 
 def read_book(shop: Shop, book_id: str) -> ShopBook | None:
@@ -74,8 +110,9 @@ def read_book(shop: Shop, book_id: str) -> ShopBook | None:
     key = next((key for key in prices if own_book_id(key) == book_id), None)
     if key is None or (stock := read_entry(shop, keys.stock_key(key))) is None:
         return None
-    details = read_entry(shop, keys.details_key(key))
-    return _book(key, details, prices[key], stock, has_samples=samples().keys() <= prices.keys())
+    details, removed_in = (read_entry(shop, prefix + key) for prefix in (keys.DETAILS_PREFIX, _CURRENCY_PREFIX))
+    currency = read_stored_settings(shop).settings.currency
+    return _book(key, details, prices[key], stock, currency, removed_in, has_samples=samples().keys() <= prices.keys())
 
 
 def with_current_details(shop: Shop, book: ShopBook) -> ShopBook:
@@ -96,6 +133,8 @@ def _operations_of(change: Change) -> list[Operation]:
     # compare-and-set. The stock's own version cannot serve as the guard, because every sale would cause a conflict.
     if before is None or before.price_cents != after.price_cents or change.copies_added:
         operations.append(Operation(keys.price_key(after.key), after.price_cents, None, after.price_version))
+    if after.details.removed and (change.is_withdrawal or before is None or before.currency != after.currency):
+        operations.append(Operation(_CURRENCY_PREFIX + after.key, put=after.currency))
     if before is None:
         operations.append(Operation(keys.stock_key(after.key), put=after.copies, expected_version=0))
     elif change.copies_added:
@@ -112,24 +151,30 @@ def batches(changes: Iterable[Change]) -> Iterator[list[Change]]:
             yield batch
             batch, size = [], 0
         batch.append(change)
-        size += len(msgspec.json.encode(change.after.details)) + 3 * len(change.after.key.encode())
+        size += len(msgspec.json.encode(change.after.details)) + 4 * len(change.after.key.encode())
     if batch:
         yield batch
 
 
 class Writer:
-    """Writes planned changes. `identities_version` must come from the Inventory on which the plan was based."""
+    """Writes planned changes. The versions must come from the Inventory on which the plan was based.
 
-    def __init__(self, shop: Shop, identities_version: int = 0) -> None:
+    Pass `settings_version` if a change sets a price or puts a book on sale, so that the currency cannot change first.
+    """
+
+    def __init__(self, shop: Shop, identities_version: int = 0, settings_version: int | None = None) -> None:
         self._shop = shop
+        self._settings_version = settings_version
         self._identities_version = identities_version
 
     def write(self, changes: Sequence[Change], *others: Operation) -> None:
         """Applies everything atomically. Raises ConflictError, or RefusedError if too few copies are left."""
         operations = [*others, *(operation for change in changes for operation in _operations_of(change))]
-        claims = any(c.before is None or c.after.details.sku not in ("", c.before.details.sku) for c in changes)
+        claims = any(c.before is None or c.is_new or c.after.details.sku not in ("", c.before.details.sku) for c in changes)
         if claims:
-            operations.append(Operation(_IDENTITIES_KEY, put=1, expected_version=self._identities_version))
+            operations.append(Operation(IDENTITIES_KEY, put=1, expected_version=self._identities_version))
+        if self._settings_version is not None:
+            operations.append(Operation(stored_settings.HEADER_KEY, expected_version=self._settings_version))
         transact(self._shop, operations, (change.after for change in changes))
         self._identities_version += claims
 
@@ -148,7 +193,8 @@ def transact(shop: Shop, operations: Sequence[Operation], books: Iterable[ShopBo
         except FailedPrecondition as error:
             reason, key = error.metadata.get("reason"), error.metadata.get("key", "")
             if reason == "version_conflict":
-                raise ConflictError("another command changed the catalogue at the same time") from error
+                changed = "the shop's settings" if key == stored_settings.HEADER_KEY else "the catalogue"
+                raise ConflictError(f"another command changed {changed} at the same time") from error
             if reason == "too_few_copies":
                 book = next(book for book in books if keys.stock_key(book.key) == key)
                 stock = await shop.database.read(key, timeout_s=TIMEOUT_S)
@@ -167,14 +213,16 @@ def _read_all(shop: Shop, prefix: str) -> dict[str, DatabaseEntry]:
 
 
 def _book(
-    key: str, stored: DatabaseEntry | None, price: DatabaseEntry, stock: DatabaseEntry, *, has_samples: bool
+    key: str, stored: DatabaseEntry | None, price: DatabaseEntry, stock: DatabaseEntry, currency: str, removed_in: DatabaseEntry | None, *, has_samples: bool
 ) -> ShopBook:
     # A sample book's key does not always mean a sample book. If the shop has no samples, an older release may have
     # given that key to one of the shop's own books.
     sample = samples().get(key) if has_samples or stored is None else None
     details, version = _details(key, stored)
     sample_id = sample.book_id if sample else ""
-    return ShopBook(key, details, int(price.value), int(stock.value), sample_id, version, price.version)
+    if details.removed:
+        currency = str(removed_in.value) if removed_in else CURRENCY_CODE
+    return ShopBook(key, details, int(price.value), int(stock.value), sample_id, version, price.version, currency)
 
 
 def _details(key: str, stored: DatabaseEntry | None) -> tuple[BookDetails, int | None]:

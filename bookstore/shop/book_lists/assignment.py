@@ -6,7 +6,7 @@ from typing import Final
 
 from bookstore.shop.book_lists.cells import FileTable, Row
 from bookstore.shop.book_lists.columns import Column, Header, find_heading, layout_columns, meaning_of_column, values_of
-from bookstore.shop.book_lists.currencies import SHOP_CURRENCY, foreign_currency
+from bookstore.shop.book_lists.currencies import shop_currency, foreign_currency
 from bookstore.shop.book_lists.headings import Fit, Meaning, currency_of, meaning_of
 from bookstore.shop.book_lists.layouts import (
     DATA,
@@ -24,7 +24,7 @@ _COMBINED: Final = frozenset({"author", "isbn", "subjects", "status", "currency"
 # common heading wins.
 _UNIQUE: Final = frozenset({"title", "price", "copies", "received"})
 _QUANTITIES: Final = frozenset({"copies", "received"})
-_NOTHING: Final = re.compile(r"[-0.,%€ ]+")
+_NOTHING: Final = re.compile(r"[-0.,%€£$¥ ]+")
 
 
 def assign_columns(
@@ -165,7 +165,7 @@ def _unnamed_currency(price: Column, headings: Sequence[str], body: Sequence[Row
 def _check_currency(column: Column) -> None:
     if currency := currency_of(column.name):
         raise InvalidInputError(
-            f"{column.name}: the shop's prices are in {SHOP_CURRENCY.name}, not in {currency}. Convert the prices, or "
+            f"{column.name}: the shop's prices are in {shop_currency().name}, not in {currency}. Convert the prices, or "
             'choose price="" to import the file without them',
             argument="column",
         )

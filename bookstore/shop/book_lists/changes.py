@@ -10,6 +10,7 @@ from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.rows import BookRow
 from bookstore.shop.book_lists.shop_book import Change, ShopBook, suffixed_key
 from utils.catalogue.details import DETAIL_FIELDS, BookDetails, own_book_id
+from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import QUANTITY_MAX
 
 
@@ -18,7 +19,7 @@ class Comparison:
 
     A new book never gets a key from `other_keys`. With `again`, a stock count is applied even if it looks outdated.
     With `restore`, a removed book that matches a row goes back on sale. `rows_done` is the number of rows that an
-    interrupted import has already written. `layout` names the kind of file in messages.
+    interrupted import has already written. `layout` names the kind of file in messages. `currency` is the shop's.
     """
 
     def __init__(
@@ -31,7 +32,9 @@ class Comparison:
         restore: bool = False,
         rows_done: int = 0,
         layout: str = "",
+        currency: str = CURRENCY_CODE,
     ) -> None:
+        self._currency = currency
         self._index = BookIndex(shop, rows)
         self._other_keys, self._again, self._restore, self._layout = other_keys, again, restore, layout
         self._rows_by_key: dict[str, int] = {}
@@ -100,7 +103,7 @@ class Comparison:
         _check_stock(copies)
         if similar:
             self.notes.append(f"Row {row.row} is added as a separate item beside {similar.describe()}.")
-        book = ShopBook(self._free_key(row), BookDetails(counted=row.copies), 0, copies)
+        book = ShopBook(self._free_key(row), BookDetails(counted=row.copies), 0, copies, currency=self._currency)
         return _with_cells(book, row, title=row.title)
 
     def _free_key(self, row: BookRow) -> str:
@@ -114,6 +117,10 @@ class Comparison:
     def _updated(self, row: BookRow, book: ShopBook) -> ShopBook:
         stays_removed = book.details.removed and not self._restore
         after = _with_cells(self._with_stock(row, book), row, title=corrected_title(row, book), removed=stays_removed)
+        if row.price_cents:
+            after = replace(after, currency=self._currency)
+        if not stays_removed and (objection := after.why_not_restorable(self._currency)):
+            raise MatchError(f"has no price: {objection}")
         if stays_removed:
             self.notes.append(f"Row {row.row}: “{book.title}” was removed, and stays off sale (--restore).")
         elif not row.condition and not row.sku and not row.book_id and names.condition_key(book.details.condition):

@@ -14,6 +14,7 @@ from stdnum import isbn as isbn_numbers
 
 from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.errors import InvalidInputError
+from utils.domain.money import CURRENCY_CODE, decimals
 
 # New columns go at the end, because other programs may read the columns by position.
 COLUMNS: Final = (
@@ -42,16 +43,19 @@ class _Code(str):
 
 def export_books(books: Sequence[ShopBook], suffix: str) -> bytes:
     """Exports the books in the format of a file name suffix such as ".csv". The result can be imported again."""
-    rows = map(_row, books)
+    # An export without a currency column is in euros, as it was before shops had other currencies.
+    names_currency = any(book.currency != CURRENCY_CODE for book in books)
+    columns = (*COLUMNS, "Currency") if names_currency else COLUMNS
+    rows = ((*_row(book), book.currency) if names_currency else _row(book) for book in books)
     match suffix.lower():
         case ".csv":
-            return delimited(COLUMNS, rows, ",")
+            return delimited(columns, rows, ",")
         case ".tsv" | ".txt":
-            return delimited(COLUMNS, rows, "\t")
+            return delimited(columns, rows, "\t")
         case ".xlsx":
-            return workbook("Books", COLUMNS, rows)
+            return workbook("Books", columns, rows)
         case ".json":
-            objects = [dict(zip(COLUMNS, map(_encodable, row), strict=True)) for row in rows]
+            objects = [dict(zip(columns, map(_encodable, row), strict=True)) for row in rows]
             return msgspec.json.format(msgspec.json.Encoder(decimal_format="number").encode(objects))
     raise InvalidInputError("the file name must end in .csv, .tsv, .xlsx or .json")
 
@@ -63,7 +67,7 @@ def _row(book: ShopBook) -> tuple[Value, ...]:
         details.author,
         # The hyphens keep a spreadsheet from treating the ISBN as a number. Other barcodes have no hyphens.
         isbn_numbers.format(details.isbn) if details.isbn.startswith(("978", "979")) else _Code(details.isbn),
-        Decimal(book.price_cents) / 100,
+        Decimal(book.price_cents) / 10 ** decimals(book.currency),
         book.copies,
         details.year or "",
         "; ".join(details.subjects),

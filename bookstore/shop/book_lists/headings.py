@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from bookstore.shop.book_lists.currencies import SHOP_CURRENCY, foreign_currency
+from bookstore.shop.book_lists.currencies import shop_currency, foreign_currency
 from bookstore.shop.book_lists.layouts import DATA, listed, name_key
 from utils.domain import spelling
 
@@ -48,9 +48,14 @@ _MEANINGS: Final = {
 }
 
 
-@functools.lru_cache(maxsize=4096)
 def meaning_of(heading: str) -> Meaning | None:
     """Returns None if the heading is not about a book's fields."""
+    return _meaning_of(heading, shop_currency().code)
+
+
+@functools.lru_cache(maxsize=4096)
+def _meaning_of(heading: str, _currency: str) -> Meaning | None:
+    """The meaning depends on the shop's currency, so that is part of the cache key."""
     exact = _MEANINGS.get(name_key(heading).rstrip("?"))
     base = exact or _MEANINGS.get(name_key(_BRACKETED.sub("", heading).strip()).rstrip("?"))
     if base and base.role == "copies" and heading.endswith("?"):
@@ -91,7 +96,7 @@ def _pattern(phrases: str) -> re.Pattern[str]:
 
 def _qualified(role: str, heading: str) -> Meaning | None:
     qualifiers = DATA.qualifiers[role]
-    words = words_of(SHOP_CURRENCY.pattern.sub(" ", _TAX_RATE.sub(" ", _CAMEL_CASE.sub(" ", heading))))
+    words = words_of(shop_currency().pattern.sub(" ", _TAX_RATE.sub(" ", _CAMEL_CASE.sub(" ", heading))))
     if role == "price" and has_phrase(words, "currency"):
         return None if has_phrase(words, qualifiers.other) else Meaning("currency")
     if has_phrase(words, qualifiers.unrelated):
@@ -109,4 +114,6 @@ def _qualified(role: str, heading: str) -> Meaning | None:
 
 def currency_of(heading: str) -> str:
     """Returns the foreign currency that the heading names, or ""."""
+    if shop_currency().decimals != 2 and is_in_cents(heading):
+        return "cents"
     return foreign_currency(_CAMEL_CASE.sub(" ", heading))

@@ -6,14 +6,12 @@ from decimal import Decimal
 from typing import Final, Literal
 
 from bookstore.shop.book_lists.cells import Cell
-from bookstore.shop.book_lists.currencies import SHOP_CURRENCY, foreign_currency
+from bookstore.shop.book_lists.currencies import shop_currency, foreign_currency
 from bookstore.shop.book_lists.problems import CellError
 from utils.domain import spelling
 
 DecimalMark = Literal[".", ","]
 
-_OWN: Final = SHOP_CURRENCY.pattern.pattern
-_OWN_CURRENCY: Final = re.compile(rf"^\s*(?:{_OWN})|(?:{_OWN})\s*$", re.IGNORECASE)
 _SIMPLE: Final = re.compile(r"[0-9]+(\.[0-9]{1,2})?")
 # Matches the dashes that stand for zero cents in "12,-" and "12.--".
 _NO_CENTS: Final = re.compile(r"(?<=\d[.,])-+$")
@@ -38,7 +36,7 @@ def read_number(cell: Cell, mark: DecimalMark | None) -> Decimal:
     if isinstance(cell, str) and _SIMPLE.fullmatch(cell):
         return Decimal(cell)
     if currency := foreign_currency(str(cell)):
-        raise CellError(f"is in {currency}, and the shop's prices are in {SHOP_CURRENCY.name}")
+        raise CellError(f"is in {currency}, and the shop's prices are in {shop_currency().name}")
     text = _digits(str(cell))
     if _PLAIN.fullmatch(text):
         return Decimal(text)
@@ -58,8 +56,24 @@ def read_number(cell: Cell, mark: DecimalMark | None) -> Decimal:
     return Decimal(f"{re.sub('[.,]', '', whole) or 0}.{decimals}")
 
 
+def read_price(cell: Cell, mark: DecimalMark | None) -> Decimal:
+    """Like `read_number`, but the currency's decimals can settle what 1,200 or 1.200 means. Raises CellError."""
+    currency = shop_currency()
+    if currency.decimals != 2 and isinstance(cell, str) and (grouped := _GROUPED.fullmatch(_digits(cell))):
+        separator = grouped[1]
+        if not currency.decimals:
+            # The separator groups thousands. If other cells use it for decimals, the number stays ambiguous.
+            mark = None if mark == separator else "," if separator == "." else "."
+        elif currency.shows_three_decimals and mark is None:
+            if grouped[0].count(",") == 1:
+                raise CellError("is ambiguous: write it with a decimal point, and without a thousands separator")
+            mark = "."
+    return read_number(cell, mark)
+
+
 def _digits(text: str) -> str:
-    return _NO_CENTS.sub("00", _THOUSANDS_GAP.sub("", _OWN_CURRENCY.sub("", spelling.code(text))).strip())
+    number = shop_currency().affix.sub("", spelling.code(text))
+    return _NO_CENTS.sub("00", _THOUSANDS_GAP.sub("", number).strip())
 
 
 def _mark_of(text: str) -> DecimalMark | None:

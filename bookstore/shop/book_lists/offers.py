@@ -13,15 +13,19 @@ import msgspec
 from bookstore.shop.book_lists import texts
 from bookstore.shop.book_lists.cells import Cell
 from bookstore.shop.book_lists.columns import Header
-from bookstore.shop.book_lists.currencies import SHOP_CURRENCY
+from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.book_lists.headings import is_in_cents
 from bookstore.shop.book_lists.layouts import DATA, is_listed, status_of
-from bookstore.shop.book_lists.numbers import DecimalMark, read_number
+from bookstore.shop.book_lists.numbers import DecimalMark, read_number, read_price
 from bookstore.shop.book_lists.problems import CellError
 from bookstore.shop.book_lists.records import Entry, Record
+from utils.domain.money import format_cents
 from utils.domain.order import QUANTITY_MAX
 
 PRICE_CENTS_MAX: Final = 1_000_000
+# PRICE_CENTS_MAX applies to these currencies. In some others, an ordinary book costs millions.
+_STRONG_CURRENCIES: Final = ("EUR", "GBP", "USD", "CHF")
+_PRICE_MAX_IN_OTHERS: Final = 100_000_000
 
 _UNIT: Final = re.compile(r"(?<=\d) ?(?:pcs?|copy|copies|stk|stück|tk)\.?\s*$", re.IGNORECASE)
 # What "yes" and "no" mean in a column, depending on the column's role.
@@ -46,6 +50,10 @@ class OfferReader:
     def __init__(self, header: Header, mark: DecimalMark | None, *, ignores_copies: bool = False) -> None:
         self._ignores_copies = ignores_copies
         self._mark = mark
+        self._currency = shop_currency()
+        self._unit = 10**self._currency.decimals
+        is_strong = self._currency.code in _STRONG_CURRENCIES
+        self._cents_max = PRICE_CENTS_MAX if is_strong else _PRICE_MAX_IN_OTHERS * self._unit
         self._is_foreign = header.layout.is_foreign
         self._has_tracker = "tracker" in header.columns
         prices = (column for role in ("price", "sale_price") for column in header.columns.get(role, ()))
@@ -81,7 +89,7 @@ class OfferReader:
         if role == "sale_price":
             record.remark(entry, "is a sale price", "The shop keeps that price until you change it")
         return record.parse(
-            entry, functools.partial(self._cents, factor=1 if entry[0].index in self._in_cents else 100)
+            entry, functools.partial(self._cents, factor=1 if entry[0].index in self._in_cents else self._unit)
         )
 
     def _is_sale_on(self, record: Record) -> bool:
@@ -92,15 +100,18 @@ class OfferReader:
         return False
 
     def _cents(self, cell: Cell, factor: int) -> int:
-        exact = read_number(cell, self._mark) * factor
+        exact = read_price(cell, self._mark) * factor
         cents = int(exact.to_integral_value(ROUND_HALF_UP))
         # A workbook formula can yield 13.6395, displayed as 13.64, so numeric cells are rounded. A text cell is rounded
         # only to remove a floating-point error, as in 12.990000000000002.
         is_computed = isinstance(cell, Decimal) and factor > 1
         if abs(exact - cents) > Decimal("0.0001") and not is_computed:
-            raise CellError("has more than two decimals: round it" if factor > 1 else "is not a whole number of cents")
-        if not 1 <= cents <= PRICE_CENTS_MAX:
-            raise CellError(f"is not a price from 0.01 to {PRICE_CENTS_MAX // 100:,}")
+            if factor > 1:
+                raise CellError(f"has more than {'two' if factor == 100 else 'three'} decimals: round it")
+            raise CellError(f"is not a whole number of {'cents' if self._unit > 1 else self._currency.name}")
+        if not 1 <= cents <= self._cents_max:
+            lowest = format_cents(1, self._currency.code)
+            raise CellError(f"is not a price from {lowest} to {self._cents_max // self._unit:,}")
         return cents
 
     def _copies(self, record: Record, out_of_stock: Entry | None) -> int | None:
@@ -154,8 +165,8 @@ def _status(cell: Cell) -> str:
 
 
 def _own_currency(cell: Cell) -> bool:
-    if SHOP_CURRENCY.pattern.sub("", texts.line(cell)).strip(" ()"):
-        raise CellError(f"is not the shop's currency: convert the price to {SHOP_CURRENCY.name}")
+    if shop_currency().pattern.sub("", texts.line(cell)).strip(" ()"):
+        raise CellError(f"is not the shop's currency: convert the price to {shop_currency().name}")
     return True
 
 

@@ -10,7 +10,7 @@ import msgspec
 from bookstore.shop.book_lists import attributes, texts
 from bookstore.shop.book_lists.cells import ROWS_MAX, FileTable, FileTables, Row, is_empty
 from bookstore.shop.book_lists.columns import Column, Header
-from bookstore.shop.book_lists.currencies import SHOP_CURRENCY
+from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.book_lists.headers import find_table
 from bookstore.shop.book_lists.identifiers import read_isbn
 from bookstore.shop.book_lists.layouts import FIELDS, field_of
@@ -22,6 +22,7 @@ from bookstore.shop.book_lists.surroundings import check_surroundings
 from bookstore.shop.book_lists.variants import Variants
 from bookstore.shop.errors import InvalidInputError
 from utils.domain import spelling
+from utils.domain.money import CURRENCY_CODE
 
 __all__ = ["BookRow", "BookRows", "read_fields", "read_isbn", "read_rows"]
 
@@ -72,6 +73,8 @@ class BookRows(msgspec.Struct, frozen=True):
     sources: Mapping[str, str] = {}
     # The name of the recognised layout, such as "Shopify".
     layout: str = ""
+    # The currency in which the prices were read.
+    currency: str = CURRENCY_CODE
 
 
 def read_rows(
@@ -110,6 +113,7 @@ def read_rows(
         bool(tables.warning),
         _sources(header, variants.sources, defaults),
         tables.layout or header.layout.name,
+        shop_currency().code,
     )
 
 
@@ -240,7 +244,7 @@ def _header_notes(header: Header) -> list[str]:
     unused = [heading for index, heading in enumerate(header.headings) if heading and index not in used]
     notes = [f"These columns are not used: {', '.join(unused)}."] if unused else []
     if header.layout.is_foreign and "price" in header.columns and "currency" not in header.columns:
-        notes.append(f"The file does not name its currency, so the prices are read as {SHOP_CURRENCY.name}.")
+        notes.append(f"The file does not name its currency, so the prices are read as {shop_currency().name}.")
     return notes
 
 

@@ -8,7 +8,9 @@ import msgspec
 from msgspec.structs import replace
 
 from utils.catalogue.details import BookDetails, own_book_id
+from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import TITLE_LENGTH_MAX
+from utils.money_text import display_amount
 
 _KEY_SUFFIX: Final = re.compile(r" \[[0-9a-f]{8}\]$")
 
@@ -31,6 +33,8 @@ class ShopBook(msgspec.Struct, frozen=True, gc=False):
     # These are the database versions at the time of the read. `details_version` is None if the details are unreadable.
     details_version: int | None = 0
     price_version: int = 0
+    # The currency of the price. It is the shop's, unless the book was removed before the shop changed its currency.
+    currency: str = CURRENCY_CODE
 
     @property
     def title(self) -> str:
@@ -50,6 +54,13 @@ class ShopBook(msgspec.Struct, frozen=True, gc=False):
         if fields.get("title") == self.key:
             fields["title"] = ""
         return replace(self, details=replace(self.details, **fields))
+
+    def why_not_restorable(self, shop_currency: str) -> str:
+        """Returns "" if the book's price allows it to go back on sale."""
+        if self.currency == shop_currency:
+            return ""
+        price = display_amount(self.price_cents, self.currency)
+        return f"“{self.title}” still has the price {price}, and needs a price in {shop_currency} to go back on sale"
 
     def describe(self) -> str:
         """Returns the title and the attributes that distinguish the book from its other editions and copies."""

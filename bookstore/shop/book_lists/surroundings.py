@@ -6,10 +6,11 @@ from typing import Final
 
 from bookstore.shop.book_lists.cells import FileTable, is_empty
 from bookstore.shop.book_lists.columns import Header
-from bookstore.shop.book_lists.currencies import SHOP_CURRENCY, foreign_currency
+from bookstore.shop.book_lists.currencies import shop_currency, foreign_currency
 from bookstore.shop.book_lists.headings import has_phrase, words_of
 from bookstore.shop.book_lists.layouts import DATA, is_listed, listed
 from bookstore.shop.errors import InvalidInputError
+from utils.domain.money import CURRENCY_CODE
 
 # These currency codes usually mean something else in a shop's name or address, as in "RON'S BOOKS, Paris FR".
 _WORD_LIKE: Final = re.compile(r"(?<![A-Z(])(?:BAM|COP|FR|FT|GEL|MAD|PEN|RON|RUB|TRY)(?![A-Z])")
@@ -31,7 +32,7 @@ def check_surroundings(table: FileTable, header: Header, file_name: str, chosen:
         name = header.columns["price"][0].name
         if doubt := next(_price_doubts(header, name, texts | names, document), ""):
             raise InvalidInputError(
-                f'{doubt}: choose price="{name}" if the column holds your selling prices in {SHOP_CURRENCY.name}, or '
+                f'{doubt}: choose price="{name}" if the column holds your selling prices in {shop_currency().name}, or '
                 'price="" to ignore the column',
                 argument="column",
             )
@@ -52,7 +53,10 @@ def _signs_of_document(header: Header, texts: dict[str, str], names: dict[str, s
 
 def _price_doubts(header: Header, name: str, texts: dict[str, str], document: str) -> Iterator[str]:
     qualifiers = DATA.qualifiers["price"]
-    may_be_foreign = "currency" not in header.columns and not SHOP_CURRENCY.pattern.search(name)
+    may_be_foreign = "currency" not in header.columns and not shop_currency().pattern.search(name)
+    if may_be_foreign and "exported" in header.columns and shop_currency().code != CURRENCY_CODE:
+        # Exports in any other currency have a currency column.
+        yield "the file looks like an export with prices in euros"
     for text, sign in texts.items():
         # A lower-case match is more likely to be a word, such as "pen", than a currency.
         searched = text if _ABOUT_MONEY.search(text) else _WORD_LIKE.sub("", text)

@@ -13,6 +13,7 @@ from bookstore.shop.book_lists.cells import BrokenCell, Cell, FileTable, FileTab
 from bookstore.shop.book_lists.encodings import decoded_chunks
 from bookstore.shop.book_lists.onix import product, supply
 from bookstore.shop.book_lists.onix.tags import reference_name, text
+from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.errors import InvalidInputError
 
 COLUMNS: Final = (
@@ -133,10 +134,11 @@ class _Table:
         return [cells[name] for name in COLUMNS]
 
     def notes(self) -> list[str]:
+        prices = f"consumer prices in {shop_currency().name}"
         counted = {
             "ONIX test records are left out": self._tests,
             "The copies are the stock that the ONIX supplier has on hand": self._with_stock,
             "ONIX records without stock need a default, such as copies=0, to add a book": self._without_stock,
-            "Of several consumer prices in euros, the fixed price or else the first is used": self._with_several_prices,
+            f"Of several {prices}, the fixed price or else the first is used": self._with_several_prices,
         }
         return [f"{note} ({count:,} of {len(self.rows) - 1:,} records)." for note, count in counted.items() if count]

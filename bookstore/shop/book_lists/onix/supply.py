@@ -13,7 +13,7 @@ import msgspec
 
 from bookstore.shop.book_lists.cells import BrokenCell, Cell
 from bookstore.shop.book_lists.onix.tags import text, texts, with_code
-from utils.domain.money import CURRENCY_CODE
+from bookstore.shop.book_lists.currencies import shop_currency
 
 FOR_SALE: Final = "for sale"
 NOT_FOR_SALE: Final = "not for sale"
@@ -46,7 +46,7 @@ _AVAILABILITY_UNKNOWN: Final = frozenset({"", "97", "98", "99"})
 
 
 class Price(msgspec.Struct, frozen=True):
-    """`is_one_of_several` is True if the record has other consumer prices in euros, such as for other countries."""
+    """`is_one_of_several` is True if the record has other consumer prices in the shop's currency."""
 
     amount: Cell = ""
     currency: str = ""
@@ -54,7 +54,7 @@ class Price(msgspec.Struct, frozen=True):
 
     @property
     def is_usable(self) -> bool:
-        return isinstance(self.amount, Decimal) and self.amount > 0 and self.currency == CURRENCY_CODE
+        return isinstance(self.amount, Decimal) and self.amount > 0 and self.currency == shop_currency().code
 
 
 class _Offer(msgspec.Struct, frozen=True):
@@ -67,18 +67,19 @@ class _Offer(msgspec.Struct, frozen=True):
 
 
 def price(record: Element, header: Element, today: str) -> Price:
-    """Returns today's consumer price including tax, preferably in euros.
+    """Returns today's consumer price including tax, preferably in the shop's currency.
 
     If the record has only other kinds of price, the amount is a BrokenCell.
     """
     offers = [_offer(each, header, today) for each in record.findall(f"{_SUPPLY}/Price") if text(each, "PriceAmount")]
     if not offers:
         return Price()
+    own = shop_currency().code
     if valid := [offer for offer in offers if not offer.objection]:
-        best = min(valid, key=lambda offer: (offer.currency != CURRENCY_CODE, _RETAIL_WITH_TAX.index(offer.kind)))
-        amounts = {Decimal(offer.amount) for offer in valid if offer.currency == CURRENCY_CODE}
+        best = min(valid, key=lambda offer: (offer.currency != own, _RETAIL_WITH_TAX.index(offer.kind)))
+        amounts = {Decimal(offer.amount) for offer in valid if offer.currency == own}
         return Price(Decimal(best.amount), best.currency, len(amounts) > 1)
-    nearest = min(offers, key=lambda offer: (offer.currency != CURRENCY_CODE, offer.kind not in _RETAIL_WITH_TAX))
+    nearest = min(offers, key=lambda offer: (offer.currency != own, offer.kind not in _RETAIL_WITH_TAX))
     reason = f"{nearest.objection}: the ONIX record has no current consumer price that includes tax"
     return Price(BrokenCell(f"{nearest.amount} {nearest.currency}".strip(), reason))
 

@@ -13,7 +13,7 @@ from xml.parsers import expat
 import msgspec
 
 from bookstore.shop.book_lists.cells import BrokenCell, Cell, check_size
-from bookstore.shop.book_lists.currencies import SHOP_CURRENCY, foreign_currency
+from bookstore.shop.book_lists.currencies import shop_currency, foreign_currency
 
 NO_VALUE: Final = BrokenCell("=…", "is a formula without a value: recalculate the workbook and save it again")
 
@@ -95,7 +95,7 @@ def error_cell(text: str) -> BrokenCell:
 
 
 def unit_of_format(format_id: int, codes: Mapping[int, str]) -> Unit | None:
-    """Returns the unit that an Excel number format displays, or None if it displays euros or no unit.
+    """Returns the unit that an Excel number format displays, or None for the shop's currency or no unit.
 
     `codes` holds the workbook's custom formats.
     """
@@ -114,7 +114,7 @@ def unit_of_format(format_id: int, codes: Mapping[int, str]) -> Unit | None:
 
 
 def unit_of_currency(currency: str) -> Unit | None:
-    return None if SHOP_CURRENCY.pattern.fullmatch(currency) else Unit(currency)
+    return None if shop_currency().pattern.fullmatch(currency) else Unit(currency)
 
 
 def unit_in_text(shown: str) -> Unit | None:
@@ -123,7 +123,7 @@ def unit_in_text(shown: str) -> Unit | None:
         if word == "%":
             return Unit("%")
         if foreign_currency(word) or word.casefold() in _ABBREVIATIONS:
-            return Unit(word)
+            return unit_of_currency(word)
     return None
 
 

@@ -14,6 +14,7 @@ import python_calamine
 from bookstore.shop.book_lists.cells import Cell, FileTable, FileTables, check_size
 from bookstore.shop.book_lists.workbooks import ods, xls, xlsx
 from bookstore.shop.book_lists.workbooks.marks import PasswordError, SheetMarks
+from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.errors import InvalidInputError
 
 _ZIP: Final = b"PK\x03\x04"
@@ -30,9 +31,7 @@ _NOT_SCANNED: Final = (
     "Currency formats and error cells cannot be detected in this kind of workbook. "
     "Check the prices, or save the file as .xlsx."
 )
-_LOCAL_CURRENCY: Final = (
-    "Some cells have a currency format that does not name its currency. Their amounts are read as euros."
-)
+_LOCAL_CURRENCY: Final = "Some cells have a currency format that does not name its currency. Their amounts are read as"
 
 
 def read_workbook(data: bytes) -> FileTables:
@@ -56,7 +55,7 @@ def read_workbook(data: bytes) -> FileTables:
         raise InvalidInputError(f"the workbook cannot be read ({error}): save it again as .xlsx or .csv") from error
     notes = [_NOT_SCANNED] if any(table.name not in marks for table in tables) else []
     if any(sheet.has_local_currency for sheet in marks.values()):
-        notes.append(_LOCAL_CURRENCY)
+        notes.append(f"{_LOCAL_CURRENCY} {shop_currency().name}.")
     return FileTables(tables, notes=notes)
 
 

@@ -1,0 +1,183 @@
+"""Parses single values of a settings file. Each function raises ValueError with the cause."""
+
+import difflib
+import re
+import unicodedata
+import zoneinfo
+from decimal import Decimal
+from typing import Final
+from urllib.parse import urlsplit
+
+import pycountry
+from babel import Locale, UnknownLocaleError
+from stdnum import bic as bic_numbers, iban as iban_numbers
+from stdnum.exceptions import InvalidChecksum, ValidationError
+
+from utils.countries import country_code
+from utils.domain import spelling
+from utils.money_text import parse_amount
+
+EVERYWHERE: Final = "*"
+# ISO 4217 also has codes for funds, precious metals, units of account and tests.
+_NOT_SPENDABLE: Final = frozenset({
+    "BOV", "CHE", "CHW", "CLF", "COU", "MXV", "USN", "UYI", "UYW", "XAD", "XAG", "XAU", "XBA", "XBB", "XBC", "XBD",
+    "XDR", "XPD", "XPT", "XSU", "XTS", "XUA", "XXX",
+})  # fmt: skip
+_HOST: Final = r"[^\W_]([\w-]*[^\W_])?(\.[^\W_]([\w-]*[^\W_])?)"
+_EMAIL: Final = re.compile(rf"[A-Za-z0-9_%+'&=-]+(\.[A-Za-z0-9_%+'&=-]+)*@{_HOST}+")
+_URL: Final = re.compile(rf"(?i:https?)://({_HOST}*|\[[0-9a-fA-F:]+\])(:[0-9]+)?(/[\w.~%/-]*)?")
+# This is the subset of language tags that both Babel and the browser's Intl accept.
+_LANGUAGE_TAG: Final = re.compile(r"[a-z]{2,3}(-[a-z]{4})?(-([a-z]{2}|[0-9]{3}))?")
+_QUOTED_LENGTH_MAX: Final = 60
+
+
+def quoted(text: str) -> str:
+    """Quotes a value for a message, without any character that a terminal could interpret."""
+    shown = "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text[:_QUOTED_LENGTH_MAX])
+    return f"“{shown}{'…' * (len(text) > _QUOTED_LENGTH_MAX)}”"
+
+
+def line(value: object, length_max: int = 100) -> str:
+    return spelling.line(_text(value, length_max, controls=""))
+
+
+def lines(value: object, length_max: int = 500) -> str:
+    return _text(value, length_max, controls="\n\t")
+
+
+def email(value: object) -> str:
+    address = spelling.code(line(value, 254))
+    if not _EMAIL.fullmatch(address):
+        raise ValueError(f"{quoted(address)} is not one plain email address, such as orders@example.com")
+    return address
+
+
+def phone(value: object) -> str:
+    number = line(value, 50)
+    if not any(map(str.isdigit, number)):
+        raise ValueError(f"{quoted(number)} is not a telephone number")
+    return number
+
+
+def url(value: object) -> str:
+    address = line(value, 200)
+    if not _URL.fullmatch(address):
+        raise ValueError(f"{quoted(address)} is not a web address such as https://shop.example.com, without ? or #")
+    parts = urlsplit(address)
+    if parts.port == 0:
+        raise ValueError("the port must be from 1 to 65535")
+    return f"{parts.scheme}://{parts.netloc.lower()}{parts.path.rstrip('/')}"
+
+
+def currency(value: object) -> str:
+    code = spelling.code(line(value)).upper()
+    if code in _NOT_SPENDABLE:
+        raise ValueError(f"{code} is not a currency in which customers can pay")
+    if pycountry.currencies.get(alpha_3=code) is None:
+        raise ValueError(f"{quoted(code)} is not a current ISO 4217 code, such as EUR, GBP, JPY or USD")
+    return code
+
+
+def locale(value: object) -> str:
+    tag = spelling.code(line(value)).replace("_", "-")
+    problem = f"{quoted(tag)} is not a known language tag, such as en-GB, de or ja"
+    if not _LANGUAGE_TAG.fullmatch(tag.lower()):
+        raise ValueError(problem)
+    try:
+        return str(Locale.parse(tag, sep="-")).replace("_", "-")
+    except (UnknownLocaleError, ValueError):
+        raise ValueError(problem) from None
+
+
+def time_zone(value: object) -> str:
+    written = line(value)
+    key = written.lower().replace(" ", "_")
+    # "localtime" is a link to this machine's zone, and "Factory" is a placeholder.
+    zones = {name.lower(): name for name in zoneinfo.available_timezones() - {"localtime", "Factory"}}
+    if key in zones:
+        return zones[key]
+    similar = sorted(name for name in zones if name.endswith(f"/{key}")) or difflib.get_close_matches(key, zones, 1)
+    hint = f": did you mean {zones[similar[0]]}?" if similar else ", such as Europe/London"
+    raise ValueError(f"{quoted(written)} is not an IANA time zone{hint}")
+
+
+def country(value: object) -> str:
+    written = spelling.code(line(value))
+    code = country_code(written)
+    if code != written.upper():
+        hint = f": write {code}" if code else ", such as GB or DE"
+        raise ValueError(f"{quoted(written)} is not a two-letter ISO 3166 country code{hint}")
+    return written.upper()
+
+
+def amount(value: object, currency_code: str) -> int:
+    written = _number(value)
+    if written.startswith("-"):
+        raise ValueError("must not be negative")
+    try:
+        return parse_amount(written, currency_code)
+    except ValueError as error:
+        raise ValueError(f"{quoted(written)} cannot be used: {error}") from None
+
+
+def percent(value: object) -> str:
+    written = _number(value)
+    number = written.removesuffix("%").strip().replace(",", ".")
+    if not re.fullmatch(r"[0-9]{1,3}(\.[0-9]{1,4})?", number) or Decimal(number) > 100:
+        raise ValueError(f"{quoted(written)} is not a percentage from 0 to 100 with at most 4 decimals, such as 5.5")
+    return f"{Decimal(number).normalize():f}"
+
+
+def whole_number(value: object, minimum: int, maximum: int) -> int:
+    written = _number(value)
+    if not re.fullmatch(r"[0-9]{1,9}", written) or not minimum <= int(written) <= maximum:
+        raise ValueError(f"{quoted(written)} is not a whole number from {minimum:,} to {maximum:,}")
+    return int(written)
+
+
+def boolean(value: object) -> bool:
+    if isinstance(value, bool):
+        return value
+    raise ValueError("must be true or false, without quotation marks")
+
+
+def iban(value: object) -> str:
+    """Returns the IBAN in groups of four characters."""
+    written = spelling.code(line(value)).upper().removeprefix("IBAN").lstrip(": ")
+    try:
+        return str(iban_numbers.format(iban_numbers.validate(written)))
+    except InvalidChecksum:
+        raise ValueError(f"the checksum of {quoted(written)} is wrong: look for a typing error") from None
+    except ValidationError:
+        raise ValueError(f"{quoted(written)} is not an IBAN: use `account` for other kinds of account number") from None
+
+
+def bic(value: object) -> str:
+    written = spelling.code(line(value))
+    try:
+        return str(bic_numbers.validate(written))
+    except ValidationError:
+        raise ValueError(f"{quoted(written)} is not a BIC of 8 or 11 characters, such as DEUTDEFF") from None
+
+
+def _text(value: object, length_max: int, *, controls: str) -> str:
+    """`controls` holds the control characters that are allowed."""
+    if isinstance(value, str):
+        text = value.replace("\r\n", "\n").strip()
+        if len(text) > length_max:
+            raise ValueError(f"has {len(text):,} characters, and the limit is {length_max:,}")
+        for character in sorted(set(text).difference(controls)):
+            if unicodedata.category(character) in ("Cc", "Zl", "Zp"):
+                rule = "must be one line" if character == "\n" else f"has the control character U+{ord(character):04X}"
+                raise ValueError(rule)
+        return text
+    raise ValueError("must be text in quotation marks")
+
+
+def _number(value: object) -> str:
+    """Returns a TOML number as text, so that it is read like a number in quotation marks."""
+    if isinstance(value, str):
+        return spelling.code(line(value))
+    if isinstance(value, (int, Decimal)) and not isinstance(value, bool):
+        return str(value)
+    raise ValueError("must be a number")

@@ -1,0 +1,95 @@
+"""Writes settings as a file that can be imported again, and compares settings in the file's terms."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+import msgspec
+import tomlkit
+
+from bookstore.shop.settings_file.values import EVERYWHERE
+from utils.domain.money import format_cents
+from utils.domain.settings import DeliveryOption, ShopSettings
+from utils.money_text import display_amount
+
+_SHOP: Final = ("name", "email", "phone", "address", "url", "currency", "locale", "time_zone")
+
+
+class Difference(msgspec.Struct, frozen=True):
+    """`key` is written as in the file. `before` or `after` is empty if that side has no value."""
+
+    key: str
+    before: str
+    after: str
+
+
+def export_settings(settings: ShopSettings) -> bytes:
+    """Empty values are written too, so that the file shows which keys exist."""
+    return tomlkit.dumps(_with_long_texts(_document(settings))).encode()
+
+
+def differences(before: ShopSettings, after: ShopSettings) -> list[Difference]:
+    old, new = _flat(before), _flat(after)
+    pairs = (Difference(key, old.get(key, ""), new.get(key, "")) for key in new | old)
+    return [each for each in pairs if each.before != each.after]
+
+
+def _document(settings: ShopSettings) -> dict[str, Any]:
+    methods = {"stripe": settings.stripe, "prepayment": settings.prepayment, "onCollection": settings.on_collection}
+    payment = {name: details for name, details in methods.items() if details is not None}
+    document: dict[str, Any] = msgspec.to_builtins(
+        {
+            **{key: getattr(settings, key) for key in _SHOP},
+            "texts": settings.texts,
+            "tax": settings.tax,
+            "delivery": [_option(option, settings.currency) for option in settings.delivery],
+            **({"payment": payment} if payment else {}),
+            "limits": settings.unpaid_limits,
+        }
+    )
+    return document
+
+
+def _option(option: DeliveryOption, currency: str) -> dict[str, object]:
+    amounts = {
+        "price": option.price_cents,
+        "each_further_book": option.each_further_book_cents or None,
+        "free_from": option.free_from_cents,
+    }
+    return {
+        "name": option.name,
+        **({"collect": True} if option.collect else {"countries": list(option.countries or [EVERYWHERE])}),
+        **{key: format_cents(cents, currency) for key, cents in amounts.items() if cents is not None},
+    }
+
+
+def _with_long_texts(value: object) -> Any:
+    """Marks texts of several lines, so that they are written in triple quotes."""
+    if isinstance(value, dict):
+        return {key: _with_long_texts(each) for key, each in value.items()}
+    return tomlkit.string(value, multiline=True) if isinstance(value, str) and "\n" in value else value
+
+
+def _flat(settings: ShopSettings) -> dict[str, str]:
+    options = {
+        f"delivery[{number}]": _described(option, settings.currency)
+        for number, option in enumerate(settings.delivery, 1)
+    }
+    return dict(_leaves(_document(settings) | {"delivery": {}})) | options
+
+
+def _leaves(table: Mapping[str, object], prefix: str = "") -> Iterator[tuple[str, str]]:
+    for key, value in table.items():
+        if isinstance(value, dict):
+            yield from _leaves(value, f"{prefix}{key}.")
+        else:
+            yield prefix + key, str(value)
+
+
+def _described(option: DeliveryOption, currency: str) -> str:
+    place = "in the shop" if option.collect else f"to {' '.join(option.countries) or 'everywhere else'}"
+    parts = [f"{option.name} {place}", display_amount(option.price_cents, currency)]
+    if option.each_further_book_cents:
+        parts.append(f"{display_amount(option.each_further_book_cents, currency)} for each further book")
+    if option.free_from_cents is not None:
+        parts.append(f"free from {display_amount(option.free_from_cents, currency)}")
+    return ", ".join(parts)
