@@ -86,7 +86,12 @@ def _read(arguments: argparse.Namespace, currency: str) -> BookRows:
     try:
         with arguments.file.open("rb") as file:
             return imports.read_list(
-                file, sheet=arguments.sheet, encoding=arguments.encoding, columns=columns, defaults=defaults, currency=currency
+                file,
+                sheet=arguments.sheet,
+                encoding=arguments.encoding,
+                columns=columns,
+                defaults=defaults,
+                currency=currency,
             )
     except OSError as error:
         sys.exit(f"{arguments.file} cannot be read: {error.strerror}")

@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from bookstore.shop import storage
 from bookstore.shop.book_lists import names
 from bookstore.shop.book_lists.changes import Comparison
-from bookstore.shop.book_lists.rows import BookRow, read_fields
 from bookstore.shop.book_lists.currencies import prices_in
+from bookstore.shop.book_lists.rows import BookRow, read_fields
 from bookstore.shop.book_lists.shop_book import Change, ShopBook
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError

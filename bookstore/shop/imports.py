@@ -15,6 +15,7 @@ import msgspec
 
 from bookstore.shop import catalogue, storage
 from bookstore.shop.book_lists.changes import Comparison
+from bookstore.shop.book_lists.currencies import prices_in
 from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.rows import BookRow, BookRows, read_rows
 from bookstore.shop.book_lists.shop_book import Change
@@ -22,7 +23,6 @@ from bookstore.shop.book_lists.tables import read_tables
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
 from utils.db_client.client import Operation
-from bookstore.shop.book_lists.currencies import prices_in
 from utils.domain.money import CURRENCY_CODE
 from utils.observe.counters import BOOKS_WITHOUT_VECTOR
 from utils.pb.introspection_pb2 import GetCountersRequest
@@ -140,7 +140,16 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
         progress = msgspec.structs.replace(stored, rows_done=total)
         writes = [_without_count(change) for change in compared.changes]
     version = entry.version if entry else 0
-    plan = _Plan(writes, compared.positions, total, progress, key, version, inventory.identities_version, inventory.settings_version)
+    plan = _Plan(
+        writes,
+        compared.positions,
+        total,
+        progress,
+        key,
+        version,
+        inventory.identities_version,
+        inventory.settings_version,
+    )
     needs_again = is_repeat and _changes_stock(compared, restore=restore)
     return ImportPreview(compared.changes, compared.unchanged, problems, notes, warnings, needs_again, plan)
 

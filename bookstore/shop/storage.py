@@ -96,7 +96,15 @@ def read_inventory(shop: Shop, settings: StoredSettings | None = None) -> Invent
     has_samples = samples().keys() <= prices.keys()
     books = [
         # Use `pop` to free each JSON string as soon as it is decoded.
-        _book(key, details.pop(key, None), price, stock[key], currency, currencies.get(key), has_samples=has_samples)
+        _book(
+            key,
+            details.pop(key, None),
+            price,
+            stock[key],
+            currencies.get(key),
+            currency=currency,
+            has_samples=has_samples,
+        )
         for key, price in prices.items()
         if key in stock and (key in details or not key.startswith(keys.LAB_EDITION))
     ]
@@ -112,7 +120,9 @@ def read_book(shop: Shop, book_id: str) -> ShopBook | None:
         return None
     details, removed_in = (read_entry(shop, prefix + key) for prefix in (keys.DETAILS_PREFIX, _CURRENCY_PREFIX))
     currency = read_stored_settings(shop).settings.currency
-    return _book(key, details, prices[key], stock, currency, removed_in, has_samples=samples().keys() <= prices.keys())
+    return _book(
+        key, details, prices[key], stock, removed_in, currency=currency, has_samples=samples().keys() <= prices.keys()
+    )
 
 
 def with_current_details(shop: Shop, book: ShopBook) -> ShopBook:
@@ -170,7 +180,9 @@ class Writer:
     def write(self, changes: Sequence[Change], *others: Operation) -> None:
         """Applies everything atomically. Raises ConflictError, or RefusedError if too few copies are left."""
         operations = [*others, *(operation for change in changes for operation in _operations_of(change))]
-        claims = any(c.before is None or c.is_new or c.after.details.sku not in ("", c.before.details.sku) for c in changes)
+        claims = any(
+            c.before is None or c.is_new or c.after.details.sku not in ("", c.before.details.sku) for c in changes
+        )
         if claims:
             operations.append(Operation(IDENTITIES_KEY, put=1, expected_version=self._identities_version))
         if self._settings_version is not None:
@@ -213,7 +225,14 @@ def _read_all(shop: Shop, prefix: str) -> dict[str, DatabaseEntry]:
 
 
 def _book(
-    key: str, stored: DatabaseEntry | None, price: DatabaseEntry, stock: DatabaseEntry, currency: str, removed_in: DatabaseEntry | None, *, has_samples: bool
+    key: str,
+    stored: DatabaseEntry | None,
+    price: DatabaseEntry,
+    stock: DatabaseEntry,
+    removed_in: DatabaseEntry | None,
+    *,
+    currency: str,
+    has_samples: bool,
 ) -> ShopBook:
     # A sample book's key does not always mean a sample book. If the shop has no samples, an older release may have
     # given that key to one of the shop's own books.

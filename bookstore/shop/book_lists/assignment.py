@@ -6,7 +6,7 @@ from typing import Final
 
 from bookstore.shop.book_lists.cells import FileTable, Row
 from bookstore.shop.book_lists.columns import Column, Header, find_heading, layout_columns, meaning_of_column, values_of
-from bookstore.shop.book_lists.currencies import shop_currency, foreign_currency
+from bookstore.shop.book_lists.currencies import foreign_currency, shop_currency
 from bookstore.shop.book_lists.headings import Fit, Meaning, currency_of, meaning_of
 from bookstore.shop.book_lists.layouts import (
     DATA,
@@ -165,8 +165,8 @@ def _unnamed_currency(price: Column, headings: Sequence[str], body: Sequence[Row
 def _check_currency(column: Column) -> None:
     if currency := currency_of(column.name):
         raise InvalidInputError(
-            f"{column.name}: the shop's prices are in {shop_currency().name}, not in {currency}. Convert the prices, or "
-            'choose price="" to import the file without them',
+            f"{column.name}: the shop's prices are in {shop_currency().name}, not in {currency}. Convert the prices, "
+            'or choose price="" to import the file without them',
             argument="column",
         )
 

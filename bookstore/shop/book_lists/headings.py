@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from bookstore.shop.book_lists.currencies import shop_currency, foreign_currency
+from bookstore.shop.book_lists.currencies import foreign_currency, shop_currency
 from bookstore.shop.book_lists.layouts import DATA, listed, name_key
 from utils.domain import spelling
 

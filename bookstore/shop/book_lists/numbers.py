@@ -6,7 +6,7 @@ from decimal import Decimal
 from typing import Final, Literal
 
 from bookstore.shop.book_lists.cells import Cell
-from bookstore.shop.book_lists.currencies import shop_currency, foreign_currency
+from bookstore.shop.book_lists.currencies import foreign_currency, shop_currency
 from bookstore.shop.book_lists.problems import CellError
 from utils.domain import spelling
 

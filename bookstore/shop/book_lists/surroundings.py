@@ -6,7 +6,7 @@ from typing import Final
 
 from bookstore.shop.book_lists.cells import FileTable, is_empty
 from bookstore.shop.book_lists.columns import Header
-from bookstore.shop.book_lists.currencies import shop_currency, foreign_currency
+from bookstore.shop.book_lists.currencies import foreign_currency, shop_currency
 from bookstore.shop.book_lists.headings import has_phrase, words_of
 from bookstore.shop.book_lists.layouts import DATA, is_listed, listed
 from bookstore.shop.errors import InvalidInputError

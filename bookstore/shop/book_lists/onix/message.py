@@ -10,10 +10,10 @@ from defusedxml import DefusedXmlException
 from defusedxml.ElementTree import DefusedXMLParser
 
 from bookstore.shop.book_lists.cells import BrokenCell, Cell, FileTable, FileTables, Row, check_size
+from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.book_lists.encodings import decoded_chunks
 from bookstore.shop.book_lists.onix import product, supply
 from bookstore.shop.book_lists.onix.tags import reference_name, text
-from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.errors import InvalidInputError
 
 COLUMNS: Final = (

@@ -12,8 +12,8 @@ from xml.etree.ElementTree import Element
 import msgspec
 
 from bookstore.shop.book_lists.cells import BrokenCell, Cell
-from bookstore.shop.book_lists.onix.tags import text, texts, with_code
 from bookstore.shop.book_lists.currencies import shop_currency
+from bookstore.shop.book_lists.onix.tags import text, texts, with_code
 
 FOR_SALE: Final = "for sale"
 NOT_FOR_SALE: Final = "not for sale"

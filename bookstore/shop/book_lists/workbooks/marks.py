@@ -13,7 +13,7 @@ from xml.parsers import expat
 import msgspec
 
 from bookstore.shop.book_lists.cells import BrokenCell, Cell, check_size
-from bookstore.shop.book_lists.currencies import shop_currency, foreign_currency
+from bookstore.shop.book_lists.currencies import foreign_currency, shop_currency
 
 NO_VALUE: Final = BrokenCell("=…", "is a formula without a value: recalculate the workbook and save it again")
 

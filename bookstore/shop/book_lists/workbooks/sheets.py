@@ -12,9 +12,9 @@ from xml.parsers.expat import ExpatError
 import python_calamine
 
 from bookstore.shop.book_lists.cells import Cell, FileTable, FileTables, check_size
+from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.book_lists.workbooks import ods, xls, xlsx
 from bookstore.shop.book_lists.workbooks.marks import PasswordError, SheetMarks
-from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.errors import InvalidInputError
 
 _ZIP: Final = b"PK\x03\x04"
