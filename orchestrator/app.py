@@ -28,6 +28,8 @@ _QUIET_ROUTES = _HEALTH_PATHS | {
     "/books/recommendations",
     "/shop",
     "/quote",
+    "/v2/shop",
+    "/v2/quote",
 }
 
 

@@ -53,6 +53,11 @@ class CatalogueCache:
         loaded = self._follower.wait_for(0, timeout_s=wait_s) if wait_s else self._follower.loaded
         return loaded.settings if loaded and loaded.fresh_at is not None else None
 
+    def shop_url(self) -> str:
+        """Returns the storefront's address without waiting, or "" if it is not known."""
+        settings = self.known_settings()
+        return settings.url if settings else ""
+
     def listed_settings(self) -> ShopSettings:
         """Returns the settings that go with the listed books, without waiting. They may be as stale as the books."""
         return _settings(self._loaded())

@@ -58,6 +58,17 @@ class CatalogueFollower:
         self._closing = threading.Event()
         self._thread = threading.Thread(target=self._keep_refreshing, name="catalogue-cache", daemon=True)
 
+    def _start_over(self) -> None:
+        # None until all keys have been read.
+        self.loaded: Loaded | None = None
+        self._catalogue = Catalogue(self._samples)
+        self._details_version = 0
+        self._settings: ShopSettings | None = None
+        self._settings_entries: dict[str, DatabaseEntry] = {}
+        self._has_new_settings = True
+        # Changes that arrive with or after new settings wait for them, because a price may be in a new currency.
+        self._held_back: list[DatabaseEntry] = []
+
     def start(self) -> None:
         self._thread.start()
 
@@ -104,17 +115,6 @@ class CatalogueFollower:
                 self._wanted.set()
                 if not self._refreshed.wait(deadline - time.monotonic()):
                     return None
-
-    def _start_over(self) -> None:
-        # None until all keys have been read.
-        self.loaded: Loaded | None = None
-        self._catalogue = Catalogue(self._samples)
-        self._details_version = 0
-        self._settings: ShopSettings | None = None
-        self._settings_entries: dict[str, DatabaseEntry] = {}
-        self._has_new_settings = True
-        # Changes that arrive with or after new settings wait for them, because a price may be in a new currency.
-        self._held_back: list[DatabaseEntry] = []
 
     def _apply_changes(self) -> bool:
         """Returns whether a key of the settings has changed."""

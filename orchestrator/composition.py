@@ -80,10 +80,5 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     images = stack.enter_context(closing(CoverClient(runtime, config.suggestions)))
     covers = Covers(images.image, catalogue.book)
     pages = Pages(catalogue, config.shop_url, catalogue.listed_settings)
-
-    def shop_url() -> str:
-        settings = catalogue.known_settings()
-        return settings.url if settings else config.shop_url.rstrip("/")
-
-    app = create_app(routes, covers.blueprint(), pages.blueprint(), cors_origins=config.cors_origins, shop_url=shop_url)
-    return app, stack
+    blueprints = covers.blueprint(), pages.blueprint()
+    return create_app(routes, *blueprints, cors_origins=config.cors_origins, shop_url=catalogue.shop_url), stack

@@ -75,6 +75,7 @@ def order_response(record: OrderRecord, settings: ShopSettings | None) -> dict[s
     if order is not None:
         body["orderNumber"] = number = order_number(record.position)
         body["currency"] = order.currency
+        body["currencyDecimals"] = decimals(order.currency)
         body["amountCents"] = order.amount_cents
         body["shippingCents"] = order.shipping_cents
         body["taxCents"] = order.tax_cents

@@ -84,8 +84,10 @@ class Routes:
         routes = Blueprint("bookstore", __name__)
         routes.get("/")(self.get_index)
         routes.get(_API_PATH)(self.get_api)
-        routes.get("/shop")(self.get_shop)
-        routes.post("/quote")(self.get_quote)
+        # A proxy that was set up for an earlier release forwards /v2, but neither /shop nor /quote.
+        for prefix in ("", "/v2"):
+            routes.get(f"{prefix}/shop")(self.get_shop)
+            routes.post(f"{prefix}/quote")(self.get_quote)
         routes.post("/checkout")(self.checkout)
         routes.post("/v2/checkout")(self.checkout_async)
         routes.post("/v2/checkout/outcome")(self.get_outcome)

@@ -51,7 +51,7 @@ class BlockingOrderQueue:
             fingerprint=fingerprint,
             story=history,
             wait_ms=int(wait_s * 1_000),
-            unpaid_limits=unpaid_limits and fields_of(unpaid_limits),
+            unpaid_limits=fields_of(unpaid_limits) if unpaid_limits else None,
         )
         return order_record_from_proto(self._runtime.run(self._stub.Enqueue(request, timeout=timeout_s)).record)
 

@@ -193,7 +193,7 @@ class VerificationClient:
                 **self._order_fields(order, run, Service.TRANSACTION_VERIFICATION),
                 unknown_titles=order.unknown_titles,
                 terms_accepted=order.request.terms_accepted,
-                shipping_address=delivery.billing_address and asdict(delivery.address),
+                shipping_address=asdict(delivery.address) if delivery.billing_address else None,
                 collect=delivery.collect,
             ),
             timeout=run.timeout_s,

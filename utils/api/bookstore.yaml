@@ -63,7 +63,6 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
   /shop:
     get:
-      operationId: getShop
       summary: The shop's settings
       description: The settings come from the same cache as the prices, so a change takes about a second to appear.
       responses:
@@ -81,7 +80,6 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
   /quote:
     post:
-      operationId: quote
       summary: What a basket costs with each delivery option
       description: Orders nothing, and does not check the stock.
       requestBody:
@@ -113,6 +111,9 @@ paths:
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
+  # The same operations, for a proxy that forwards only /v2.
+  /v2/shop: {$ref: "#/paths/~1shop"}
+  /v2/quote: {$ref: "#/paths/~1quote"}
   /checkout:
     post:
       operationId: checkout
@@ -1077,9 +1078,10 @@ components:
           type: integer
           minimum: 0
         orderNumber:
-          description: A short number for people, such as `001-041`. Present if `amountCents` is, like the next three.
+          description: A short number for people, such as `001-041`. Present if `amountCents` is, like the next four.
           type: string
         currency: {$ref: "#/components/schemas/Currency"}
+        currencyDecimals: {$ref: "#/components/schemas/Shop/properties/currencyDecimals"}
         shippingCents: {$ref: "#/components/schemas/Cents"}
         taxCents: {description: The tax that `amountCents` includes., $ref: "#/components/schemas/Cents"}
         bill: {$ref: "#/components/schemas/Bill"}

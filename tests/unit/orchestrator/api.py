@@ -18,7 +18,7 @@ _REGISTRY: Registry[Any] = Registry().with_resource(_URI, DRAFT202012.create_res
 
 def operations() -> set[tuple[str, str]]:
     """Returns (method, path) pairs, such as ("get", "/v2/orders/{orderId}")."""
-    return {(method, path) for path, item in API["paths"].items() for method in item if method in METHODS}
+    return {(method, path) for path, item in API["paths"].items() for method in resolve(item) if method in METHODS}
 
 
 def resolve(value: dict[str, Any]) -> dict[str, Any]:
@@ -26,7 +26,7 @@ def resolve(value: dict[str, Any]) -> dict[str, Any]:
     while "$ref" in value:
         target: Any = API
         for part in value["$ref"].removeprefix("#/").split("/"):
-            target = target[part]
+            target = target[part.replace("~1", "/")]
         value = target
     return value
 
@@ -38,7 +38,7 @@ def schema(pointer: str) -> Draft202012Validator:
 
 def check_response(method: str, path: str, response: Response) -> None:
     """Raises AssertionError or ValidationError if the response does not match the OpenAPI file."""
-    responses = API["paths"][path][method]["responses"]
+    responses = resolve(API["paths"][path])[method]["responses"]
     status = str(response.status_code)
     assert status in responses, f"{method} {path} does not describe {status}: {response.get_data(as_text=True)}"
     declared = resolve(responses[status])

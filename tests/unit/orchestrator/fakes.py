@@ -12,6 +12,7 @@ from orchestrator.clients.book_guide import BookGuideClient, FoundBooks, Recomme
 from orchestrator.clients.database import BlockingDatabase, Stock
 from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.order_queue import BlockingOrderQueue
+from orchestrator.clients.provider import ProviderClient
 from orchestrator.clients.verification import Finding, Service, ServiceResult, VerificationClient, VerificationRun
 from orchestrator.model.catalogue import Entry
 from orchestrator.model.history import OrderHistory
@@ -27,8 +28,10 @@ from utils.db_client.watch import Changes
 from utils.domain import bill_events
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderState
+from utils.domain.settings import ShopSettings
 from utils.rpc.errors import NotFound, ServiceError
 from utils.sealing import Sealer
+from utils.settings import stored
 
 SEALER = Sealer(["a key of the shop"])
 CARD_NUMBER = "4111111111111111"
@@ -277,6 +280,19 @@ class FakeGuide(BookGuideClient):
             raise self.failure
 
 
+class FakeProvider(ProviderClient):
+    """Records the amounts that it is asked about. If `failure` is set, every call raises it."""
+
+    def __init__(self) -> None:
+        self.amounts: list[tuple[int, str]] = []
+        self.failure: ServiceError | None = None
+
+    def check(self, method: PaymentMethod, currency: str, amount_cents: int, *, timeout_s: float) -> None:
+        self.amounts.append((amount_cents, currency))
+        if self.failure is not None:
+            raise self.failure
+
+
 class FakePrices:
     def __init__(self, **prices_cents: int) -> None:
         self._prices_cents = prices_cents or {"Book A": 1000, "Book B": 250}
@@ -309,6 +325,10 @@ class FakeDatabase(BlockingDatabase):
         """Adds or replaces a book."""
         self.prices_cents[key], self.stocks[key] = price_cents, Stock(stock, 1, 0)
         self.details[key] = BookDetails(**details)
+
+    def store_settings(self, settings: ShopSettings) -> None:
+        version = self.settings[0].version + 1 if self.settings else 1
+        self.settings = [DatabaseEntry(key, value, version) for key, value in stored.encode(settings).items()]
 
     def start_over(self) -> None:
         """Simulates a database that was emptied and restarted."""

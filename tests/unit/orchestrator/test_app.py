@@ -7,6 +7,7 @@ from flask import Flask, Response
 from flask.testing import FlaskClient
 
 from orchestrator.app import create_app
+from orchestrator.billing import Billing
 from orchestrator.book_finder import BookFinder
 from orchestrator.catalogue_cache import CatalogueCache
 from orchestrator.catalogue_follower import CatalogueFollower
@@ -15,10 +16,20 @@ from orchestrator.clients.database import Stock
 from orchestrator.discovery import Discovery
 from orchestrator.identity import Identities
 from orchestrator.model.readiness import Component
+from orchestrator.origins import Origins
 from orchestrator.routes import Routes
 from orchestrator.verification import Verdict
 from tests.unit.orchestrator.api import FILE, check_response
-from tests.unit.orchestrator.fakes import SEALER, FakeDatabase, FakeGuide, FakeHistories, FakeQueue, body, fail_first
+from tests.unit.orchestrator.fakes import (
+    SEALER,
+    FakeDatabase,
+    FakeGuide,
+    FakeHistories,
+    FakeProvider,
+    FakeQueue,
+    body,
+    fail_first,
+)
 from tests.unit.orchestrator.test_checkout import PASSED, FakeVerifier
 from utils.catalogue import CatalogueBook
 from utils.catalogue.details import own_book_id
@@ -49,19 +60,23 @@ class Shop:
         self.catalogue = CatalogueCache(self.follower)
         self.finder = BookFinder(self.database, self.follower)
         self.guide = FakeGuide()
+        self.provider = FakeProvider()
+        identities = Identities("a secret of some length")
         checkout = Checkout(
-            identities=Identities("a secret of some length"),
+            identities=identities,
             books=self.finder,
             verifier=self.verifier,
             queue=self.queue,
             sealer=SEALER,
             limits=CheckoutLimits(**limits),
+            settings=self.catalogue.settings,
+            billing=Billing(identities, self.provider, Origins([PAGE])),
         )
         discovery = Discovery(self.guide, self.finder)
         routes = Routes(
             checkout, self.catalogue, discovery, self.histories, lambda: self.components, finder=self.finder
         )
-        self.app: Flask = create_app(routes, cors_origins=[PAGE])
+        self.app: Flask = create_app(routes, cors_origins=[PAGE], shop_url=self.catalogue.shop_url)
         self.client: FlaskClient = self.app.test_client()
 
     def post(self, path: str = "/checkout", *, headers: dict[str, str] | None = None, **changes: Any) -> Response:
@@ -96,6 +111,7 @@ def test_checkout_responds_with_the_completed_order(shop: Shop) -> None:
         "confirmationCode": "OK-1",
         "orderNumber": "000-013",
         "currency": "EUR",
+        "currencyDecimals": 2,
         "amountCents": 1999,
         "shippingCents": 499,
         "taxCents": 0,

@@ -1,3 +1,4 @@
+import dataclasses
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -34,7 +35,7 @@ from tests.unit.orchestrator.fakes import (
 )
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.delivery import Delivery
-from utils.domain.order import OrderItem, PricedItem, Reason
+from utils.domain.order import OrderItem, PaymentInstrument, PricedItem, Reason
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ResourceExhausted, Unavailable
 
@@ -58,7 +59,9 @@ class FakeVerifier:
         self.meanwhile()
         if self.failure is not None:
             raise self.failure
-        return self.verdict
+        if order.request.payment_method.is_simulated:
+            return self.verdict
+        return dataclasses.replace(self.verdict, instrument=PaymentInstrument(order.request.payment_method, "", ""))
 
 
 class Shop:

@@ -46,7 +46,7 @@ def test_every_reference_resolves_and_every_schema_is_valid() -> None:
 def test_every_operation_describes_its_errors() -> None:
     error = API["components"]["schemas"]["Error"]
     for method, path in operations():
-        responses = API["paths"][path][method]["responses"]
+        responses = resolve(API["paths"][path])[method]["responses"]
         # An overloaded server can refuse any request except /healthz, so every other path must document 429 and 503.
         assert path == "/healthz" or {"429", "503"} <= responses.keys(), path
         for status, response in responses.items():

@@ -17,7 +17,9 @@ from orchestrator.model.problems import ComponentUnavailable
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from utils.catalogue import CatalogueBook
 from utils.config import ConfigError, from_environment
+from utils.domain.settings import ShopSettings
 
+NO_SETTINGS = ShopSettings()
 BARE = CatalogueBook("own-1", "Kelp", "", 0, 123_450, 0, (), "")
 FULL = CatalogueBook(
     "own-1", "Kelp", "Mari Tamm", 2019, 650, 2, ("sea",), "A diver's year.", isbn="9780340960196", format="Paperback",
@@ -25,9 +27,9 @@ FULL = CatalogueBook(
 )  # fmt: skip
 
 
-def client(*books: CatalogueBook, shop_url: str = "") -> FlaskClient:
+def client(*books: CatalogueBook, shop_url: str = "", settings: ShopSettings = NO_SETTINGS) -> FlaskClient:
     app = Flask(__name__)
-    app.register_blueprint(pages.Pages(FakeOrchestrator(catalogue=books), shop_url).blueprint())
+    app.register_blueprint(pages.Pages(FakeOrchestrator(catalogue=books), shop_url, lambda: settings).blueprint())
     return app.test_client()
 
 
@@ -135,3 +137,16 @@ def test_shop_url_must_be_an_origin(shop_url: str) -> None:
     required = dict.fromkeys((*services, "ORDER_QUEUE", "ORDER_EXECUTOR", "DB_NODES"), "host:1")
     with pytest.raises(ConfigError, match="SHOP_URL must be an address without a path"):
         from_environment(OrchestratorConfig, {**required, "ORDER_ID_KEY": "k" * 16, "SHOP_URL": shop_url})
+
+
+def test_a_page_has_the_shop_s_name_currency_and_address() -> None:
+    settings = ShopSettings(name="Kelp & <Co>", currency="JPY", url="https://kelp.example")
+    page = client(BARE, settings=settings).get("/book/own-1").text
+    tags = open_graph(page)
+    assert (tags["og:site_name"], tags["og:description"]) == ("Kelp & <Co>", "¥123,450")
+    assert tags["og:url"] == "https://kelp.example/book/own-1"
+    assert (json_ld(page)["offers"]["price"], json_ld(page)["offers"]["priceCurrency"]) == ("123450", "JPY")
+    assert "Kelp &amp; &lt;Co&gt;" in page.partition("<body")[2]
+    assert "Bookstore" not in page
+    overridden = client(BARE, shop_url="https://other.example", settings=settings).get("/book/own-1").text
+    assert open_graph(overridden)["og:url"] == "https://other.example/book/own-1"

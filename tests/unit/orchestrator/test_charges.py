@@ -1,0 +1,140 @@
+"""Tests which delivery option and address a request gets, and what it then costs."""
+
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from orchestrator.model.charges import Charges, charges_for
+from orchestrator.model.problems import NotOffered
+from orchestrator.model.schemas import parse_checkout
+from tests.unit.orchestrator.fakes import body
+from utils.domain.order import Address, PricedItem
+from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Tax
+
+COLLECTION = DeliveryOption("Collection", collect=True)
+HOME = DeliveryOption("Standard", ("GB",), 290, 50, free_from_cents=4000)
+EUROPE = DeliveryOption("Standard", ("DE", "FR"), 750, 200)
+WORLD = DeliveryOption("Standard", (), 1500)
+COURIER = DeliveryOption("宅配便", ("JP",), 900)
+SETTINGS = ShopSettings(
+    currency="GBP",
+    tax=Tax("20", {"DE": "7", "FR": "5.5"}),
+    delivery=(COLLECTION, HOME, EUROPE, COURIER),
+    prepayment=Prepayment("Quay Books", "GB82WEST12345698765432"),
+    on_collection=OnCollection(),
+)
+BERLIN = {"street": "Torstraße 1", "city": "Berlin", "zip": "10119", "country": "Deutschland"}
+
+
+def request(country: str = "UK", **changes: Any) -> dict[str, Any]:
+    usual = {"paymentMethod": "prepayment", "shippingMethod": "", "billingAddress": {"country": country}}
+    return body(**usual | changes)
+
+
+@pytest.mark.parametrize(
+    ("quantity", "price_cents", "option", "country", "expected"),
+    [
+        (1, 1000, HOME, "GB", Charges(290, 1290, 215, "20")),
+        (3, 1333, HOME, "GB", Charges(390, 4389, 732, "20")),
+        (4, 1000, HOME, "GB", Charges(0, 4000, 667, "20")),
+        (2, 1000, EUROPE, "DE", Charges(950, 2950, 193, "7")),
+        (1, 305, EUROPE, "FR", Charges(750, 1055, 55, "5.5")),
+        # The tax is exactly 2.5 cents.
+        (1, 15, COLLECTION, "DE", Charges(0, 15, 3, "20")),
+    ],
+)
+def test_the_total_includes_delivery_and_tax(
+    quantity: int, price_cents: int, option: DeliveryOption, country: str, expected: Charges
+) -> None:
+    assert charges_for([PricedItem("Kelp", quantity, price_cents)], option, country, SETTINGS) == expected
+
+
+def test_only_a_shop_without_any_tax_stores_no_rate() -> None:
+    items = [PricedItem("Kelp", 1, 1000)]
+    assert charges_for(items, HOME, "GB", ShopSettings()).tax_percent == ""
+    assert charges_for(items, HOME, "GB", ShopSettings(tax=Tax("0", {"DE": "7"}))).tax_percent == "0"
+
+
+@pytest.mark.parametrize(
+    ("given", "expected"),
+    [
+        (request("United Kingdom"), HOME),
+        (request("de", shippingMethod=" STANDARD "), EUROPE),
+        (request("日本"), COURIER),
+        (request("Japan", shippingMethod="宅配 便"), COURIER),
+        (request("", shippingMethod="collection"), COLLECTION),
+        (request("New Zealand", paymentMethod="onCollection"), COLLECTION),
+    ],
+)
+def test_the_name_and_the_country_choose_the_option(given: dict[str, Any], expected: DeliveryOption) -> None:
+    assert parse_checkout(given, SETTINGS).option == expected
+
+
+def test_an_option_without_countries_serves_the_rest_of_the_known_world() -> None:
+    settings = replace(SETTINGS, delivery=(WORLD, HOME))
+    assert [parse_checkout(request(country), settings).option for country in ("GB", "NZ")] == [HOME, WORLD]
+    with pytest.raises(NotOffered, match="do not recognise"):
+        parse_checkout(request("Narnia"), settings)
+
+
+def test_a_shop_without_settings_leaves_the_country_to_verification() -> None:
+    for settings in (ShopSettings(), ShopSettings(url="https://from-shop-url.example")):
+        assert parse_checkout(request("Narnia", paymentMethod="card"), settings).shipping_method == "Standard"
+
+
+@pytest.mark.parametrize(
+    ("given", "code", "field", "words"),
+    [
+        (request("New Zealand"), "country_not_served", "/billingAddress/country", "do not deliver"),
+        (request(shippingAddress={"country": "NZ"}), "country_not_served", "/shippingAddress/country", "do not"),
+        (request("Japan", shippingMethod="Standard"), "country_not_served", "/billingAddress/country", "of: 宅配便."),
+        (request(""), "country_unknown", "/billingAddress/country", "missing"),
+        (request(shippingMethod="Express"), "field_invalid", "/shippingMethod", "Collection, Standard, 宅配便"),
+        (request(paymentMethod="card"), "field_invalid", "/paymentMethod", "of: prepayment, onCollection"),
+        (request(paymentMethod="stripe"), "field_invalid", "/paymentMethod", "of: prepayment, onCollection"),
+        (body(), "field_invalid", "/paymentMethod", "of: prepayment, onCollection"),
+        (
+            request(paymentMethod="onCollection", shippingMethod="Standard"),
+            "collection_required",
+            "/paymentMethod",
+            "collect the books",
+        ),
+    ],
+)
+def test_what_the_shop_does_not_offer_is_refused(given: dict[str, Any], code: str, field: str, words: str) -> None:
+    with pytest.raises(NotOffered, match=words) as refused:
+        parse_checkout(given, SETTINGS)
+    assert [(reason.code, reason.field) for reason in refused.value.reasons] == [(code, field)]
+
+
+def test_a_demonstration_shop_refuses_real_methods() -> None:
+    with pytest.raises(NotOffered, match=r"one of: card, bankTransfer$"):
+        parse_checkout(request())
+
+
+def test_a_gift_goes_to_the_shipping_address_at_that_country_s_price() -> None:
+    parsed = parse_checkout(request(shippingAddress={"name": "Emmy Noether", **BERLIN}), SETTINGS)
+    assert (parsed.delivery.recipient, parsed.delivery.address.city) == ("Emmy Noether", "Berlin")
+    assert parsed.delivery.billing_address == parsed.billing_address == Address("", "", "", "", "UK")
+    assert (parsed.option, parsed.country) == (EUROPE, "DE")
+
+
+@pytest.mark.parametrize(
+    "addresses",
+    [
+        {"billingAddress": BERLIN},
+        {"billingAddress": BERLIN, "shippingAddress": {"name": "", "street": " ", "country": ""}},
+        {"billingAddress": BERLIN, "shippingAddress": BERLIN},
+        {"billingAddress": {}, "shippingAddress": BERLIN},
+    ],
+)
+def test_a_single_address_serves_for_both(addresses: dict[str, Any]) -> None:
+    parsed = parse_checkout(request(**addresses), SETTINGS)
+    assert (parsed.billing_address.city, parsed.delivery.address.city) == ("Berlin", "Berlin")
+    assert (parsed.delivery.recipient, parsed.delivery.billing_address) == ("", None)
+
+
+def test_collection_keeps_no_shipping_address() -> None:
+    delivery = parse_checkout(request(shippingMethod="Collection", shippingAddress=BERLIN), SETTINGS).delivery
+    assert (delivery.collect, delivery.address.country, delivery.billing_address) == (True, "UK", None)

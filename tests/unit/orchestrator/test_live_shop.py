@@ -1,0 +1,387 @@
+"""Tests the REST API of a shop with settings and real payment methods."""
+
+from collections.abc import Iterator
+from datetime import datetime
+from typing import Any
+
+import pytest
+from flask import Response
+from msgspec.structs import replace
+
+from orchestrator.identity import Identities
+from orchestrator.model.history import OrderHistory
+from orchestrator.model.readiness import Component
+from orchestrator.origins import accept_host_aliases
+from tests.unit.orchestrator.fakes import body, fail_first
+from tests.unit.orchestrator.test_app import FRAUD, PAGE, Shop
+from utils.db_client.client import DatabaseEntry
+from utils.db_client.watch import Changes
+from utils.domain import bill_events
+from utils.domain.order import BillTerms, UnpaidLimits
+from utils.domain.order_record import OrderRecord, OrderState, Refund
+from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe, Tax, Texts
+from utils.rpc.errors import FailedPrecondition, ResourceExhausted, Unavailable
+
+URL = "https://quay-books.example"
+PAY_URL = "https://checkout.stripe.example/pay"
+SETTINGS = ShopSettings(
+    name="Quay Books",
+    address="2 Pier Road\nWhitby\nUnited Kingdom",
+    url=URL,
+    currency="GBP",
+    texts=Texts(terms="We ship within two days."),
+    tax=Tax("0", {"DE": "7"}),
+    delivery=(
+        DeliveryOption("Standard", ("DE",), 750, 200),
+        DeliveryOption("Standard", ("GB",), 290, 50, 4000),
+        DeliveryOption("Collection", collect=True),
+    ),
+    stripe=Stripe(minutes=40),
+    prepayment=Prepayment("Quay Books", "GB82WEST12345698765432", days=7),
+    on_collection=OnCollection(days=14),
+    unpaid_limits=UnpaidLimits(5, 10, 20),
+)
+ORDER = "/v2/orders/{orderId}"
+KEY = {"Idempotency-Key": "first"}
+
+
+class LiveShop(Shop):
+    """Stripe opens or closes its page as soon as a request waits for that."""
+
+    def __init__(self, settings: ShopSettings | None = SETTINGS, **limits: Any) -> None:
+        super().__init__(**limits)
+        self.approve = self.queue.on_wait
+        self.queue.on_wait = self._next_step
+        if settings:
+            self.import_settings(settings)
+
+    def _next_step(self, record: OrderRecord) -> None:
+        if record.bill is None:
+            self.approve(record)
+        elif record.bill.closing:
+            self.queue.change_bill(record.order_id, bill_events.Expired("cs_1"))
+            self.queue.change_bill(record.order_id, bill_events.Restocked())
+        else:
+            self.queue.change_bill(record.order_id, bill_events.Opened("cs_1", PAY_URL, record.bill.due_at_ms))
+
+    def import_settings(self, settings: ShopSettings) -> None:
+        self.database.store_settings(settings)
+        self.follower.refresh()
+
+    def order(self, method: str = "stripe", path: str = "/checkout", **changes: Any) -> Response:
+        return self.post(path, **{"paymentMethod": method, "shippingMethod": ""} | changes)
+
+    def state(self, order_id: str) -> Any:
+        return self.get(f"/v2/orders/{order_id}", ORDER).get_json()
+
+    def cancel(self, order_id: str) -> Response:
+        return self.checked("post", f"{ORDER}/cancel", self.client.post(f"/v2/orders/{order_id}/cancel"))
+
+    def quote(self, **request: Any) -> Response:
+        return self.checked("post", "/quote", self.client.post("/quote", json={"items": body()["items"], **request}))
+
+    def terms(self, response: Response) -> BillTerms:
+        order = self.queue.records[response.get_json()["orderId"]].order
+        assert order is not None
+        assert order.terms is not None
+        return order.terms
+
+
+@pytest.fixture
+def shop() -> LiveShop:
+    return LiveShop()
+
+
+def error(response: Response) -> tuple[int, str]:
+    return response.status_code, response.get_json()["error"]["code"]
+
+
+@pytest.mark.parametrize("path", ["/shop", "/v2/shop"])
+def test_settings_apply_without_a_restart(path: str) -> None:
+    shop = LiveShop(None)
+    before = shop.get(path)
+    assert before.headers["Settings-Version"] == "0"
+    assert (before.get_json()["live"], before.get_json()["paymentMethods"]) == (False, ["card", "bankTransfer"])
+    shop.import_settings(SETTINGS)
+    after = shop.get(path)
+    assert after.headers["Settings-Version"] == "1"
+    expected = {
+        "name": "Quay Books",
+        "currency": "GBP",
+        "live": True,
+        "tax": {"percent": "0", "byCountry": {"DE": "7"}},
+        "paymentMethods": ["stripe", "prepayment", "onCollection"],
+        "paymentDays": {"prepayment": 7, "onCollection": 14},
+        "homeCountry": "GB",
+    }
+    assert {name: after.get_json()[name] for name in expected} == expected
+    assert shop.get("/books").get_json()["currency"] == "GBP"
+
+
+def test_the_last_settings_are_kept_while_the_database_is_down(shop: LiveShop) -> None:
+    shop.database.failure = Unavailable("down")
+    with pytest.raises(Unavailable):
+        shop.follower.refresh()
+    assert shop.get("/shop").get_json()["name"] == "Quay Books"
+
+
+@pytest.mark.parametrize("cause", ["damaged", "too new", "not loaded", "on a replica that may be behind"])
+def test_unknown_settings_never_make_a_demonstration_shop(cause: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("orchestrator.book_finder.WAIT_S", 0.0)
+    monkeypatch.setattr("orchestrator.routes._SETTINGS_WAIT_S", 0.0)
+    shop = LiveShop(None)
+    order_id = shop.post().get_json()["orderId"]
+    if cause == "on a replica that may be behind":
+        shop.database.stale_ms = None
+    elif cause != "not loaded":
+        shop.database.settings = [DatabaseEntry("settings:shop", "{" if cause == "damaged" else '{"version":99}', 1)]
+    shop.follower.refresh()
+    if cause == "not loaded":
+        shop.follower.loaded = None
+    responses = (shop.get("/shop"), shop.post(), shop.quote(), shop.get("/readyz"))
+    assert [response.status_code for response in responses] == [503] * 4
+    assert "riskScore" not in shop.state(order_id)
+
+
+def test_new_prices_appear_only_together_with_their_currency(shop: LiveShop) -> None:
+    def shown() -> tuple[str, int]:
+        listing = shop.get("/books").get_json()
+        return listing["currency"], listing["books"][0]["priceCents"]
+
+    shop.database.store_settings(replace(SETTINGS, currency="JPY"))
+    pages = [*([entry] for entry in shop.database.settings), [DatabaseEntry("price:Book A", 1900, 2)]]
+
+    def one_page_and_a_failure() -> Iterator[Changes]:
+        if pages:
+            yield Changes(pages.pop(0))
+            raise Unavailable("down")
+
+    shop.database.changes = one_page_and_a_failure
+    while pages:
+        with pytest.raises(Unavailable):
+            shop.follower.refresh()
+        assert shown() == ("GBP", 1000)
+    shop.follower.refresh()
+    assert shown() == ("JPY", 1900)
+
+
+def test_an_order_is_refused_if_the_currency_changes_while_it_is_priced(shop: LiveShop) -> None:
+    find = shop.finder.find
+    shop.finder.find = lambda items: shop.import_settings(replace(SETTINGS, currency="JPY")) or find(items)
+    assert error(shop.order()) == (503, "unavailable")
+    assert not shop.queue.records
+
+
+def test_a_quote_has_the_totals_that_a_checkout_charges(shop: LiveShop) -> None:
+    standard = {"shippingCents": 1150, "totalCents": 2650, "taxCents": 173, "taxPercent": "7"}
+    collection = {"shippingCents": 0, "totalCents": 1500, "taxCents": 0, "taxPercent": "0"}
+    assert shop.quote(country="Germany").get_json() == {
+        "currency": "GBP",
+        "itemsCents": 1500,
+        "options": [
+            {"name": "Standard", "collect": False, **standard},
+            {"name": "Collection", "collect": True, **collection},
+        ],
+    }
+    assert not shop.queue.calls
+    order = shop.order(shippingAddress={"country": "Germany"}, shownTotalCents=2650, shownCurrency="GBP").get_json()
+    assert [order[name] for name in ("currency", "shippingCents", "amountCents", "taxCents")] == [
+        "GBP",
+        1150,
+        2650,
+        173,
+    ]
+
+
+@pytest.mark.parametrize(
+    ("given", "names"),
+    [
+        ({}, ["Collection"]),
+        ({"country": "NZ"}, ["Collection"]),
+        ({"country": "Narnia"}, ["Collection"]),
+        ({"country": "GB", "shippingMethod": "standard"}, ["Standard"]),
+    ],
+)
+def test_a_quote_lists_only_the_options_that_apply(shop: LiveShop, given: dict[str, str], names: list[str]) -> None:
+    assert [option["name"] for option in shop.quote(**given).get_json()["options"]] == names
+
+
+def test_a_quote_does_not_leave_out_an_unknown_book(shop: LiveShop) -> None:
+    refusal = shop.quote(items=[{"name": "No Such Book", "quantity": 1}]).get_json()
+    assert refusal["error"]["reasons"][0]["code"] == "book_unknown"
+
+
+def test_a_stripe_order_has_its_link_until_it_is_paid_and_a_confirmation_code_only_then(shop: LiveShop) -> None:
+    due = shop.order().get_json()
+    assert (due["status"], due["bill"]["state"], due["bill"]["url"]) == ("Order Approved", "due", PAY_URL)
+    assert "confirmationCode" not in due
+    assert (shop.provider.amounts, shop.queue.unpaid_limits) == ([(1890, "GBP")], UnpaidLimits(5, 10, 20))
+    assert shop.queue.bill_checks == 0
+    shop.queue.change_bill(due["orderId"], bill_events.Received(1890, "cs_1", "pi_1"))
+    paid = shop.state(due["orderId"])
+    assert (paid["bill"]["state"], paid["bill"]["paidCents"], paid["confirmationCode"]) == ("paid", 1890, "OK-1")
+    assert "url" not in paid["bill"]
+    assert shop.queue.bill_checks == 1
+
+
+def test_a_checkout_without_a_link_is_pending_and_a_status_request_waits_for_the_link() -> None:
+    shop = LiveShop(waiting_max=1)
+    order_id = shop.order(path="/v2/checkout", headers=KEY).get_json()["orderId"]
+    shop.approve(shop.queue.records[order_id])
+    retries = []
+
+    def retry_while_the_only_slot_is_taken(record: OrderRecord) -> None:
+        retries.append(error(shop.order(headers=KEY)))
+        shop.queue.change_bill(record.order_id, bill_events.Opened("cs_1", PAY_URL, 1))
+
+    shop.queue.on_wait = retry_while_the_only_slot_is_taken
+    assert shop.state(order_id)["bill"]["url"] == PAY_URL
+    assert retries == [(504, "order_pending")]
+
+
+def test_a_due_prepayment_says_where_to_send_the_money(shop: LiveShop) -> None:
+    order = shop.order("prepayment").get_json()
+    bill = order["bill"]
+    assert (bill["accountHolder"], bill["iban"]) == ("Quay Books", "GB82WEST12345698765432")
+    assert (bill["reference"], bill["amountCents"]) == (order["orderNumber"], 1890)
+    assert not shop.provider.amounts
+    shop.queue.change_bill(order["orderId"], bill_events.Cancel())
+    closed = shop.state(order["orderId"])["bill"]
+    assert (closed["state"], closed["cause"], "iban" in closed) == ("lapsed", "cancelled", False)
+
+
+@pytest.mark.parametrize(("method", "minutes"), [("stripe", 40), ("prepayment", 7 * 1440), ("onCollection", 14 * 1440)])
+def test_each_method_has_its_own_time_to_pay(shop: LiveShop, method: str, minutes: int) -> None:
+    response = shop.order(method).get_json()
+    order = shop.queue.records[response["orderId"]].order
+    assert order is not None
+    due_at_ms = datetime.fromisoformat(response["bill"]["dueAt"]).timestamp() * 1_000
+    assert round(due_at_ms) - order.accepted_at_ms == minutes * 60_000
+
+
+def test_a_free_order_is_paid_without_stripe(shop: LiveShop) -> None:
+    shop.database.prices_cents |= {"Book A": 0, "Book B": 0}
+    shop.follower.refresh()
+    assert shop.order(shippingMethod="Collection").get_json()["bill"]["state"] == "paid"
+    assert not shop.provider.amounts
+
+
+def test_nothing_is_ordered_unless_stripe_can_collect_the_money(shop: LiveShop) -> None:
+    shop.provider.failure = Unavailable("the key of payment-1 is revoked")
+    unavailable = shop.order()
+    assert error(unavailable) == (503, "unavailable")
+    assert "payment-1" not in unavailable.text
+    shop.provider.failure = FailedPrecondition("Card payments start at £0.30.")
+    assert shop.order().get_json()["error"]["reasons"] == [
+        {"code": "amount_not_accepted", "message": "Card payments start at £0.30.", "field": "/paymentMethod"}
+    ]
+    assert not shop.queue.records
+
+
+def test_an_order_that_was_shown_in_another_currency_is_refused(shop: LiveShop) -> None:
+    assert error(shop.order(shownCurrency="EUR", shownTotalCents=10**6)) == (409, "currency_changed")
+    assert not shop.queue.records
+
+
+@pytest.mark.parametrize(
+    ("limit", "quantity", "advice"),
+    [
+        ("per_contact", 1, "ordered by you are not paid yet. Please pay"),
+        ("per_client_address", 1, "ordered by your network"),
+        ("in_total", 1, "try again later"),
+        ("per_contact", 6, "at most 5 copies"),
+    ],
+)
+def test_a_limit_on_unpaid_copies_says_what_to_do(shop: LiveShop, limit: str, quantity: int, advice: str) -> None:
+    shop.queue.before = fail_first(1, "enqueue", ResourceExhausted("too many", unpaid=limit))
+    response = shop.order(items=[{"name": "Book A", "quantity": quantity}])
+    assert error(response) == (429, "too_many_unpaid")
+    assert advice in response.get_json()["error"]["message"]
+
+
+@pytest.mark.parametrize(
+    "later", [ShopSettings(), replace(SETTINGS, delivery=SETTINGS.delivery[:1]), replace(SETTINGS, currency="JPY")]
+)
+def test_a_retry_returns_the_earlier_order_whatever_the_settings_are_now(shop: LiveShop, later: ShopSettings) -> None:
+    first = shop.order(headers=KEY, shownCurrency="GBP").get_json()
+    shop.import_settings(later)
+    shop.queue.is_behind = True
+    assert shop.order(headers=KEY, shownCurrency="GBP").get_json() == first
+    assert shop.order(headers={"Idempotency-Key": "second"}, shownCurrency="GBP").status_code in (400, 409)
+
+
+def test_card_data_that_a_client_sends_is_neither_passed_on_nor_hashed(shop: LiveShop) -> None:
+    first = shop.order(headers=KEY, bankAccount={"iban": "DE89370400440532013000"})
+    request = shop.verifier.orders[0].request
+    assert (request.card.number, request.card.cvv, request.bank_account.iban) == ("", "", "")
+    assert shop.order(headers=KEY, creditCard=None).get_json() == first.get_json()
+
+
+@pytest.mark.parametrize(
+    ("origin", "expected"),
+    [
+        (PAGE, PAGE),
+        (URL, URL),
+        ("http://till.lan:8080", "http://till.lan:8080"),
+        ("https://other.example", URL),
+        ("", URL),
+    ],
+)
+def test_stripe_returns_the_customer_only_to_the_shop_s_own_pages(shop: LiveShop, origin: str, expected: str) -> None:
+    shop.app.wsgi_app = accept_host_aliases(shop.app.wsgi_app, [PAGE])
+    response = shop.order(headers={"Origin": origin, "Host": "till.lan:8081"})
+    assert shop.terms(response).return_url == f"{expected}/?order={response.get_json()['orderId']}"
+    assert response.headers.get("Access-Control-Allow-Origin") == (origin if origin == expected else None)
+
+
+def test_a_client_is_its_address_or_its_ipv6_network(shop: LiveShop) -> None:
+    hashed = Identities("a secret of some length").client_hash
+    assert hashed("2001:db8::1") == hashed("2001:db8::ffff:2") != hashed("2001:db8:0:1::1")
+    assert hashed("::ffff:192.0.2.1") == hashed("192.0.2.1") != hashed("::ffff:192.0.2.2")
+    shop.client.environ_base["REMOTE_ADDR"] = "192.0.2.1"
+    assert shop.terms(shop.order()).client_hash == hashed("192.0.2.1")
+
+
+@pytest.mark.parametrize("path", ["/checkout", "/v2/checkout"])
+def test_a_customer_can_give_up_an_unpaid_stripe_order(shop: LiveShop, path: str) -> None:
+    order_id = shop.order(path=path).get_json()["orderId"]
+    for _ in range(2):
+        bill = shop.cancel(order_id).get_json()["bill"]
+        assert (bill["state"], bill["cause"], "url" in bill) == ("lapsed", "withdrawn", False)
+
+
+def test_a_cancellation_that_cannot_be_made_says_so(shop: LiveShop) -> None:
+    assert error(shop.cancel("0" * 32)) == (404, "order_not_found")
+    assert error(shop.cancel(shop.order("prepayment").get_json()["orderId"])) == (409, "not_cancellable")
+    order_id = shop.order().get_json()["orderId"]
+    shop.queue.before = fail_first(1, "withdraw", Unavailable("no leader"))
+    assert error(shop.cancel(order_id)) == (503, "unavailable")
+    shop.queue.change_bill(order_id, bill_events.Received(1890, "cs_1", "pi_1"))
+    assert shop.cancel(order_id).get_json()["bill"]["state"] == "paid"
+
+
+def test_a_live_shop_shows_no_internals_even_of_its_test_orders() -> None:
+    shop = LiveShop(None)
+    shop.components["database"] = Component(ready=True, detail="db-node2 leads 3 of 3 nodes in term 4")
+    order_id = shop.post().get_json()["orderId"]
+    shop.queue.complete(order_id, OrderState.APPROVED, refund=Refund("ann", "a rude customer", True, 1))
+    shop.histories.known[order_id] = OrderHistory(shop.queue.records[order_id], ())
+
+    def public_text() -> str:
+        paths = [(f"/v2/orders/{order_id}{part}", ORDER + part) for part in ("", "/trace", "/clock")]
+        return " ".join(shop.get(*path).text for path in [*paths, ("/readyz", "/readyz")])
+
+    internals = ("riskScore", '"clock"', '"events"', "rude", "db-node2")
+    assert [word for word in internals if word not in public_text()] == []
+    shop.import_settings(SETTINGS)
+    assert [word for word in internals if word in public_text()] == []
+    # A rolling upgrade reads these numbers.
+    assert "leads 3 of 3 nodes" in public_text()
+
+
+@pytest.mark.parametrize("path", ["/checkout", "/v2/checkout"])
+def test_a_live_shop_does_not_say_which_fraud_rule_applied(shop: LiveShop, path: str) -> None:
+    shop.verifier.verdict = FRAUD
+    text = shop.order(path=path).text
+    assert "suspect fraud" in text
+    assert [word for word in ("fraud_domain", "/user/contact", "riskScore") if word in text] == []
