@@ -23,6 +23,7 @@ from orchestrator.covers import Covers
 from orchestrator.deadline import ShutdownDeadline
 from orchestrator.discovery import Discovery
 from orchestrator.identity import Identities
+from orchestrator.mail import start_mailer
 from orchestrator.origins import Origins
 from orchestrator.pages import Pages
 from orchestrator.routes import Routes
@@ -75,6 +76,10 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         billing=Billing(identities, provider, Origins(config.cors_origins)),
         sends_email=bool(config.smtp_url),
     )
+    if config.smtp_url:
+        stack.callback(
+            start_mailer(runtime, config.order_queue, config.smtp_url, sealer, catalogue.known_settings).close
+        )
     histories = stack.enter_context(closing(HistoryClient(runtime, clusters, participants)))
     routes = Routes(checkout, catalogue, Discovery(guide, finder), histories, prober, finder=finder)
     images = stack.enter_context(closing(CoverClient(runtime, config.suggestions)))

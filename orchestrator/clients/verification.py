@@ -19,6 +19,7 @@ from utils.observe.logging import get_logger
 from utils.pb import (
     fraud_detection_pb2,
     fraud_detection_pb2_grpc,
+    order_pb2,
     suggestions_pb2,
     suggestions_pb2_grpc,
     transaction_verification_pb2,
@@ -193,7 +194,7 @@ class VerificationClient:
                 **self._order_fields(order, run, Service.TRANSACTION_VERIFICATION),
                 unknown_titles=order.unknown_titles,
                 terms_accepted=order.request.terms_accepted,
-                shipping_address=asdict(delivery.address) if delivery.billing_address else None,
+                shipping_address=order_pb2.Address(**asdict(delivery.address)) if delivery.billing_address else None,
                 collect=delivery.collect,
             ),
             timeout=run.timeout_s,

@@ -21,8 +21,8 @@ class Charges(msgspec.Struct, frozen=True):
 
 
 def options_named(options: Sequence[DeliveryOption], name: str) -> list[DeliveryOption]:
-    """Ignores case, accents and punctuation, unless an option has exactly this name."""
-    if exact := [option for option in options if option.name == name]:
+    """Ignores case. Also ignores accents and punctuation, unless an option matches with them."""
+    if exact := [option for option in options if option.name.casefold() == name.casefold()]:
         return exact
     wanted = key(name)
     # Existing clients call the fastest option "Overnight".
@@ -34,13 +34,13 @@ def options_named(options: Sequence[DeliveryOption], name: str) -> list[Delivery
 
 def options_serving(options: Sequence[DeliveryOption], country: str | None) -> list[DeliveryOption]:
     """`country` is an ISO 3166 code, "" for any country that no option lists, or None if nothing can be sent there."""
-    listed = {option.name for option in options if country in option.countries}
+    listed = {option.name.casefold() for option in options if country in option.countries}
     return [
         option
         for option in options
         if option.collect
         or country in option.countries
-        or (country is not None and not option.countries and option.name not in listed)
+        or (country is not None and not option.countries and option.name.casefold() not in listed)
     ]
 
 
