@@ -10,7 +10,7 @@ from pathlib import Path
 
 from rich.console import Console
 
-from bookstore.cli import books, cluster, database, hints, orders, settings, up
+from bookstore.cli import books, cluster, database, hints, orders, payments, settings, up
 from bookstore.cli.table import process_table
 from bookstore.launcher import environment, lifecycle, state
 from bookstore.launcher.memory import memory_by_process
@@ -37,12 +37,13 @@ def main() -> None:
     status = commands.add_parser("status", help="show every process, its health and its memory (PSS)")
     status.set_defaults(run=_status)
     commands.add_parser("reset", help="stop the bookstore and delete its data").set_defaults(run=_reset)
-    for module in (database, cluster, settings, books, orders):
+    for module in (database, cluster, settings, books, orders, payments):
         module.add_parser(commands)
     arguments = parser.parse_args()
     data_directory = arguments.data_dir.resolve()
     # Print which bookstore the command acts on, unless the user chose it with --data-dir or --nodes.
-    if arguments.data_dir == hints.DATA_DIRECTORY and not getattr(arguments, "nodes", None):
+    is_chosen = arguments.data_dir != hints.DATA_DIRECTORY or getattr(arguments, "nodes", None)
+    if getattr(arguments, "uses_shop", True) and not is_chosen:
         print(f"The bookstore in {data_directory}:", file=sys.stderr)
     try:
         arguments.run(data_directory, arguments)

@@ -10,7 +10,7 @@ from typing import Any
 
 from bookstore.launcher.ports import reserve_ports
 from tests.support.waiting import eventually_async
-from utils.pb import payment_pb2_grpc, two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
+from utils.pb import billing_pb2_grpc, payment_pb2_grpc, two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.errors import Unavailable
 from utils.rpc.server import RpcServer
@@ -48,6 +48,7 @@ class PaymentProcess:
         self._channel = Channel(f"127.0.0.1:{self.port}")
         self._participant = two_phase_commit_pb2_grpc.ParticipantServiceStub(self._channel)
         self.payments = payment_pb2_grpc.PaymentServiceStub(self._channel)
+        self.provider = billing_pb2_grpc.ProviderServiceStub(self._channel)
 
     async def start(self) -> None:
         with self._log.open("ab") as log:

@@ -1,0 +1,65 @@
+"""`python -m bookstore payments`: tries the shop's payment code against a Stripe sandbox.
+
+    python -m bookstore payments check --currency GBP
+
+Set STRIPE_SECRET_KEY to a sandbox key; a live key is refused. You pay once with a test card, and the command checks
+expiry, the payment, refunds and events. It needs no running shop, and changes none.
+"""
+
+import argparse
+import asyncio
+import sys
+from pathlib import Path
+
+import structlog
+from babel.numbers import is_currency
+
+from bookstore.cli import hints
+from bookstore.cli.nodes import Commands
+from payment.config import StripeConfig
+from utils.config import ConfigError, from_environment
+from utils.rpc.errors import ServiceError
+
+
+def add_parser(commands: Commands) -> None:
+    parser = commands.add_parser(
+        "payments",
+        help="try Stripe payments in a sandbox",
+        description=hints.description(__doc__),
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.set_defaults(run=run, uses_shop=False)
+    actions = parser.add_subparsers(required=True, metavar="action")
+    check = actions.add_parser("check", help="pay, expire and refund with the sandbox key in STRIPE_SECRET_KEY")
+    check.add_argument("--currency", type=_currency, default="EUR", help="your shop's currency (default: %(default)s)")
+    check.add_argument("--amount", help="the amount to pay (default: 20, or 2000 in a currency without decimals)")
+
+
+def run(_: Path, arguments: argparse.Namespace) -> None:
+    try:
+        config = from_environment(StripeConfig)
+    except ConfigError as error:
+        sys.exit(str(error))
+    if not config.key:
+        sys.exit("Set STRIPE_SECRET_KEY to the secret key of a Stripe sandbox, which starts with sk_test_.")
+    if config.is_live:
+        sys.exit("STRIPE_SECRET_KEY is a live key, which moves real money. Use a sandbox key (sk_test_...).")
+    from payment import sandbox_check  # noqa: PLC0415 - Stripe's SDK would slow down every other command
+
+    try:
+        amount_cents = sandbox_check.amount_to_pay(arguments.amount, arguments.currency)
+    except ValueError as error:
+        sys.exit(f"--amount: {error}")
+    # The command prints each failure itself, so the service's log lines would only repeat it.
+    structlog.configure(logger_factory=structlog.ReturnLoggerFactory())
+    try:
+        asyncio.run(sandbox_check.run(config, amount_cents, arguments.currency, lambda line: print(line, flush=True)))
+    except (sandbox_check.CheckFailedError, ServiceError) as error:
+        sys.exit(f"FAILED: {error}")
+    print("All checks passed.")
+
+
+def _currency(text: str) -> str:
+    if not is_currency(text.upper()):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a currency code, such as EUR, GBP or JPY")
+    return text.upper()

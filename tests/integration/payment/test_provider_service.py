@@ -1,0 +1,138 @@
+"""ProviderService in the payment process, and `bookstore payments check`."""
+
+import asyncio
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from payment import provider_servicer, sandbox_check
+from payment.config import StripeConfig
+from payment.provider import ManualProvider
+from payment.provider_servicer import ProviderServicer
+from tests.integration.payment.payment_process import payment_process
+from tests.support.fake_stripe import FakeStripe
+from tests.unit.two_phase_commit_participant.builders import attempt, commit, order_id, transaction
+from utils.domain.bill import Bill, BillRefund, RefundState
+from utils.domain.bill_events import BillEvent, Expired, Opened
+from utils.domain.bill_steps import Step, StepKind
+from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
+from utils.domain.order_record import OrderRecord, OrderState
+from utils.pb import billing_pb2 as pb
+from utils.rpc.convert import order_record_to_proto, payment_method_to_proto
+from utils.rpc.errors import InvalidArgument, Unavailable
+from utils.rpc.mirror import event_from_proto, fields_of
+from utils.two_phase_commit.messages import VoteKind
+
+REFUND = BillRefund("a" * 32, 500)
+
+
+def step_request(method: PaymentMethod, kind: StepKind, refund_id: str = "") -> pb.PerformStepRequest:
+    terms = BillTerms(35 * 60_000, shop_name="Quay Books", return_url="https://shop.example/")
+    order = QueuedOrder(order_id(1), (PricedItem("Book A", 1, 1_250),), 0, 1_250, PaymentInstrument(method, "", ""))
+    bill = Bill(1_250, refunds=(REFUND,))
+    record = OrderRecord(order_id(1), OrderState.APPROVED, 104, b"", order=replace(order, terms=terms), bill=bill)
+    task = pb.BillTask(record=order_record_to_proto(record), step=fields_of(Step(kind, refund_id)))
+    return pb.PerformStepRequest(task=task)
+
+
+async def perform(method: PaymentMethod, kind: StepKind, refund_id: str = "") -> BillEvent | None:
+    response = await ProviderServicer(None).PerformStep(step_request(method, kind, refund_id), None)
+    return event_from_proto(response.event)
+
+
+@pytest.mark.parametrize("method", [PaymentMethod.PREPAYMENT, PaymentMethod.ON_COLLECTION])
+async def test_a_manual_bill_closes_immediately_and_its_refund_is_owed(method: PaymentMethod) -> None:
+    assert await perform(method, StepKind.CLOSE) == Expired("")
+    report = await perform(method, StepKind.REFUND, REFUND.refund_id)
+    assert (report.state, report.refund_id, report.amount_cents) == (RefundState.OWED, REFUND.refund_id, 500)
+    with pytest.raises(InvalidArgument):
+        await perform(method, StepKind.REFUND, "b" * 32)
+
+
+async def test_without_a_key_stripe_is_unavailable_and_has_no_events() -> None:
+    servicer = ProviderServicer(None)
+    with pytest.raises(Unavailable, match="STRIPE_SECRET_KEY is not set"):
+        await servicer.CheckProvider(
+            pb.CheckProviderRequest(method=payment_method_to_proto(PaymentMethod.STRIPE)), None
+        )
+    with pytest.raises(Unavailable, match="STRIPE_SECRET_KEY is not set"):
+        await perform(PaymentMethod.STRIPE, StepKind.CLOSE)
+    assert await servicer.ListProviderEvents(pb.ListProviderEventsRequest(), None) == pb.ListProviderEventsResponse()
+
+
+async def test_a_step_that_takes_too_long_is_unavailable(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(provider_servicer, "CALL_TIMEOUT_S", 0.01)
+    monkeypatch.setattr(ManualProvider, "close", lambda *_: asyncio.Event().wait())
+    with pytest.raises(Unavailable, match="did not respond"):
+        await perform(PaymentMethod.PREPAYMENT, StepKind.CLOSE)
+
+
+def test_the_sdk_is_not_imported_without_need() -> None:
+    program = "import sys, payment.__main__, bookstore.cli.payments; sys.exit('stripe' in sys.modules)"
+    subprocess.run([sys.executable, "-c", program], check=True)
+
+
+async def test_two_phase_commit_goes_on_while_stripe_hangs_and_the_sdk_writes_no_file(tmp_path: Path) -> None:
+    (home := tmp_path / "home").mkdir()
+    instrument = PaymentInstrument(PaymentMethod.STRIPE, "", "")
+    with FakeStripe() as stripe:
+        async with payment_process(
+            tmp_path, **stripe.environment, HOME=str(home), XDG_CONFIG_HOME=str(home)
+        ) as payment:
+            await payment.prepare(transaction(attempt(order=2), instrument=instrument))
+            assert stripe.calls == []
+            request = step_request(PaymentMethod.STRIPE, StepKind.OPEN)
+            with stripe.hold("sessions.create") as arrived:
+                hanging = asyncio.ensure_future(payment.provider.PerformStep(request, timeout=60))
+                assert await asyncio.to_thread(arrived.wait, 60)
+                (vote,) = await payment.prepare(transaction(attempt(order=3), instrument=instrument))
+                (acknowledgement,) = await payment.decide(commit(attempt(order=3)))
+            assert (vote.kind, bool(acknowledgement.confirmation_code)) == (VoteKind.COMMIT, True)
+            # The held request may have timed out, as on a slow machine.
+            await asyncio.gather(hanging, return_exceptions=True)
+            event = event_from_proto((await payment.provider.PerformStep(request, timeout=60)).event)
+            assert isinstance(event, Opened)
+            assert stripe.session(event.url)["metadata"]["order_number"] == "001-041"
+            assert await payment.stop() == 0
+    assert list(home.iterdir()) == []
+
+
+def check_command(stripe: FakeStripe, *arguments: str) -> subprocess.Popen[str]:
+    command = [sys.executable, "-m", "bookstore", "payments", "check", *arguments]
+    environment = os.environ | stripe.environment
+    return subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+
+def test_the_check_takes_the_owner_through_pay_expire_and_refund() -> None:
+    lines = []
+    with FakeStripe() as stripe, check_command(stripe, "--currency", "isk") as check:
+        for line in check.stdout:
+            lines.append(line.strip())
+            if lines[-1].startswith(stripe.url):
+                stripe.pay(lines[-1])
+    assert (check.returncode, lines[-1]) == (0, "All checks passed."), lines
+    assert "ok: a refund of the whole rest returns ISK1,999" in lines
+    assert [session["status"] for session in stripe.sessions()] == ["expired", "complete"]
+    assert [(entry.payments, entry.refunds) for entry in stripe.ledger().values()] == [([200_000], [100, 199_900])]
+
+
+def test_the_check_refuses_a_live_key_without_using_it() -> None:
+    with FakeStripe(is_live=True) as stripe, check_command(stripe) as check:
+        assert "STRIPE_SECRET_KEY is a live key" in check.stdout.read()
+    assert (check.returncode, stripe.calls) == (1, [])
+
+
+async def test_the_check_names_the_step_that_failed() -> None:
+    def owner(text: str) -> None:
+        if stripe.url in text:
+            stripe.pay(stripe.sessions()[-1]["id"])
+            stripe.dispute(stripe.sessions()[-1]["id"])
+
+    with FakeStripe() as stripe:
+        config = StripeConfig(secret_key=stripe.key, api_base=stripe.url)
+        with pytest.raises(sandbox_check.CheckFailedError, match=r"a partial refund returns €1\.00.*charged back"):
+            await sandbox_check.run(config, 2_000, "EUR", owner)

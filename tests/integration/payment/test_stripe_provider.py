@@ -1,0 +1,386 @@
+"""The Stripe provider, with the real SDK against the fake Stripe."""
+
+import asyncio
+import logging
+import secrets
+import time
+from collections.abc import AsyncIterator, Iterator
+
+import pytest
+import stripe as sdk
+from msgspec.structs import replace
+from structlog.testing import capture_logs
+
+from payment import stripe_api, stripe_objects, stripe_provider
+from payment.config import StripeConfig
+from payment.provider import BilledOrder
+from payment.stripe_provider import StripeProvider
+from tests.support.fake_stripe import FakeStripe, Fault
+from utils.domain.bill import BillRefund, RefundState
+from utils.domain.bill_events import Expired, Noticed, NotOpened, Received, RefundReported, Report, apply, new_bill
+from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, QueuedOrder
+from utils.rpc.errors import Unavailable
+
+MINUTE_S, HOUR_S, DAY_S = 60, 3_600, 86_400
+RETURN_URL = "https://shop.example/?order=1"
+PART, WHOLE = BillRefund("a" * 32, 500), BillRefund("b" * 32, 1_250)
+
+
+@pytest.fixture
+def stripe() -> Iterator[FakeStripe]:
+    with FakeStripe() as fake:
+        yield fake
+
+
+@pytest.fixture
+async def provider(stripe: FakeStripe) -> AsyncIterator[StripeProvider]:
+    made = StripeProvider(StripeConfig(secret_key=stripe.key, api_base=stripe.url), timeout_s=300)
+    yield made
+    await made.disconnect()
+
+
+def new_order(amount_cents: int = 1_250, currency: str = "GBP", *, lifetime_s: int = 35 * MINUTE_S) -> BilledOrder:
+    # The order was accepted long ago, so every first attempt is also a late retry.
+    terms = BillTerms(1_000 + lifetime_s * 1_000, shop_name="Quay & Côte", return_url=RETURN_URL)
+    instrument = PaymentInstrument(PaymentMethod.STRIPE, "", "")
+    order = QueuedOrder(
+        secrets.token_hex(16), (), 0, amount_cents, instrument, accepted_at_ms=1_000, currency=currency, terms=terms
+    )
+    return BilledOrder(order, "001-041", new_bill(order))
+
+
+def after(billed: BilledOrder, event: Report) -> BilledOrder:
+    return replace(billed, bill=apply(billed.order, billed.bill, event, 1))
+
+
+async def opened(provider: StripeProvider, billed: BilledOrder | None = None) -> BilledOrder:
+    billed = billed or new_order()
+    return after(billed, await provider.open(billed))
+
+
+async def paid(provider: StripeProvider, stripe: FakeStripe, billed: BilledOrder | None = None) -> BilledOrder:
+    billed = await opened(provider, billed)
+    stripe.pay(billed.bill.url)
+    return after(billed, await provider.read(billed))
+
+
+def refunded(stripe: FakeStripe) -> list[int]:
+    return [refund["amount"] for refund in stripe.refunds()]
+
+
+def alarms(lines: list[dict]) -> list[str]:
+    return [line["event"] for line in lines if line["event"].startswith("alarm")]
+
+
+async def test_the_page_names_the_shop_and_the_order_and_takes_only_cards(provider, stripe) -> None:
+    billed = await opened(provider)
+    request, session = stripe.request_of(billed.bill.url), stripe.session(billed.bill.url)
+    assert request["line_items"][0]["price_data"]["product_data"] == {"name": "Quay & Côte, order 001-041"}
+    assert request["metadata"]["order_id"] == request["payment_intent_data"]["metadata"]["order_id"]
+    assert (request["allowed_payment_method_types"], request["adaptive_pricing"]) == (["card"], {"enabled": False})
+    assert request["success_url"] == request["cancel_url"] == RETURN_URL
+    assert billed.bill.due_at_ms == session["expires_at"] * 1_000
+
+
+@pytest.mark.parametrize(
+    ("currency", "amount_cents", "units"),
+    [
+        ("GBP", 1_250, 1_250),
+        ("JPY", 1_250, 1_250),
+        ("ISK", 1_250, 125_000),
+        ("UGX", 9_000, 900_000),
+        ("KWD", 5_120, 5_120),
+        ("MGA", 900_000, 9_000),
+    ],
+)
+async def test_payments_and_refunds_use_stripes_units(provider, stripe, currency, amount_cents, units) -> None:
+    billed = await paid(provider, stripe, new_order(amount_cents, currency))
+    assert billed.bill.is_paid
+    report = await provider.refund(billed, replace(WHOLE, amount_cents=amount_cents))
+    entry = stripe.ledger()[billed.order.order_id]
+    assert (entry.payments, entry.refunds, report.amount_cents) == ([units], [units], amount_cents)
+
+
+@pytest.mark.parametrize(
+    ("skew_s", "lifetime_s", "expected_s"),
+    [
+        (0, 0, 31 * MINUTE_S),
+        (0, 9 * DAY_S, DAY_S - MINUTE_S),
+        (3 * HOUR_S, 35 * MINUTE_S, 35 * MINUTE_S),
+        (-2 * DAY_S, 35 * MINUTE_S, 35 * MINUTE_S),
+    ],
+)
+async def test_the_expiry_is_valid_with_any_setting_and_clock(provider, stripe, skew_s, lifetime_s, expected_s) -> None:
+    stripe.advance(skew_s)
+    before = stripe.now()
+    billed = await opened(provider, new_order(lifetime_s=lifetime_s))
+    assert before - MINUTE_S <= billed.bill.due_at_ms / 1_000 - expected_s <= stripe.now()
+
+
+@pytest.mark.parametrize(("amount_cents", "currency"), [(10, "GBP"), (100, "CZK"), (1_000, "QQQ")])
+async def test_a_page_that_stripe_can_never_create_is_given_up(provider, amount_cents, currency) -> None:
+    with capture_logs() as lines:
+        assert await provider.open(new_order(amount_cents, currency)) == NotOpened()
+    assert alarms(lines)
+
+
+@pytest.mark.parametrize("fault", [Fault.ERROR_AFTER, Fault.DROP_AFTER, Fault.GARBAGE_AFTER, Fault.RATE_LIMIT])
+async def test_a_page_is_created_by_the_attempt_after_a_failure(provider, stripe, fault) -> None:
+    billed = new_order()
+    stripe.inject(fault)
+    with pytest.raises(Unavailable):
+        await provider.open(billed)
+    assert (await provider.open(billed)).url == stripe.sessions()[-1]["url"]
+
+
+async def test_a_request_without_a_response_times_out(stripe) -> None:
+    provider = StripeProvider(StripeConfig(secret_key=stripe.key, api_base=stripe.url), timeout_s=0.05)
+    stripe.inject(Fault.TIMEOUT_BEFORE)
+    with pytest.raises(Unavailable, match=r"cannot be reached .*Timeout"):
+        await provider.open(new_order())
+    await provider.disconnect()
+
+
+async def test_a_declined_card_leaves_the_bill_due_until_the_page_expires(provider, stripe) -> None:
+    billed = await opened(provider)
+    stripe.decline(billed.bill.url)
+    assert await provider.read(billed) is None
+    stripe.advance(HOUR_S)
+    assert await provider.read(billed) == Expired(billed.bill.session_id)
+
+
+@pytest.mark.parametrize("succeeds", [True, False])
+async def test_an_expired_page_waits_for_an_authentication_that_outlives_it(provider, stripe, succeeds) -> None:
+    billed = await opened(provider)
+    stripe.begin_authentication(billed.bill.url, outlives_page=True)
+    assert await provider.close(billed) is None
+    stripe.finish_authentication(billed.bill.url, succeeds=succeeds)
+    assert isinstance(await provider.close(billed), Received if succeeds else Expired)
+
+
+async def test_closing_reports_whichever_came_first_and_can_be_repeated(provider, stripe) -> None:
+    unpaid, just_paid = await opened(provider), await opened(provider)
+    stripe.pay(just_paid.bill.url)
+    received = Received(1_250, just_paid.bill.session_id, stripe.session(just_paid.bill.url)["payment_intent"])
+    for _ in range(2):
+        assert await provider.close(unpaid) == Expired(unpaid.bill.session_id)
+        assert await provider.close(just_paid) == received
+
+
+@pytest.mark.parametrize(
+    ("changes", "notice"),
+    [
+        ({"amount_total": 1_000}, "Stripe received 10.00 GBP instead of 12.50 GBP."),
+        ({"currency": "jpy"}, "in JPY instead of GBP"),
+        ({"livemode": True}, "in live mode"),
+    ],
+)
+async def test_another_amount_currency_or_mode_does_not_pay_the_bill(provider, stripe, changes, notice) -> None:
+    billed = await opened(provider)
+    stripe.tamper(billed.bill.url, **changes)
+    stripe.pay(billed.bill.url)
+    bill = after(billed, await provider.read(billed)).bill
+    assert not bill.is_paid
+    assert notice in bill.notices[0].text
+
+
+@pytest.mark.parametrize("changes", [{"amount_total": "1250"}, {"status": "unheard_of"}, {"metadata": [1]}])
+async def test_a_malformed_response_changes_no_bill(provider, stripe, changes) -> None:
+    billed = await opened(provider)
+    stripe.tamper(billed.bill.url, **changes)
+    with pytest.raises(Unavailable, match="cannot be read"):
+        await provider.read(billed)
+
+
+async def test_an_unknown_id_raises_an_alarm_and_settles_nothing(provider) -> None:
+    billed = new_order()
+    billed = replace(billed, bill=replace(billed.bill, session_id="cs_test_other", payment_id="pi_other"))
+    for step in (provider.read, provider.close, lambda order: provider.refund(order, PART)):
+        with capture_logs() as lines, pytest.raises(Unavailable, match="No such"):
+            await step(billed)
+        assert len(alarms(lines)) == 1
+
+
+async def test_a_rejected_key_raises_an_alarm_and_is_never_shown(provider, stripe, monkeypatch, caplog) -> None:
+    error = {"type": "invalid_request_error", "message": f"Invalid API Key provided: {stripe.key}"}
+    monkeypatch.setattr(stripe, "_respond", lambda *_: (401, {"error": error}))
+    with caplog.at_level(logging.DEBUG), capture_logs() as lines, pytest.raises(Unavailable, match="401") as failure:
+        await provider.open(new_order())
+    assert alarms(lines) == ["alarm: Stripe does not accept STRIPE_SECRET_KEY"]
+    assert stripe.key not in f"{failure.value} {lines} {caplog.text}"
+
+
+@pytest.mark.parametrize("fault", [Fault.DROP_BEFORE, Fault.DROP_AFTER, Fault.ERROR_AFTER, Fault.RATE_LIMIT])
+async def test_a_refund_happens_once_even_after_its_key_has_expired(provider, stripe, fault) -> None:
+    billed = await paid(provider, stripe)
+    stripe.inject(fault, "refunds.create")
+    with pytest.raises(Unavailable):
+        await provider.refund(billed, PART)
+    for _ in range(2):
+        stripe.advance(2 * DAY_S)
+        report = await provider.refund(billed, PART)
+        assert report == RefundReported(RefundState.SUCCEEDED, PART.refund_id, stripe.refunds()[0]["id"], 500)
+    assert refunded(stripe) == [500]
+
+
+async def test_a_refund_is_found_beyond_the_first_page_of_the_list(provider, stripe, monkeypatch) -> None:
+    monkeypatch.setattr(stripe_provider, "PAGE_SIZE", 1)
+    billed = await paid(provider, stripe)
+    report = await provider.refund(billed, PART)
+    stripe.refund_in_dashboard(billed.bill.url, 100)
+    stripe.advance(2 * DAY_S)
+    assert await provider.refund(billed, PART) == report
+
+
+async def test_a_concurrent_attempt_at_a_refund_is_told_to_retry(provider, stripe) -> None:
+    billed = await paid(provider, stripe)
+    with stripe.hold("refunds.create") as arrived:
+        first = asyncio.create_task(provider.refund(billed, PART))
+        await asyncio.to_thread(arrived.wait)
+        with pytest.raises(Unavailable, match="409"):
+            await provider.refund(billed, PART)
+    assert (await first).state is RefundState.SUCCEEDED
+    assert refunded(stripe) == [500]
+
+
+async def test_after_a_stored_500_only_a_refund_of_all_the_rest_gets_a_new_key(provider, stripe) -> None:
+    billed = await paid(provider, stripe)
+    stripe.refund_in_dashboard(billed.bill.url, 250)
+    stripe.fail_refund(stripe.refund_in_dashboard(billed.bill.url, 100))
+    rest = replace(WHOLE, amount_cents=1_000)
+    for refund in (PART, rest):
+        stripe.inject(Fault.ERROR_BEFORE, "refunds.create")
+        with pytest.raises(Unavailable):
+            await provider.refund(billed, refund)
+    report = await provider.refund(billed, PART)
+    assert (report.state, report.provider_id, report.amount_cents) == (RefundState.OWED, "", 500)
+    assert f"Look for {billed.bill.payment_id} in Stripe's dashboard" in report.detail
+    assert (await provider.refund(billed, rest)).state is RefundState.SUCCEEDED
+    assert refunded(stripe) == [250, 100, 1_000]
+
+
+async def test_a_refund_that_stripe_refuses_is_owed_with_the_cause(provider, stripe) -> None:
+    billed = await paid(provider, stripe)
+    stripe.dispute(billed.bill.url)
+    report = await provider.refund(billed, WHOLE)
+    assert (report.state, report.amount_cents) == (RefundState.OWED, 1_250)
+    assert "has been charged back" in report.detail
+
+
+async def test_a_refund_that_stripe_refuses_because_it_has_just_been_made_is_not_owed(provider, stripe) -> None:
+    billed = await paid(provider, stripe)
+    with stripe.hold("refunds.create") as arrived:
+        attempt = asyncio.create_task(provider.refund(billed, WHOLE))
+        await asyncio.to_thread(arrived.wait)
+        stripe.create_refund({"payment_intent": billed.bill.payment_id, "metadata": {"refund_id": WHOLE.refund_id}})
+    assert (await attempt).state is RefundState.SUCCEEDED
+
+
+async def test_a_refund_that_stripes_units_cannot_express_is_owed(provider, stripe) -> None:
+    billed = await paid(provider, stripe, new_order(5_120, "KWD"))
+    assert (await provider.refund(billed, replace(PART, amount_cents=1_005))).state is RefundState.OWED
+    assert refunded(stripe) == []
+
+
+async def test_a_pending_refund_that_fails_is_reported_and_not_made_again(provider, stripe) -> None:
+    billed = await paid(provider, stripe)
+    stripe.refund_status = "pending"
+    report = await provider.refund(billed, WHOLE)
+    pending = replace(WHOLE, state=report.state, provider_id=report.provider_id)
+    assert (report.state, await provider.read_refund(billed, pending)) == (RefundState.PENDING, None)
+    stripe.fail_refund(report.provider_id)
+    failed = replace(report, state=RefundState.FAILED, detail="Stripe reports expired_or_canceled_card.")
+    assert await provider.read_refund(billed, pending) == await provider.refund(billed, WHOLE) == failed
+    assert refunded(stripe) == [1_250]
+
+
+async def test_events_name_their_order_and_come_oldest_first(provider, stripe) -> None:
+    billed = await paid(provider, stripe, new_order(1_250, "ISK"))
+    ours = await provider.refund(billed, PART)
+    by_hand = stripe.refund_in_dashboard(billed.bill.url, 10_000)
+    dispute = stripe.dispute(billed.bill.url)
+    page = await provider.events(0)
+    assert ({order_id for order_id, _ in page.entries}, page.next) == ({billed.order.order_id}, "")
+    assert [event for _, event in page.entries] == [
+        Received(1_250, billed.bill.session_id, billed.bill.payment_id),
+        ours,
+        RefundReported(RefundState.SUCCEEDED, "", by_hand, 100),
+        Noticed(dispute, f"The customer's bank disputes the payment. Respond to {dispute} in Stripe."),
+    ]
+    assert len(stripe.calls_to("payment_intents.retrieve")) == 1
+
+
+@pytest.mark.parametrize("limit", ["PAGE_SIZE", "LOOKUPS_MAX"])
+async def test_events_come_in_bounded_pages_without_a_gap(provider, stripe, monkeypatch, limit) -> None:
+    orders = [await paid(provider, stripe) for _ in range(3)]
+    for billed in orders:
+        stripe.dispute(billed.bill.url)
+    everything = await provider.events(0)
+    monkeypatch.setattr(stripe_provider, limit, 2)
+    pages = [await provider.events(0)]
+    while pages[0].next:
+        pages.insert(0, await provider.events(0, pages[0].next))
+    assert len(pages[-1].entries) == 2
+    assert tuple(entry for page in pages for entry in page.entries) == everything.entries
+
+
+async def test_foreign_and_strange_events_are_skipped(provider, stripe) -> None:
+    line = {"quantity": 1, "price_data": {"currency": "usd", "unit_amount": 900, "product_data": {"name": "Tea"}}}
+    tags = {"metadata": {"order_id": "1041"}}
+    request = {"mode": "payment", "line_items": [line], "success_url": RETURN_URL, "payment_intent_data": tags}
+    foreign = stripe.create_session(request | tags)["id"]
+    stripe.pay(foreign)
+    stripe.refund_in_dashboard(foreign, 100)
+    stripe.dispute(foreign)
+    for strange in (
+        None,
+        [],
+        {"id": 7},
+        {"id": "du_1", "payment_intent": None},
+        {"id": "du_2", "payment_intent": "pi_0"},
+    ):
+        stripe._emit("charge.dispute.created", strange)
+    billed = await paid(provider, stripe)
+    assert [order_id for order_id, _ in (await provider.events(0)).entries] == [billed.order.order_id]
+
+
+async def test_old_events_are_left_out_but_none_is_lost_if_stripes_clock_is_behind(provider, stripe) -> None:
+    stripe.advance(-2 * DAY_S)
+    await paid(provider, stripe)
+    stripe.advance(DAY_S)
+    since_ms = int((time.time() - HOUR_S) * 1_000)
+    billed = await paid(provider, stripe)
+    assert [order_id for order_id, _ in (await provider.events(since_ms)).entries] == [billed.order.order_id]
+
+
+async def test_checks_share_one_probe_and_send_none_while_stripe_works(provider, stripe) -> None:
+    await asyncio.gather(*(provider.check(1_250, "GBP") for _ in range(5)))
+    await provider.check(0, "GBP")
+    assert len(stripe.calls) == 1
+
+
+async def test_checks_fail_during_an_outage_and_probe_only_after_a_pause(provider, stripe, monkeypatch) -> None:
+    monkeypatch.setattr(stripe_api, "PROBE_PAUSE_S", DAY_S)
+    await provider.check(1_250, "GBP")
+    stripe.is_down = True
+    with pytest.raises(Unavailable):
+        await provider.open(new_order())
+    for _ in range(3):
+        with pytest.raises(Unavailable, match="cannot be reached"):
+            await provider.check(1_250, "GBP")
+    assert len(stripe.calls_to("events.list")) == 2
+
+
+async def test_checks_recover_by_themselves(provider, stripe, monkeypatch) -> None:
+    monkeypatch.setattr(stripe_api, "PROBE_PAUSE_S", 0)
+    stripe.is_key_revoked = True
+    with pytest.raises(Unavailable, match="401"):
+        await provider.check(1_250, "GBP")
+    stripe.heal()
+    await provider.check(1_250, "GBP")
+
+
+def test_every_field_that_is_read_exists_in_the_sdks_types() -> None:
+    for name in ("Session", "PaymentIntent", "Refund", "Dispute", "Event"):
+        theirs = getattr(sdk.checkout if name == "Session" else sdk, name)
+        assert set(getattr(stripe_objects, name).__struct_fields__) <= theirs.__annotations__.keys()
