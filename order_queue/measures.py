@@ -10,6 +10,8 @@ from utils.observe import metrics
 def watch(machine: QueueMachine) -> None:
     metrics.watch("bookstore.orders.pending", lambda: machine.pending_count)
     metrics.watch("bookstore.orders.unrecorded", lambda: machine.unrecorded_count)
+    metrics.watch("bookstore.orders.unpaid", lambda: machine.work.unpaid_count)
+    metrics.watch("bookstore.orders.unmailed", lambda: machine.work.orders_with_mail)
 
 
 def measure(record: OrderRecord) -> None:

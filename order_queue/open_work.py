@@ -46,8 +46,8 @@ class OpenWork:
         return len(self._mails)
 
     @property
-    def unpaid_copies(self) -> int:
-        return sum(order.quantity for order in self._unpaid.values())
+    def unpaid_count(self) -> int:
+        return len(self._unpaid)
 
     def exceeded(self, order: QueuedOrder, limits: UnpaidLimits) -> str | None:
         """Returns the name of the limit that this new order would exceed, or None."""

@@ -39,7 +39,7 @@ RESULTS_MAX: Final = 1_000
 
 _FINGERPRINT_BYTES: Final = 32
 # Each delivery field may have TEXT_LENGTH_MAX characters of up to four bytes each.
-_DELIVERY_BYTES_MAX: Final = 36 * 1024
+_DELIVERY_BYTES_MAX: Final = 40 * 1024
 # Stripe's links have several hundred characters.
 _URL_LENGTH_MAX: Final = 4_000
 _SUGGESTED_BOOKS_MAX: Final = 50

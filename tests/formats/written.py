@@ -125,8 +125,11 @@ def written(directory: Path) -> dict[str, bytes]:
     for name, (kept, commands) in COMMANDS.items():
         encoded = {sample: kept.encode(command) for sample, command in commands.items()}
         made[f"{name}_commands-{kept.version}.json"] = _json(encoded)
-        state = {f"after {len(encoded)} samples": applied(name, encoded.values()).snapshot()}
-        made[f"{name}_snapshot-{MACHINES[name][0].version}.json"] = _json(state)
+        # A command's format can change without the snapshot's. That snapshot keeps the samples that it was made from.
+        golden = GOLDEN / f"{name}_snapshot-{MACHINES[name][0].version}.json"
+        count = int(next(iter(read(golden))).split()[1]) if golden.exists() else len(encoded)
+        state = applied(name, list(encoded.values())[:count]).snapshot()
+        made[golden.name] = _json({f"after {count} samples": state})
     for name, steps in STEPS.items():
         made |= {f"{name}-{number}.sql": step for number, step in enumerate(steps, 1)}
     return made

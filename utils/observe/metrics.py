@@ -33,6 +33,8 @@ METRICS: Final = {
     "bookstore.orders.ended": Metric("counter", "{order}", "completed orders, by result and first reason"),
     "bookstore.orders.pending": Metric("up-down counter", "{order}", "accepted orders that are not completed"),
     "bookstore.orders.unrecorded": Metric("up-down counter", "{order}", "completed orders not yet in PostgreSQL"),
+    "bookstore.orders.unpaid": Metric("up-down counter", "{order}", "orders that hold copies and are not paid"),
+    "bookstore.orders.unmailed": Metric("up-down counter", "{order}", "orders with email that waits to be sent"),
     "bookstore.orders.in_flight": Metric("up-down counter", "{order}", "orders that an executor is processing"),
     "bookstore.order.wait.duration": Metric("histogram", "s", "time from an order's acceptance until it is dequeued"),
     "bookstore.order.duration": Metric("histogram", "s", "time from an order's acceptance until it completes"),

@@ -11,11 +11,22 @@ from msgspec.structs import replace
 from psycopg.rows import dict_row
 
 from order_queue import record_store
-from order_queue.commands import Command, CompleteRefund, Enqueue, ErasePersonalData, MarkSent, TakeBackSent, encode
+from order_queue.commands import (
+    ChangeBill,
+    Command,
+    CompleteRefund,
+    Enqueue,
+    ErasePersonalData,
+    MarkSent,
+    TakeBackSent,
+    encode,
+)
 from order_queue.record_store import OrderFilter, RecordStore
 from tests.support.postgres import PostgresServer
 from tests.unit.order_queue import words
 from utils.clocks.history import unpack
+from utils.domain import bill_events
+from utils.domain.order import PaymentMethod
 from utils.domain.order_record import OrderRecord, Sent
 
 
@@ -79,12 +90,45 @@ async def test_orders_are_stored_with_all_their_fields_and_can_be_read(
         "delivery": b"",
         "sent": None,
         "erased_index": 0,
+        "currency": "EUR",
+        "tax_cents": 0,
+        "tax_percent": "",
+        "notify": False,
+        "revised_index": 0,
+        **dict.fromkeys(("mails", "terms", "bill", "bill_state", "is_to_be_sent", "needs_personal_data")),
     }
     assert rejected["state"] == "rejected"
     assert [reason["code"] for reason in rejected["reasons"]] == ["out_of_stock"]
     # An order that failed verification also gets a row, but the row has no items, amount or acceptance time.
     assert (refused["state"], refused["reasons"][0]["code"]) == ("rejected", "card_number_invalid")
     assert refused["items"] is refused["amount_cents"] is refused["accepted_at"] is None
+
+
+async def test_bills_are_stored_and_filtered_as_in_the_queue(store: RecordStore) -> None:
+    paid, cancelled = (
+        bill_events.Received(2_999),
+        (bill_events.Cancel(), bill_events.Expired(), bill_events.Restocked()),
+    )
+    part = bill_events.Refund("one", copies={"Book A": 1})
+    happened = {2: (), 3: (paid, part), 4: cancelled, 5: (paid, bill_events.Noticed("dp_1", "Disputed."))}
+    orders = [words.order(1), *(words.billed(number, PaymentMethod.PREPAYMENT) for number in happened)]
+    commands: list[Command] = [Enqueue(order, words.fingerprint(1), words.BOUNDS, delivery=b"x") for order in orders]
+    commands.append(words.complete(*(words.approved(number) for number in (1, *happened))))
+    commands += [ChangeBill(words.order_id(number), event, 1) for number in happened for event in happened[number]]
+    machine = words.machine()
+    for index, command in enumerate(commands, 1):
+        machine.apply(index, encode(command))
+        await store.write(machine.first_unrecorded(9))
+    assert await store.find(OrderFilter(), 9) == [machine.record(order.order_id) for order in orders]
+
+    async def found(wanted: OrderFilter) -> list[int]:
+        return [words.number_of(record.order_id) for record in await store.find(wanted, 9)]
+
+    assert await found(OrderFilter(to_be_sent=True)) == [1, 3]
+    assert await found(OrderFilter(to_be_sent=True, test_below=99)) == [3]
+    assert await found(OrderFilter(bill_states=["due", "lapsed"])) == [2, 4]
+    assert await store.erasable(0, 9) == [words.order_id(4)]
+    assert sorted(await store.erasable(0, 9, test_below=99)) == [words.order_id(1), words.order_id(4)]
 
 
 async def test_a_newer_record_overwrites_a_row_but_an_older_one_does_not(store: RecordStore) -> None:

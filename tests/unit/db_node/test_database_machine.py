@@ -3,7 +3,7 @@
 import pytest
 
 from db_node import keyspace, remembered_requests
-from db_node.database_machine import DecrementStock, Prepare, RaiseEpoch, Seed, WriteAll
+from db_node.database_machine import DecrementStock, Prepare, RaiseEpoch, Restock, Seed, WriteAll
 from db_node.keyspace import Refusal, RefusalReason, StockLeft, Written
 from db_node.remembered_requests import RequestId
 from tests.unit.db_node.words import Database
@@ -182,6 +182,14 @@ def test_a_garbage_collected_order_is_restocked_once(db: Database) -> None:
     db.run(Prepare((), 1_000))
     db.restock(attempt())
     assert db.stock("Book A") == (10, 0, 3), "restocked twice"
+
+
+def test_each_refund_of_an_order_restocks_once(db: Database) -> None:
+    db.prepare(attempt(), Book_A=3)
+    db.decide(commit(attempt()))
+    for refund_id in ("a" * 32, "b" * 32, "a" * 32):
+        db.run(Restock(attempt().order_id, 10, {"Book A": 1}, refund_id=refund_id))
+    assert db.stock("Book A")[0] == 9
 
 
 def test_an_uncommitted_order_is_not_restocked(db: Database) -> None:

@@ -33,7 +33,7 @@ class Archive(FakeArchive):
         found = sorted(filter(wanted.includes, self.records.values()), key=lambda record: record.position)
         return found[:count]
 
-    async def erasable(self, age_s: float, count: int) -> list[str]:
+    async def erasable(self, age_s: float, count: int, test_below: int = 0) -> list[str]:
         return [record.order_id for record in self.records.values() if not record.is_to_be_sent][:count]
 
 

@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from order_queue.commands import Bounds, CompleteOrders, Enqueue, Evict, MarkRecorded, RecordRejection, RequestRefund
 from order_queue.queue_machine import QueueMachine
-from utils.domain.order import Book, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
+from utils.domain.order import BillTerms, Book, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
 from utils.domain.order_record import OrderRecord, OrderResult, OrderState
 
 BOUNDS = Bounds(pending_max=100, unrecorded_max=100)
@@ -85,3 +85,17 @@ def request_refund(
 
 def machine() -> QueueMachine:
     return QueueMachine()
+
+
+def billed(
+    number: int, method: PaymentMethod = PaymentMethod.STRIPE, quantity: int = 2, *, contact: int = 0, client: int = 0
+) -> QueuedOrder:
+    """Returns an order with email and a real payment method. Two copies cost 29.99 pounds with delivery."""
+    return replace(
+        order(number, quantity),
+        instrument=PaymentInstrument(method, "", ""),
+        customer_hash=order_id(contact),
+        currency="GBP",
+        notify=True,
+        terms=BillTerms(1_900_002_100_000, order_id(client), "Lantern Books", "https://books.example/"),
+    )

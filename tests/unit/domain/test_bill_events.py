@@ -1,0 +1,144 @@
+"""The rules of a bill, one at a time. tests/model explores their interleavings."""
+
+import pytest
+from msgspec.structs import replace
+
+from tests.unit.order_queue import words
+from utils.domain.bill import Bill, BillState, Closing, RefundState
+from utils.domain.bill_events import (
+    BillEvent,
+    BillRefusedError,
+    Cancel,
+    Expired,
+    NotOpened,
+    Opened,
+    Received,
+    Refund,
+    RefundReported,
+    Repaid,
+    Restocked,
+    Withdraw,
+    apply,
+    new_bill,
+    refund_id_of,
+)
+from utils.domain.bill_steps import Step, StepKind, next_step
+from utils.domain.order import PaymentMethod, QueuedOrder
+from utils.rpc.mirror import event_from_proto, event_to_proto
+
+CARD, TRANSFER = words.billed(1), words.billed(1, PaymentMethod.PREPAYMENT)
+OPENED, PAID = Opened("cs_1", "https://pay.example/1", 5), Received(2_999, "cs_1", "pi_1")
+ONE_COPY = Refund("one", restock=True, copies={"Book A": 1})
+ONE = refund_id_of(CARD.order_id, "one")
+
+
+def after(*events: BillEvent, order: QueuedOrder = CARD) -> Bill:
+    """Applies each event twice, after a round trip through protobuf. The repeat must change nothing."""
+    bill = new_bill(order)
+    for event in events:
+        assert event_from_proto(event_to_proto(event)) == event
+        bill = apply(order, bill, event, 1)
+        assert apply(order, bill, event, 2) == bill
+    return bill
+
+
+def reported(state: RefundState, refund_id: str = ONE, provider_id: str = "re_1") -> RefundReported:
+    return RefundReported(state, refund_id, provider_id, 1_250, "The card was closed.")
+
+
+def test_only_the_first_page_of_a_due_bill_is_kept() -> None:
+    assert after(OPENED, Opened("cs_2", "https://pay.example/2"), NotOpened(), Expired("cs_2")) == after(OPENED)
+    assert after(NotOpened(), OPENED).url == after(Cancel(), OPENED).url == ""
+
+
+def test_a_free_order_is_paid_immediately() -> None:
+    bill = after(order=replace(CARD, amount_cents=0))
+    assert (bill.state, next_step(bill)) == (BillState.PAID, None)
+
+
+def test_copies_return_only_after_the_provider_has_closed_the_page() -> None:
+    assert next_step(after(OPENED, Cancel())) == Step(StepKind.CLOSE)
+    expired = after(OPENED, Cancel(), Expired("cs_1"))
+    assert (expired.state, next_step(expired)) == (BillState.CLOSING, Step(StepKind.RESTOCK))
+    lapsed = after(OPENED, Cancel(), Expired("cs_1"), Restocked())
+    assert (lapsed.state, lapsed.closing, next_step(lapsed)) == (BillState.LAPSED, Closing.CANCELLED, None)
+
+
+def test_a_payment_beats_a_withdrawal_but_is_refunded_after_a_cancellation() -> None:
+    assert after(OPENED, Withdraw(), PAID).state is BillState.PAID
+    for closing in ((Cancel(),), (Withdraw(), Cancel()), (Expired("cs_1"), Restocked())):
+        bill = after(OPENED, *closing, PAID)
+        assert (bill.state, bill.is_paid, [r.amount_cents for r in bill.refunds]) == (
+            BillState.REFUNDING,
+            False,
+            [2_999],
+        )
+
+
+def test_a_wrong_amount_on_the_page_pays_nothing_and_is_shown_to_the_owner() -> None:
+    bill = after(OPENED, Received(100, "cs_1", "pi_1"))
+    assert (bill.state, next_step(bill)) == (BillState.DUE, None)
+    assert bill.notices[0].text == "Stripe received 1.00 GBP instead of 29.99 GBP. Cancel the order to refund it."
+
+
+def test_a_transfer_pays_only_with_the_exact_amount() -> None:
+    assert after(Received(2_000), Received(3_000), order=TRANSFER).state is BillState.DUE
+    assert after(Received(2_000), Received(2_999), order=TRANSFER).state is BillState.PAID
+
+
+def test_every_transfer_for_a_cancelled_order_is_refunded() -> None:
+    bill = after(Received(2_000), Cancel(), Expired(), Restocked(), Received(2_999), order=TRANSFER)
+    assert (bill.is_paid, [refund.amount_cents for refund in bill.refunds]) == (False, [2_000, 999])
+
+
+def test_a_whole_refund_takes_what_partial_refunds_have_left() -> None:
+    bill = after(OPENED, PAID, ONE_COPY, Refund("goodwill", amount_cents=99), Refund(restock=True))
+    refunds = [(refund.amount_cents, refund.copies, refund.restock) for refund in bill.refunds]
+    assert refunds == [(1_250, {"Book A": 1}, True), (99, {}, False), (1_650, {"Book A": 1}, True)]
+
+
+@pytest.mark.parametrize(
+    ("order", "events", "cause"),
+    [
+        (CARD, (OPENED, PAID, ONE_COPY, Refund("b", amount_cents=1_750)), "only 17.49 GBP of its payment is left"),
+        (CARD, (OPENED, PAID, ONE_COPY, Refund("b", copies={"Book A": 2})), "only 1 × Book A left"),
+        (CARD, (OPENED, PAID, Refund("b", copies={"Book B": 1})), "does not contain that book"),
+        (CARD, (OPENED, PAID, Refund("b", amount_cents=0)), "neither copies nor an amount"),
+        (CARD, (OPENED, ONE_COPY), "it is not paid"),
+        (CARD, (OPENED, PAID, Cancel()), "it is paid"),
+        (CARD, (OPENED, Received(2_999)), "only Stripe can confirm"),
+        (TRANSFER, (Withdraw(),), "only the shop can cancel"),
+        (TRANSFER, (Received(2_999), Received(1)), "already paid with 29.99 GBP"),
+    ],
+)
+def test_a_request_is_refused_with_its_cause(order: QueuedOrder, events: tuple[BillEvent, ...], cause: str) -> None:
+    with pytest.raises(BillRefusedError, match=cause):
+        after(*events, order=order)
+
+
+def test_a_pending_refund_does_not_hold_up_its_copies() -> None:
+    events = (OPENED, PAID, ONE_COPY, reported(RefundState.PENDING))
+    assert next_step(after(*events)) == Step(StepKind.RESTOCK, ONE)
+    assert next_step(after(*events, Restocked(ONE))) == Step(StepKind.READ_REFUND, ONE)
+
+
+def test_a_failed_refund_stays_owed_until_the_owner_repays_it() -> None:
+    succeeded = reported(RefundState.SUCCEEDED)
+    events = (OPENED, PAID, ONE_COPY, succeeded, Restocked(ONE), reported(RefundState.FAILED), succeeded)
+    bill = after(*events)
+    assert (bill.state, bill.refunded_cents, bill.owed_cents, next_step(bill)) == (
+        BillState.REFUND_OWED,
+        0,
+        1_250,
+        None,
+    )
+    assert bill.open_notices[0].text == "The refund of 12.50 GBP failed: The card was closed."
+    assert after(*events, Repaid((ONE,))).refunded_cents == 1_250
+
+
+def test_a_refund_in_the_dashboard_is_counted_and_settles_what_is_owed() -> None:
+    whole = refund_id_of(CARD.order_id, "whole")
+    dashboard = RefundReported(RefundState.SUCCEEDED, "", "re_9", 2_999)
+    bill = after(OPENED, PAID, Refund(), reported(RefundState.OWED, whole, ""), dashboard, Repaid((whole,)))
+    assert (bill.state, bill.refunded_cents, bill.owed_cents) == (BillState.REFUNDED, 2_999, 0)
+    assert [notice.text for notice in bill.notices] == ["29.99 GBP was refunded in Stripe's dashboard."]

@@ -1,0 +1,274 @@
+"""Bills, test orders and the outbox in the queue, in virtual time."""
+
+import asyncio
+
+import pytest
+from msgspec.structs import replace
+
+from order_queue import commands
+from order_queue.bill_servicer import BillServicer
+from order_queue.outbox_servicer import OutboxServicer
+from order_queue.queue_machine import QueueMachine
+from order_queue.servicer import OrderQueueServicer
+from tests.unit.order_queue import words
+from tests.unit.order_queue.harness import Context, Harness, started
+from utils.domain import bill_events as events
+from utils.domain.bill import BillState, RefundState
+from utils.domain.mail import MailKind, MailState
+from utils.domain.order import PaymentMethod, QueuedOrder
+from utils.domain.order_record import OrderRecord, Sent
+from utils.pb import bill_pb2, billing_pb2 as pb, order_queue_pb2, outbox_pb2
+from utils.rpc.convert import order_record_from_proto, queued_order_to_proto
+from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, NotLeader, ResourceExhausted
+from utils.rpc.mirror import event_to_proto
+
+FIRST = words.order_id(1)
+OPENED, PAID = events.Opened("cs_1", "https://pay.example/1", 5), events.Received(2_999, "cs_1", "pi_1")
+SHIP = commands.MarkSent(FIRST, Sent("ada", "list", 1), words.BOUNDS)
+ERASE = commands.ErasePersonalData(FIRST, words.BOUNDS)
+TRANSFER = words.billed(1, PaymentMethod.PREPAYMENT)
+LONG = Context(10_000)
+
+
+class Queue(Harness):
+    def __init__(self, *orders: QueuedOrder) -> None:
+        super().__init__()
+        self.bills = BillServicer(*self.shared, archive=self.archive, read_interval_s=30)
+        self.servicer = OrderQueueServicer(*self.shared, archive=self.archive, check_bill=self.bills.check_soon)
+        self.outbox = OutboxServicer(*self.shared, archive=self.archive)
+        for order in orders:
+            self.approve(order)
+
+    def approve(self, order: QueuedOrder) -> None:
+        enqueue = commands.Enqueue(order, words.fingerprint(1), words.BOUNDS, delivery=b"sealed")
+        self.commit(enqueue, words.complete(words.approved(words.number_of(order.order_id))))
+
+    def happen(self, *happened: events.BillEvent) -> None:
+        self.commit(*(commands.ChangeBill(FIRST, event, 1) for event in happened))
+
+    def accepts(self, command: commands.Change) -> bool:
+        return isinstance(self.consensus.apply(commands.encode(command)), commands.Changed)
+
+    def evict_all(self) -> None:
+        self.archive.records[FIRST] = self.record
+        index = self.consensus.status.last_applied
+        self.commit(words.mark_recorded(index), words.evict(index))
+
+    @property
+    def record(self) -> OrderRecord:
+        record = self.machine.record(FIRST)
+        assert record is not None
+        return record
+
+    async def next_step(self, epoch: int = 1) -> tuple[float, str]:
+        """Returns how long the poll waited, and the kind of step that it got."""
+        began = asyncio.get_running_loop().time()
+        request = pb.PollBillsRequest(epoch=epoch, max_tasks=1, wait_ms=5_000_000)
+        tasks = (await self.bills.PollBills(request, LONG)).tasks
+        return round(asyncio.get_running_loop().time() - began, 3), tasks[0].step.kind if tasks else ""
+
+    async def report(self, kind: str, event: events.BillEvent | None = None, *, failed: bool = False) -> None:
+        step, message = bill_pb2.BillStep(kind=kind) if kind else None, event and event_to_proto(event)
+        await self.bills.ReportBill(pb.ReportBillRequest(order_id=FIRST, step=step, event=message, failed=failed), LONG)
+
+    async def change(self, event: events.BillEvent, wait_ms: int = 0) -> OrderRecord:
+        request = pb.ChangeBillRequest(order_id=FIRST, event=event_to_proto(event), operator="ada", wait_ms=wait_ms)
+        return order_record_from_proto((await self.bills.ChangeBill(request, LONG)).record)
+
+    async def waiting_mail(self, wait_ms: int = 0) -> list[str]:
+        mails = (await self.outbox.PollMail(outbox_pb2.PollMailRequest(max_mails=9, wait_ms=wait_ms), LONG)).mails
+        return [mail.record.mails[mail.number].kind for mail in mails]
+
+    async def mailed(self, number: int, state: MailState) -> None:
+        await self.outbox.ReportMail(outbox_pb2.ReportMailRequest(order_id=FIRST, number=number, state=state), LONG)
+
+
+async def test_steps_are_handed_out_with_leases_backoff_and_pauses() -> None:
+    queue = Queue(words.billed(1))
+    assert await queue.next_step() == (0, "open")
+    assert await queue.next_step() == (20, "open")
+    assert await queue.next_step(epoch=2) == (0, "open")
+    pauses = []
+    for _ in range(8):
+        await queue.report("open", failed=True)
+        pauses.append((await queue.next_step(epoch=2))[0])
+    assert pauses == [0.5, 1, 2, 4, 8, 16, 30, 30]
+    await queue.report("open", OPENED)
+    assert await queue.next_step(epoch=2) == (0, "read")
+    await queue.report("read")
+    assert await queue.next_step(epoch=2) == (30, "read")
+    await queue.report("read")
+    queue.happen(events.Cancel())
+    assert (await queue.next_step(epoch=1))[1] == "", "a deposed leader got a step"
+    assert await queue.next_step(epoch=2) == (0, "close")
+
+
+async def test_a_returning_customer_hurries_the_next_read_less_and_less() -> None:
+    queue = Queue(words.billed(1))
+    queue.happen(OPENED)
+    await queue.next_step()
+    pauses = []
+    for _ in range(100):
+        await queue.report("read")
+        for _ in range(3):
+            await queue.servicer.GetOrder(order_queue_pb2.GetOrderRequest(order_id=FIRST, check_bill=True), LONG)
+        pauses.append((await queue.next_step())[0])
+    assert (pauses[:3], pauses[-1]) == ([0.5, 1, 1.5], 30)
+
+
+async def test_a_customer_waits_for_the_page_and_only_the_leader_reads_a_bill() -> None:
+    queue = Queue(words.billed(1))
+    waiting = await started(queue.get(1, wait_ms=20_000))
+    assert not waiting.done()
+    queue.happen(OPENED)
+    assert (await waiting).bill.url == OPENED.url
+    queue.lose_leadership()
+    with pytest.raises(NotLeader):
+        await queue.get(1)
+
+
+async def test_a_cancellation_responds_once_the_copies_are_back() -> None:
+    queue = Queue(TRANSFER)
+    waiting = await started(queue.change(events.Cancel(), wait_ms=20_000))
+    await queue.report("close", events.Expired())
+    await queue.report("restock", events.Restocked())
+    assert (await waiting).bill.state is BillState.LAPSED
+
+
+async def test_callers_cannot_send_each_others_events() -> None:
+    queue = Queue(words.billed(1))
+    queue.happen(OPENED)
+    for call in (queue.change(PAID), queue.change(events.Expired("cs_1")), queue.report("", events.Refund())):
+        with pytest.raises(InvalidArgument):
+            await call
+
+
+async def test_a_repeated_or_foreign_event_does_not_enter_the_log() -> None:
+    queue = Queue()
+    with pytest.raises(NotFound):
+        await queue.report("", PAID)
+    queue.approve(words.billed(1))
+    queue.happen(OPENED, PAID)
+    await queue.report("", PAID)
+    assert queue.consensus.commands == []
+
+
+async def test_a_simulated_order_has_no_bill() -> None:
+    with pytest.raises(FailedPrecondition, match="it has no bill, because its payment is simulated"):
+        await Queue(words.order(1)).change(events.Received(1))
+
+
+@pytest.mark.parametrize(
+    ("contact", "client", "quantity", "limit"),
+    [(1, 9, 2, "per_contact"), (9, 1, 3, "per_client_address"), (9, 9, 3, "in_total")],
+)
+async def test_unpaid_copies_are_limited_until_they_are_paid(
+    contact: int, client: int, quantity: int, limit: str
+) -> None:
+    queue = Queue(words.billed(1, contact=1, client=1))
+    queue.commit(commands.Enqueue(words.billed(2, contact=2, client=2), words.fingerprint(1), words.BOUNDS))
+    request = order_queue_pb2.EnqueueRequest(
+        order=queued_order_to_proto(words.billed(3, quantity=quantity, contact=contact, client=client)),
+        fingerprint=words.fingerprint(1),
+        unpaid_limits=bill_pb2.UnpaidLimits(per_contact=3, per_client_address=4, in_total=6),
+    )
+    with pytest.raises(ResourceExhausted) as refused:
+        await queue.servicer.Enqueue(request, LONG)
+    assert refused.value.metadata == {"unpaid": limit}
+    queue.happen(OPENED, PAID)
+    await queue.servicer.Enqueue(request, LONG)
+    assert queue.machine.is_pending(words.order_id(3))
+
+
+async def test_only_a_paid_order_without_notices_is_shipped_and_only_then_erased() -> None:
+    queue = Queue(words.billed(1))
+    for happened in ((OPENED,), (PAID, events.Noticed("dp_1", "Disputed."))):
+        queue.happen(*happened)
+        assert not queue.accepts(SHIP)
+        assert not queue.accepts(ERASE)
+    queue.happen(events.Release(("dp_1",)))
+    assert queue.accepts(SHIP)
+    assert queue.accepts(ERASE)
+    assert (queue.record.delivery, queue.record.order.terms.client_hash) == (b"", "")
+
+
+async def test_an_order_is_evicted_only_without_open_work_and_can_still_be_refunded() -> None:
+    queue = Queue(TRANSFER)
+    for number in (0, 1):
+        await queue.mailed(number, MailState.SENT)
+    queue.evict_all()
+    queue.happen(events.Received(2_999))
+    queue.evict_all()
+    await queue.mailed(2, MailState.SENT)
+    queue.evict_all()
+    assert queue.machine.is_evicted(FIRST)
+    assert (await queue.change(events.Refund("one", amount_cents=100))).bill.state is BillState.REFUNDING
+    assert await queue.next_step() == (0, "refund")
+
+
+async def test_open_work_survives_a_snapshot() -> None:
+    queue = Queue(words.billed(1), words.billed(2, PaymentMethod.PREPAYMENT))
+    queue.commit(commands.SetLive(live=True), commands.Enqueue(words.billed(3), words.fingerprint(1), words.BOUNDS))
+    restored = QueueMachine()
+    restored.restore(queue.machine.snapshot())
+    assert vars(restored.work) == vars(queue.machine.work)
+    assert (restored.work.unpaid_count, restored.is_live) == (3, True)
+
+
+async def test_simulated_orders_become_test_orders_for_good() -> None:
+    queue = Queue(words.order(1))
+    await queue.bills.SetLive(pb.SetLiveRequest(live=False), LONG)
+    assert queue.consensus.commands == []
+    await queue.bills.SetLive(pb.SetLiveRequest(live=True), LONG)
+    queue.approve(words.order(2))
+    await queue.bills.SetLive(pb.SetLiveRequest(live=False), LONG)
+    queue.approve(words.order(3))
+    assert [(await queue.get(number)).is_test for number in (1, 2, 3)] == [True, True, False]
+    assert not queue.accepts(SHIP)
+    assert queue.accepts(ERASE)
+
+
+WHOLE = events.refund_id_of(FIRST, events.WHOLE)
+REFUNDED = (events.Refund(), events.RefundReported(RefundState.SUCCEEDED, WHOLE, "re_1"))
+
+
+@pytest.mark.parametrize(
+    ("order", "happened", "kinds"),
+    [
+        (replace(words.billed(1), notify=False), (OPENED, PAID, *REFUNDED), ""),
+        (words.billed(1), (OPENED, PAID, PAID, *REFUNDED), "receipt newOrder refunded"),
+        (words.billed(1), (OPENED, PAID, events.Noticed("dp_1", "Disputed.")), "receipt newOrder attention"),
+        (words.billed(1), (OPENED, events.Expired("cs_1"), events.Restocked()), "lapsed"),
+        (words.billed(1), (OPENED, events.Withdraw(), events.Expired("cs_1"), events.Restocked()), ""),
+        (TRANSFER, (events.Received(1), events.Received(2_999)), "instructions newOrder receipt"),
+    ],
+)
+async def test_a_bills_changes_fill_the_outbox(
+    order: QueuedOrder, happened: tuple[events.BillEvent, ...], kinds: str
+) -> None:
+    queue = Queue(order)
+    queue.happen(*happened)
+    assert [mail.kind for mail in queue.record.mails] == kinds.split()
+
+
+async def test_a_simulated_order_gets_email_too_but_not_about_an_undone_shipment() -> None:
+    queue = Queue(replace(words.order(1), notify=True))
+    queue.commit(SHIP, commands.TakeBackSent(FIRST, words.BOUNDS), words.request_refund(1))
+    queue.commit(commands.CompleteRefund(FIRST, "REF-1"))
+    waiting = [mail.kind for mail in queue.record.mails if mail.state is MailState.WAITING]
+    assert waiting == [MailKind.RECEIPT, MailKind.NEW_ORDER, MailKind.REFUNDED]
+
+
+async def test_each_recipient_gets_messages_in_sequence_until_they_are_sent() -> None:
+    queue = Queue(TRANSFER)
+    queue.happen(events.Received(2_999))
+    assert await queue.waiting_mail() == ["instructions", "newOrder"]
+    await queue.mailed(0, MailState.WAITING)
+    assert await queue.waiting_mail() == []
+    assert await queue.waiting_mail(wait_ms=1_000) == ["instructions"]
+    await queue.mailed(0, MailState.SENT)
+    await queue.mailed(0, MailState.UNDELIVERABLE)
+    assert await queue.waiting_mail() == ["receipt"]
+    await queue.mailed(2, MailState.SENT)
+    assert await queue.waiting_mail(wait_ms=100_000) == ["newOrder"]
+    assert [mail.state for mail in queue.record.mails] == ["sent", "waiting", "sent"]

@@ -1,0 +1,102 @@
+"""The executors' loop against the queue's real BillService, in virtual time, while its other peers fail."""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+from types import SimpleNamespace
+from typing import Any
+
+from msgspec.structs import replace
+
+from order_executor.bills import Bills
+from tests.unit.order_queue import words
+from tests.unit.order_queue.test_bills import FIRST, LONG, OPENED, PAID, Queue
+from utils.clocks.history import DATABASE, PAYMENT
+from utils.domain import bill_events as events
+from utils.domain.bill import BillState, Closing, RefundState
+from utils.pb import billing_pb2 as pb
+from utils.rpc.errors import Unavailable
+from utils.rpc.mirror import event_to_proto
+from utils.two_phase_commit.messages import Compensated, Compensation
+
+
+class Peer:
+    """Stands in for the payment service or another participant. Its first `failures` calls fail."""
+
+    def __init__(self, answers: dict[str, events.BillEvent] | None = None, failures: int = 0) -> None:
+        self.answers, self.failures = answers or {}, failures
+        self.compensations: list[Compensation] = []
+        self.pages: list[pb.ListProviderEventsResponse] = [pb.ListProviderEventsResponse()]
+
+    def _fail(self) -> None:
+        if self.failures:
+            self.failures -= 1
+            raise Unavailable("down")
+
+    async def PerformStep(self, request: pb.PerformStepRequest, timeout: float) -> pb.PerformStepResponse:
+        self._fail()
+        event = self.answers.get(request.task.step.kind)
+        return pb.PerformStepResponse(event=event and event_to_proto(event))
+
+    async def ListProviderEvents(self, request: Any, timeout: float) -> pb.ListProviderEventsResponse:
+        return self.pages[int(request.after or 0)]
+
+    async def compensate(self, compensation: Compensation) -> Compensated:
+        self._fail()
+        self.compensations.append(compensation)
+        return Compensated()
+
+
+@asynccontextmanager
+async def executing(queue: Queue, provider: Peer, **participants: Peer) -> AsyncIterator[None]:
+    """Runs the loop during the block, and for ten more virtual minutes."""
+
+    def stub(method: Callable[..., Any]) -> Callable[..., Any]:
+        return lambda request, timeout: method(request, LONG)
+
+    client = SimpleNamespace(PollBills=stub(queue.bills.PollBills), ReportBill=stub(queue.bills.ReportBill))
+    task = asyncio.create_task(
+        Bills(client, provider, {PAYMENT: provider, **participants}, events_interval_s=60).run(1)
+    )
+    yield
+    await asyncio.sleep(600)
+    task.cancel()
+    with suppress(asyncio.CancelledError):
+        await task
+
+
+async def test_a_bill_without_a_page_by_its_deadline_lapses_although_payment_is_down() -> None:
+    order = words.billed(1)
+    queue, database, loyalty = Queue(replace(order, terms=replace(order.terms, due_at_ms=1))), Peer(failures=3), Peer()
+    async with executing(queue, Peer(failures=10**6), **{DATABASE: database, "loyalty": loyalty}):
+        pass
+    assert (queue.record.bill.state, queue.record.bill.closing) == (BillState.LAPSED, Closing.NOT_OPENED)
+    assert [(one.items, one.refund_id) for one in database.compensations + loyalty.compensations] == [
+        (order.items, "")
+    ] * 2
+
+
+async def test_a_partial_refund_restocks_only_its_copies_and_only_in_the_database() -> None:
+    queue, database, loyalty, refund_id = Queue(words.billed(1)), Peer(), Peer(), events.refund_id_of(FIRST, "one")
+    queue.happen(OPENED, PAID, events.Refund("one", restock=True, copies={"Book A": 1}))
+    provider = Peer({"refund": events.RefundReported(RefundState.SUCCEEDED, refund_id, "re_1")}, failures=3)
+    async with executing(queue, provider, **{DATABASE: database, "loyalty": loyalty}):
+        pass
+    assert (queue.record.bill.state, queue.record.bill.refunded_cents) == (BillState.PAID, 1_250)
+    assert [(one.items[0].quantity, one.refund_id) for one in database.compensations] == [(1, refund_id)]
+    assert loyalty.compensations == []
+
+
+async def test_foreign_events_are_skipped_and_an_early_one_is_read_again() -> None:
+    queue, provider = Queue(words.billed(1)), Peer()
+    queue.happen(OPENED)
+    refund = event_to_proto(events.RefundReported(RefundState.SUCCEEDED, "", "re_1", 500))
+    provider.pages = [
+        pb.ListProviderEventsResponse(
+            entries=[{"order_id": name, "event": refund} for name in ("?", "e" * 32, FIRST)], next="1"
+        ),
+        pb.ListProviderEventsResponse(entries=[{"order_id": FIRST, "event": event_to_proto(PAID)}]),
+    ]
+    async with executing(queue, provider):
+        pass
+    assert (queue.record.bill.is_paid, queue.record.bill.refunded_cents) == (True, 500)
