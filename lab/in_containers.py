@@ -13,6 +13,7 @@ import httpx
 from lab import session
 from lab.board import Board
 from lab.faults.injector import Faults
+from lab.live_shop import CLOSED, serve_unless_live
 from lab.process import ProcessView
 from utils.config import from_environment, variable
 from utils.observe.logging import configure_logging
@@ -50,9 +51,22 @@ async def main(stopping: asyncio.Event) -> None:
 
     addresses = session.Addresses(nodes, config.orchestrator, config.payment)
     faults = Faults({}, lambda: None, limits=_LIMITS)
-    with socket.create_server((config.host, config.port)) as listening:
-        print(f"Watch the bookstore at work: http://localhost:{config.port}/{token}/", flush=True)
-        await session.run(board, addresses, faults, listening, token, watches=[watch_services])
+
+    async def serve() -> None:
+        with socket.create_server((config.host, config.port)) as listening:
+            print(f"Watch the bookstore at work: http://localhost:{config.port}/{token}/", flush=True)
+            await session.run(board, addresses, faults, listening, token, watches=[watch_services])
+
+    async def run() -> None:
+        if await serve_unless_live(list(config.db_node.values()), serve):
+            print(CLOSED, flush=True)
+            # Stay idle, because the container would be restarted if the process exited.
+            await stopping.wait()
+
+    running = asyncio.create_task(run())
+    asyncio.create_task(stopping.wait()).add_done_callback(lambda _: running.cancel())
+    with contextlib.suppress(asyncio.CancelledError):
+        await running
 
 
 async def _components(shop: httpx.AsyncClient) -> Mapping[str, Any]:

@@ -4,13 +4,14 @@ import asyncio
 import contextlib
 import secrets
 import socket
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Final
 
 import msgspec
 
 from lab.board import Board
 from lab.faults.injector import Faults
+from lab.live_shop import serve_unless_live
 from lab.process import Process, ProcessView
 from utils.observe.logging import get_logger
 from utils.topology import HOST, ORCHESTRATOR, PAYMENT, cluster_of
@@ -31,6 +32,8 @@ class Lab:
         self._listening = _listen(on_free_port=on_free_port)
         self._token = secrets.token_urlsafe(16)
         self.link = f"http://localhost:{self._listening.getsockname()[1]}/{self._token}/"
+        # None until the database has been read.
+        self.is_shop_live: bool | None = None
 
     def changed(self) -> None:
         """Publishes the current processes and faults.
@@ -40,6 +43,23 @@ class Lab:
         views = msgspec.convert(tuple(self._processes.values()), tuple[ProcessView, ...], from_attributes=True)
         self._board.put("processes", views)
         self._board.put("faults", tuple(self._faults.active.values()))
+
+    async def run_unless_live(self, on_change: Callable[[str], None]) -> None:
+        """Serves until cancelled, or until the shop is live. The lab then gives up its port and its link for good.
+
+        Calls `on_change` with the link when `is_shop_live` changes.
+        """
+
+        async def serve() -> None:
+            self.is_shop_live = False
+            on_change(self.link)
+            await self.run()
+
+        nodes = [f"{HOST}:{each.port}" for name, each in self._processes.items() if cluster_of(name) == "db_node"]
+        with self._listening:
+            self.is_shop_live = await serve_unless_live(nodes, serve)
+        self.link = ""
+        on_change(self.link)
 
     async def run(self) -> None:
         """Serves until cancelled, and then ends all faults. After an error, the lab restarts at the same URL."""

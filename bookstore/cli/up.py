@@ -20,6 +20,7 @@ from bookstore.launcher.lifecycle import CannotStart, Cause, Plan, claim
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.runner import Runner
 from bookstore.launcher.system import POSTGRES, ProcessSpec
+from lab.live_shop import CLOSED
 from lab.server import Lab
 from utils import portability
 from utils.config import ConfigError
@@ -90,7 +91,7 @@ async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool) -
     lab = Lab(runner.supervisor.processes, on_free_port=on_free_ports)
     reporter = asyncio.create_task(_report(runner, lab, started_at))
     runner.start()
-    serving = asyncio.create_task(lab.run())
+    serving = asyncio.create_task(lab.run_unless_live(runner.set_lab_link))
     try:
         await asyncio.wait((asyncio.create_task(stopping.wait()), reporter), return_when=asyncio.FIRST_COMPLETED)
         if reporter.done():
@@ -110,6 +111,7 @@ async def _report(runner: Runner, lab: Lab, started_at: float) -> None:
     processes = runner.supervisor.processes
     shown_healthy, shown_restarts, was_ready = -1, dict.fromkeys(processes, 0), False
     shown_problems: dict[str, str] = {}
+    shown_live: bool | None = None
     async for system in runner.states(lab.link):
         lab.changed()
         for name, process in processes.items():
@@ -122,15 +124,16 @@ async def _report(runner: Runner, lab: Lab, started_at: float) -> None:
             if process.problem not in ("", shown_problems.get(name)):
                 shown_problems[name] = process.problem
                 _say(escape(process.problem))
-        if shown_healthy >= len(processes):
-            continue
         waiting = [name for name, process in processes.items() if not process.healthy]
+        is_starting = shown_healthy < len(processes)
         if (healthy := len(processes) - len(waiting)) > shown_healthy:
             some = ", ".join(waiting[:3]) + (", ..." if len(waiting) > 3 else "")
             _say(f"  {healthy:2} of {len(processes)} healthy" + (f", waiting for {some}" if waiting else ""))
             shown_healthy = healthy
-        if not waiting or (system.ready and not was_ready):
+        if is_starting and (not waiting or (system.ready and not was_ready)):
             was_ready, took_s = True, asyncio.get_running_loop().time() - started_at
             _say(process_table(system))
             _say(f"[bold green]Ready in {took_s:.1f} s:[/] open [bold]{system.page}[/]  (Ctrl-C stops)")
-            _say(f"Watch it at work, and break it: [bold]{system.lab}[/]")
+        if was_ready and lab.is_shop_live != shown_live:
+            shown_live = lab.is_shop_live
+            _say(f"[bold]{CLOSED}" if shown_live else f"Watch it at work, and break it: [bold]{system.lab}[/]")

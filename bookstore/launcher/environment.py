@@ -4,14 +4,27 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
+from utils.topology import ORCHESTRATOR, PAYMENT
+
 # Variables with these prefixes are removed. PGSSLMODE and PGHOSTADDR affect libpq, PYTHONPATH and PYTHONWARNINGS affect
 # our processes, GOOGLE_GEMINI_* redirects Google's client, and SSLKEYLOGFILE makes OpenSSL log TLS keys.
 _FOREIGN_PREFIXES = ("PG", "PYTHON", "GOOGLE_GEMINI_", "SSLKEYLOGFILE")
+# Each of these secrets, and its NAME_FILE variable, goes only to the process that uses it.
+_SECRET_USERS = {"STRIPE_SECRET_KEY": PAYMENT, "SMTP_URL": ORCHESTRATOR}
 
 
 def without_others(environment: Mapping[str, str]) -> dict[str, str]:
     """Returns `environment` without variables for other programs. Proxy settings stay: the AI client may need them."""
     return {name: value for name, value in environment.items() if not name.startswith(_FOREIGN_PREFIXES)}
+
+
+def inherited_by(process: str, environment: Mapping[str, str]) -> dict[str, str]:
+    """Returns `environment` without the secrets of other processes."""
+    return {
+        name: value
+        for name, value in environment.items()
+        if _SECRET_USERS.get(name.removesuffix("_FILE"), process) == process
+    }
 
 
 def with_own(environment: Mapping[str, str], own: Mapping[str, str]) -> dict[str, str]:

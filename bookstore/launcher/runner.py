@@ -26,6 +26,7 @@ class Runner:
         self._directory = plan.data_directory
         self._page = f"http://localhost:{plan.ports[PAGE]}"
         self._changed = asyncio.Event()
+        self._lab_link = ""
         self._renewing: asyncio.Task[None] | None = None
         database_url = postgres.database_url(self._directory, plan.ports[POSTGRES])
         specs = [postgres_spec, *processes(self._directory, plan.ports, database_url, plan.own_settings)]
@@ -48,9 +49,13 @@ class Runner:
         await self._prober.close()
         (self._directory / state.STATE_FILE).unlink(missing_ok=True)
 
+    def set_lab_link(self, link: str) -> None:
+        self._lab_link = link
+        self._changed.set()
+
     async def states(self, lab_link: str) -> AsyncIterator[state.SystemState]:
         """Writes the state file after each change, and yields the new state. Raises CannotStart if the start fails."""
-        loop = asyncio.get_running_loop()
+        loop, self._lab_link = asyncio.get_running_loop(), lab_link
         deadline, is_ready = loop.time() + READY_TIMEOUT_S, False
         while True:
             try:
@@ -65,7 +70,7 @@ class Runner:
             is_ready = is_ready or self.supervisor.all_healthy
             now = tuple(self.supervisor.processes.values())
             rows = msgspec.convert(now, tuple[state.ProcessState, ...], from_attributes=True)
-            system = state.SystemState(os.getpid(), is_ready, self._page, rows, self._tls_dir, lab_link)
+            system = state.SystemState(os.getpid(), is_ready, self._page, rows, self._tls_dir, self._lab_link)
             try:
                 state.write_state(self._directory, system)
             except OSError:

@@ -39,7 +39,7 @@ class SystemState(msgspec.Struct, frozen=True):
     page: str
     processes: tuple[ProcessState, ...]
     tls_dir: str = ""
-    # The lab's URL, including its token.
+    # The lab's URL, including its token. It is empty in a live shop.
     lab: str = ""
 
     def process(self, name: str) -> ProcessState:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final, Literal
 
-from bookstore.launcher.environment import with_own
+from bookstore.launcher.environment import inherited_by, with_own
 from bookstore.launcher.ports import is_in_use, reserve_ports
 from utils.config import from_environment, variable
 from utils.durable_files import sync_directory, write_durably
@@ -187,7 +187,9 @@ def processes(
     return [
         replace(
             spec,
-            environment=with_own(os.environ, {**shared, **spec.environment, **own_settings.get(spec.name, {})}),
+            environment=with_own(
+                inherited_by(spec.name, os.environ), {**shared, **spec.environment, **own_settings.get(spec.name, {})}
+            ),
         )
         for spec in specs
     ]

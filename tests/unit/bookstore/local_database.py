@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from bookstore.cli import books, database
+from bookstore.cli import books, database, settings
 from bookstore.shop import connection, imports
 from bookstore.shop.connection import Shop
 from db_node.database_machine import Command, DatabaseMachine, Decide, OrderedCopies, Prepare, Seed, encode
@@ -98,11 +98,12 @@ def local_shop(local: LocalDatabase) -> Iterator[Shop]:
 
 
 def run(command: str, *arguments: object) -> None:
-    """Runs `bookstore books` or `bookstore db` inside `local_shop`."""
+    """Runs `bookstore books`, `db` or `settings` inside `local_shop`."""
     parser = argparse.ArgumentParser()
     commands = parser.add_subparsers()
     books.add_parser(commands)
     database.add_parser(commands)
+    settings.add_parser(commands)
     parsed = parser.parse_args([command, "--nodes", "127.0.0.1:1", *map(str, arguments)])
     parsed.run(Path(), parsed)
 

@@ -114,3 +114,16 @@ async def test_an_unavailable_node_does_not_prevent_the_start(monkeypatch: pytes
     for name in (ORCHESTRATOR, PAGE):
         bookstore.supervisor.processes[name].healthy = True
     await reports_until(ready, bookstore)
+
+
+def test_each_secret_reaches_only_the_process_that_uses_it(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    for name in ("STRIPE_SECRET_KEY", "SMTP_URL"):
+        monkeypatch.setenv(name, "hunter2")
+        monkeypatch.setenv(f"{name}_FILE", "hunter2")
+    specs = system.processes(tmp_path, PORTS, "", {})
+    assert {(spec.name, name) for spec in specs for name, value in spec.environment.items() if value == "hunter2"} == {
+        (system.PAYMENT, "STRIPE_SECRET_KEY"),
+        (system.PAYMENT, "STRIPE_SECRET_KEY_FILE"),
+        (ORCHESTRATOR, "SMTP_URL"),
+        (ORCHESTRATOR, "SMTP_URL_FILE"),
+    }

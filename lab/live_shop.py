@@ -1,0 +1,57 @@
+"""Keeps the lab away from a live shop, whose orders and payments are real.
+
+| what happens | what the lab does |
+|---|---|
+| The database is unavailable at the start. | It stays closed until the database says that the shop is not live. |
+| The database becomes unavailable, as in an experiment. | It stays open: a shop cannot go live without its database. |
+| The settings are damaged or of a later format. | It treats the shop as live. |
+"""
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Coroutine, Sequence
+from typing import Any, Final
+
+from utils.db_client.client import DatabaseClient
+from utils.formats import FormatTooNewError
+from utils.rpc.errors import ServiceError
+from utils.settings import stored
+
+POLL_INTERVAL_S: Final = 1.0
+_TIMEOUT_S: Final = 3.0
+CLOSED: Final = "The shop is live: it takes real payments, so the lab is off."
+
+
+async def serve_unless_live(database_nodes: Sequence[str], serve: Callable[[], Coroutine[Any, Any, None]]) -> bool:
+    """Runs `serve` if the shop is not live, and cancels it when the shop goes live.
+
+    Returns True if the shop is live, and False if `serve` ended by itself.
+    """
+    async with contextlib.aclosing(DatabaseClient(database_nodes)) as database:
+        if await _wait_for_mode(database, (True, False)):
+            return True
+        serving, going_live = asyncio.create_task(serve()), asyncio.create_task(_wait_for_mode(database, (True,)))
+        try:
+            done, _ = await asyncio.wait((serving, going_live), return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            serving.cancel()
+            going_live.cancel()
+            await asyncio.wait((serving, going_live))
+        return bool(done.pop().result())
+
+
+async def _wait_for_mode(database: DatabaseClient, awaited: Sequence[bool]) -> bool:
+    """Polls whether the shop is live, until the result is one of `awaited`."""
+    while True:
+        with contextlib.suppress(ServiceError):
+            if (is_live := await _is_live(database)) in awaited:
+                return is_live
+        await asyncio.sleep(POLL_INTERVAL_S)
+
+
+async def _is_live(database: DatabaseClient) -> bool:
+    entries = await database.read_all(stored.PREFIX, timeout_s=_TIMEOUT_S)
+    try:
+        return stored.decode({entry.key: entry.value for entry in entries}).is_live
+    except (FormatTooNewError, ValueError):
+        return True

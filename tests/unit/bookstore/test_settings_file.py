@@ -1,0 +1,139 @@
+"""Reading and writing the settings file."""
+
+import io
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from bookstore.shop.errors import InvalidInputError
+from bookstore.shop.settings import export_settings, read_file
+from tests.formats.test_settings import SAMPLE
+from utils.domain.settings import DeliveryOption, ShopSettings, Stripe, Tax, Texts
+
+EXAMPLE_FILE = Path(__file__).parents[3] / "docs" / "shop.example.toml"
+EXAMPLE = EXAMPLE_FILE.read_text(encoding="utf-8")
+
+
+def read(content: str | bytes) -> ShopSettings:
+    return read_file(io.BytesIO(content.encode() if isinstance(content, str) else content))
+
+
+def refusal(content: str | bytes) -> str:
+    with pytest.raises(InvalidInputError) as raised:
+        read(content)
+    return str(raised.value)
+
+
+def test_the_example_describes_a_live_shop_to_which_stripe_can_be_added() -> None:
+    settings = read(EXAMPLE + "[payment.stripe]")
+    assert settings.payment_methods == ("stripe", "prepayment", "onCollection")
+    assert (settings.stripe, settings.tax) == (Stripe(35), Tax("0", {"NL": "9", "BE": "6"}))
+    assert settings.address == "14 Mill Lane\nLudlow SY8 1AA\nUnited Kingdom"
+    assert settings.delivery[::2] == (
+        DeliveryOption("Post", ("GB",), 320, 60, 3500),
+        DeliveryOption("Post", (), 1400, 400),
+    )
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le"])
+def test_a_file_from_windows_is_read(encoding: str) -> None:
+    assert read(EXAMPLE.replace("\n", "\r\n").encode(encoding)) == read(EXAMPLE)
+
+
+@pytest.mark.parametrize(
+    ("usual", "typed"),
+    [
+        ('"3.20"', "3.2"), ('"3.20"', '"3,20"'), ('"35.00"', "35"), ('"GBP"', '" gbp"'), ('["GB"]', '"gb"'),
+        ('NL = "9"', "nl = 9.0"), ('"6"', '"6 %"'), ("en-GB", "en_gb"), ("Europe/London", "europe/london"),
+        ("GB33 BUKB 2020 1555 5555 55", "gb33bukb20201555555555"), ("days = 10", 'days = "10"'),
+        ("https://heron-quill.example", "HTTPS://Heron-Quill.example/"),
+    ],
+)  # fmt: skip
+def test_values_are_read_as_people_type_them(usual: str, typed: str) -> None:
+    assert usual in EXAMPLE
+    assert read(EXAMPLE.replace(usual, typed)) == read(EXAMPLE)
+
+
+@pytest.mark.parametrize(
+    ("right", "wrong", "message"),
+    [
+        ('"GBP"', '"£"', "currency: “£” is not a current ISO 4217 code"),
+        ('"GBP"', '"XAU"', "currency: XAU is not a currency in which customers can pay"),
+        ('"GBP"', '"JPY"', "delivery[1].price: “3.20” cannot be used: write an amount in JPY like 1250"),
+        ('"GBP"', "GBP", "line 10, column 12). Hint: put text in quotation marks"),
+        ('"GBP"', "“GBP”", "use straight quotation marks"),
+        ("Europe/London", "London", "time_zone: “London” is not an IANA time zone: did you mean Europe/London?"),
+        ("en-GB", "xx", "locale: “xx” is not a known language tag"),
+        ("5555 55", "5555 56", "payment.prepayment.iban: the checksum"),
+        ("iban =", "bic =", "payment.prepayment.iban: is missing"),
+        ("days = 10", 'bic = "12"', "payment.prepayment.bic: “12” is not a BIC"),
+        ('["GB"]', '["UK"]', "delivery[1].countries: “UK” is not a two-letter ISO 3166 country code: write GB"),
+        ('["GB"]', "[]", "delivery[1].countries: must be either country codes"),
+        ('countries = ["GB"]', "", "delivery[1].countries: is missing"),
+        ('["GB"]', '["IE"]', "delivery[2].countries: delivery[1] is also called “Post” and also serves IE"),
+        ('["GB"]', '["*"]', "delivery[3].countries: delivery[1] is also called “Post” and also serves *"),
+        ("Collect in Ludlow", "post", "delivery[4].name: delivery[1] is also called “Post”"),
+        ("collect = true", 'countries = ["GB"]', "payment.onCollection: needs a [[delivery]] option"),
+        ("collect = true", 'collect = "no"', "delivery[4].collect: must be true or false"),
+        ('"3.20"', "3.205", "delivery[1].price: “3.205” cannot be used"),
+        ('"3.20"', "-3", "delivery[1].price: must not be negative"),
+        ('"3.20"', "true", "delivery[1].price: must be a number"),
+        ('"9"', '"101"', "tax.by_country.NL: “101” is not a percentage"),
+        ("BE = ", "nl = ", "tax.by_country.nl: is a second rate for NL"),
+        ("https://", "", "url: “heron-quill.example” is not a web address"),
+        ("orders@", "Shop <orders@", "email: “Shop <orders@heron-quill.example” is not one plain email address"),
+        ('"Heron & Quill"', '"Heron\\nQuill"', "name: must be one line"),
+        ("14 Mill", "\\u001b[2J", "address: has the control character U+001B"),
+        ("time_zone", "timezone", "timezone: unknown key: did you mean time_zone?"),
+        ("[tax]", '[tax]\nlocale = "de"', "The shop's own keys go above the first [table]"),
+        ("payment.onCollection", "payment.on_collection", "did you mean onCollection?"),
+        ("# [payment.stripe]", "[payment.stripe]\nminutes = 30", "minutes: “30” is not a whole number from 35"),
+        ("# [payment.stripe]", "[payment]\nstripe = false", "payment.stripe: must be a table"),
+        ("# [payment.stripe]", "[limits]\nin_total = 0", "limits.in_total: “0” is not a whole number"),
+    ],
+)  # fmt: skip
+def test_a_wrong_value_is_refused_with_its_key_and_the_cause(right: str, wrong: str, message: str) -> None:
+    assert message in refusal(EXAMPLE.replace(right, wrong))
+
+
+def test_a_live_shop_is_told_everything_that_it_lacks() -> None:
+    keys = [line.split(":")[0].strip() for line in refusal("[payment.stripe]").splitlines()[1:]]
+    assert keys == ["name", "address", "email", "url", "delivery", "texts.terms"]
+
+
+def test_only_a_euro_shop_inherits_the_default_delivery_prices() -> None:
+    assert read('name = "Mine"').delivery == ShopSettings().delivery
+    assert "delivery: is missing: the default prices are in euros" in refusal('currency = "USD"')
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        '[payment.stripe]\nsecret_key = "hunter2"',
+        'phone = "sk_live_hunter2"',
+        'url = "smtps://me:hunter2@mail.example"',
+    ],
+)
+def test_a_secret_is_refused_and_not_repeated(line: str) -> None:
+    message = refusal(line)
+    assert "secrets do not belong in this file" in message
+    assert "hunter2" not in message
+
+
+def test_unusable_files_are_refused() -> None:
+    assert refusal("# nothing") == "the file has no settings"
+    assert "line 2 is not valid UTF-8" in refusal('\nname = "Bücher"'.encode("cp1252"))
+    assert "exceeds the limit of 4 MB" in refusal(b"#" * 5_000_000)
+    assert "texts.terms: has 100,001 characters" in refusal(f"texts.terms = '{'x' * 100_001}'")
+    emoji = "".join(f"texts.{key} = '{'📚' * 90_000}'\n" for key in ("terms", "returns", "privacy"))
+    assert "the limit is 980,000" in refusal(emoji)
+
+
+def test_an_export_can_be_imported_again() -> None:
+    awkward = replace(read(EXAMPLE), stripe=Stripe(), texts=Texts('"A"\n\n\t""" \\n \\\n本 """"', "'''", "\\"))
+    assert SAMPLE.prepayment is not None
+    complete = replace(SAMPLE, prepayment=replace(SAMPLE.prepayment, iban="CH93 0076 2011 6238 5295 7"))
+    yen = ShopSettings(currency="JPY", delivery=(DeliveryOption("郵便", ("JP",), 500, 0, 0),))
+    for settings in (ShopSettings(), complete, awkward, yen):
+        assert read(export_settings(settings)) == settings

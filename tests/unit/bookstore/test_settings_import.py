@@ -1,0 +1,247 @@
+"""Importing settings into a shop, and what a change of currency does to its books."""
+
+import io
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from unittest import mock
+
+import httpx
+import pytest
+from msgspec.structs import replace
+
+from bookstore.cli import settings as command
+from bookstore.shop import catalogue, imports
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import InvalidInputError, NotConfiguredError, RefusedError, UnavailableError
+from bookstore.shop.settings import apply_settings, preview_settings, read_file, read_settings
+from bookstore.shop.storage import ConflictError, samples
+from db_node.database_machine import WriteAll
+from db_node.remembered_requests import RequestId
+from tests.unit.bookstore.local_database import LocalDatabase, lose_response, preview, run
+from tests.unit.bookstore.test_books import after
+from tests.unit.bookstore.test_settings_file import EXAMPLE_FILE
+from utils.domain.settings import ShopSettings, Stripe, Texts
+from utils.pb.billing_pb2 import SetLiveRequest
+from utils.rpc.errors import Unavailable
+from utils.settings import stored
+
+Output = pytest.CaptureFixture[str]
+DEMO, LIVE = ShopSettings(), ShopSettings(stripe=Stripe())
+POUNDS, YEN = ShopSettings(currency="GBP"), ShopSettings(currency="JPY")
+APPLY = ("--queue-nodes", "127.0.0.1:1", "--yes")
+
+
+class Queue:
+    """Stands in for BillService. `before_call` runs once, just before the next call takes effect."""
+
+    def __init__(self) -> None:
+        self.is_live = False
+        self.before_call: Callable[[], object] = lambda: None
+
+    async def SetLive(self, request: SetLiveRequest, timeout: float) -> None:
+        action, self.before_call = self.before_call, lambda: None
+        action()
+        self.is_live = request.live
+
+
+@pytest.fixture(autouse=True)
+def queue(shop: Shop) -> Iterator[Queue]:
+    shop.bills = queue = Queue()
+    with mock.patch("utils.pb.billing_pb2_grpc.BillServiceStub", return_value=queue):
+        yield queue
+
+
+def store(shop: Shop, settings: ShopSettings) -> int:
+    return apply_settings(shop, preview_settings(shop, settings), keep_prices=True)
+
+
+def overwrite(database: LocalDatabase, entries: dict[str, str]) -> None:
+    database.apply(WriteAll(dict(entries), RequestId("another command", 1)))
+
+
+def fail() -> None:
+    raise Unavailable("no node leads")
+
+
+def test_the_preview_explains_going_live_and_changes_nothing(
+    shop: Shop, database: LocalDatabase, queue: Queue, capsys: Output, tmp_path: Path
+) -> None:
+    database.seed("Book A", price_cents=samples()["Book A"].price_cents)
+    file = tmp_path / "shop.toml"
+    file.write_bytes(EXAMPLE_FILE.read_bytes() + b"[payment.stripe]")
+    run("settings", "import", file)
+    shown = capsys.readouterr().out
+    for expected in (
+        "name: Bookstore → Heron & Quill",
+        "→ Post to GB, £3.20, £0.60 for each further book, free from £35.00",
+        "Only sample books are on sale, and their prices are not converted. Book A: €",
+        "The shop goes live",
+        "`orders refund` returns their copies",
+        "Sample books are still on sale (1)",
+        "needs STRIPE_SECRET_KEY",
+        "add --yes",
+    ):
+        assert expected in shown
+    assert (read_settings(shop), queue.is_live) == (DEMO, False)
+
+
+def test_imported_settings_are_exported_again(queue: Queue, capsys: Output, tmp_path: Path) -> None:
+    demo = tmp_path / "demo.toml"
+    run("settings", "export", demo)
+    with pytest.raises(SystemExit, match="needs both --nodes for the database and --queue-nodes"):
+        run("settings", "import", EXAMPLE_FILE, "--yes")
+    run("settings", "import", EXAMPLE_FILE, *APPLY)
+    assert queue.is_live
+    capsys.readouterr()
+    run("settings", "export")
+    assert read_file(io.BytesIO(capsys.readouterr().out.encode())) == read_file(io.BytesIO(EXAMPLE_FILE.read_bytes()))
+    run("settings", *APPLY[:2], "import", demo, "--yes")
+    assert "The shop stops being live" in capsys.readouterr().out
+    assert not queue.is_live
+
+
+def test_the_command_waits_until_the_storefront_has_the_version(monkeypatch: pytest.MonkeyPatch) -> None:
+    versions = [httpx.Response(200, headers={"Settings-Version": version}) for version in "12"]
+    get = mock.Mock(side_effect=[httpx.ConnectError("down"), httpx.Response(503), *versions])
+    monkeypatch.setattr(httpx.Client, "get", get)
+    monkeypatch.setattr(command, "_POLL_INTERVAL_S", 0)
+    assert command._wait_for_storefront("127.0.0.1:1", 2)
+    assert get.call_count == 4
+
+
+def test_long_texts_are_stored_and_leave_nothing_behind(shop: Shop, database: LocalDatabase) -> None:
+    long = replace(DEMO, texts=Texts("本" * 100_000, "語" * 100_000, "店" * 100_000))
+    assert (store(shop, long), read_settings(shop)) == (1, long)
+    assert (store(shop, DEMO), read_settings(shop)) == (2, DEMO)
+    assert database.value("settings:part:1") == ""
+
+
+def test_later_settings_are_never_overwritten(shop: Shop, database: LocalDatabase) -> None:
+    overwrite(database, {stored.HEADER_KEY: '{"version":99}'})
+    with pytest.raises(RefusedError, match="format 99 cannot be read"):
+        store(shop, DEMO)
+
+
+def test_an_import_repairs_damaged_settings(shop: Shop, database: LocalDatabase) -> None:
+    overwrite(database, {stored.HEADER_KEY: "oops"})
+    with pytest.raises(RefusedError, match="damaged"):
+        read_settings(shop)
+    store(shop, POUNDS)
+    assert read_settings(shop) == POUNDS
+
+
+def test_a_shop_does_not_go_live_without_its_queue(shop: Shop, queue: Queue) -> None:
+    queue.before_call = fail
+    with pytest.raises(UnavailableError):
+        store(shop, LIVE)
+    with Shop(database_nodes=["127.0.0.1:1"]) as without_queue, pytest.raises(NotConfiguredError):
+        store(without_queue, POUNDS)
+    assert read_settings(shop) == DEMO
+
+
+def test_a_repeat_repairs_an_import_that_stopped_between_database_and_queue(
+    shop: Shop, database: LocalDatabase, queue: Queue
+) -> None:
+    store(shop, LIVE)
+    database.faults.append(lose_response)
+    with pytest.raises(UnavailableError):
+        store(shop, DEMO)
+    assert (read_settings(shop), queue.is_live) == (DEMO, True)
+    store(shop, DEMO)
+    assert not queue.is_live
+
+
+def test_the_slower_of_two_imports_changes_nothing(shop: Shop, database: LocalDatabase, queue: Queue) -> None:
+    queue.before_call = lambda: overwrite(database, stored.encode(POUNDS))
+    with pytest.raises(ConflictError):
+        store(shop, LIVE)
+    assert (read_settings(shop), queue.is_live) == (POUNDS, False)
+
+
+def test_a_slow_import_does_not_undo_going_live(shop: Shop, database: LocalDatabase, queue: Queue) -> None:
+    queue.before_call = lambda: overwrite(database, stored.encode(LIVE))
+    store(shop, DEMO)
+    assert (read_settings(shop), queue.is_live) == (LIVE, True)
+
+
+def test_own_prices_are_relabelled_only_on_request(shop: Shop, capsys: Output, tmp_path: Path) -> None:
+    catalogue.add_book(shop, "Kelp", price="12.50", copies="1")
+    file = tmp_path / "yen.toml"
+    file.write_text('currency = "JPY"\ndelivery = [{name = "Post", countries = ["JP"], price = 500}]')
+    with pytest.raises(SystemExit, match=r"(?s)Kelp: €12.50 would become ¥1,250.*--keep-prices.*books import"):
+        run("settings", "import", file, *APPLY)
+    assert read_settings(shop) == DEMO
+    run("settings", "import", file, *APPLY, "--keep-prices")
+    run("books", "show", "Kelp")
+    assert "price        ¥1,250" in capsys.readouterr().out
+
+
+def test_a_sample_with_an_edited_price_counts_as_an_own_book(shop: Shop, database: LocalDatabase) -> None:
+    database.seed("Book A", price_cents=samples()["Book A"].price_cents + 1)
+    with pytest.raises(RefusedError, match="Book A"):
+        apply_settings(shop, preview_settings(shop, POUNDS))
+
+
+def test_a_book_that_is_added_after_the_preview_stops_the_change_of_currency(shop: Shop) -> None:
+    planned = preview_settings(shop, YEN)
+    catalogue.add_book(shop, "Kelp", price="12.50", copies="1")
+    with pytest.raises(ConflictError):
+        apply_settings(shop, planned)
+
+
+def test_prices_that_were_read_before_a_change_of_currency_are_not_stored(shop: Shop, database: LocalDatabase) -> None:
+    listed = "Title,Price,Copies\nKelp,12.50,1"
+    planned = preview(shop, listed)
+    store(shop, YEN)
+    with pytest.raises(ConflictError, match="changed the shop's settings"):
+        imports.apply_import(shop, planned)
+    with pytest.raises(RefusedError, match="read in EUR, but the shop's currency is JPY"):
+        preview(shop, listed, again=True)
+    database.faults.append(after(lambda: overwrite(database, stored.encode(POUNDS))))
+    with pytest.raises(RefusedError, match="changed from JPY to GBP"):
+        catalogue.add_book(shop, "Kelp", price="1200", copies="1")
+    assert catalogue.list_books(shop) == []
+
+
+def test_a_removed_book_needs_a_new_price_after_a_change_of_currency(shop: Shop, capsys: Output) -> None:
+    for title in ("Kelp", "Dulse"):
+        catalogue.remove_book(shop, catalogue.add_book(shop, title, price="12.50", copies="1").book_id)
+    apply_settings(shop, preview_settings(shop, POUNDS))
+    with pytest.raises(RefusedError, match=r"still has the price €12\.50, and needs a price in GBP"):
+        catalogue.restore_book(shop, "Kelp")
+    (problem,) = preview(shop, "Title,Copies\nKelp,1", restore=True).problems
+    assert "needs a price in GBP" in problem.message
+    run("books", "edit", "Kelp", "--price", "12.50")
+    assert "price €12.50 → £12.50" in capsys.readouterr().out
+    assert catalogue.restore_book(shop, "Kelp").currency == "GBP"
+    rows = imports.read_list(io.BytesIO(b"Title,Price\nDulse,9"), currency="GBP")
+    imports.apply_import(shop, imports.preview_import(shop, rows, restore=True))
+    catalogue.remove_book(shop, "Dulse")
+    assert catalogue.restore_book(shop, "Dulse").price_cents == 900
+
+
+@pytest.mark.parametrize("suffix", [".csv", ".xlsx", ".json"])
+@pytest.mark.parametrize(("currency", "typed", "shown"), [("JPY", "1,200", "¥1,200"), ("KWD", "1.255", "KWD1.255")])
+def test_an_export_names_its_currency_and_is_imported_unchanged(
+    shop: Shop, capsys: Output, tmp_path: Path, *, currency: str, typed: str, shown: str, suffix: str
+) -> None:
+    store(shop, ShopSettings(currency=currency))
+    file = tmp_path / f"books{suffix}"
+    for arguments in (("add", "Kelp", "--price", typed, "--copies", 1), ("list",), ("export", file), ("import", file)):
+        run("books", *arguments)
+    output = capsys.readouterr().out
+    assert shown in output
+    assert "0 new, 0 changed, 1 unchanged" in output
+    store(shop, DEMO)
+    with pytest.raises(SystemExit):
+        run("books", "import", file)
+    assert "is not the shop's currency: convert the price to euros" in capsys.readouterr().out
+
+
+def test_an_export_in_euros_is_not_read_as_pounds(shop: Shop, tmp_path: Path) -> None:
+    catalogue.add_book(shop, "Kelp", price="12.50", copies="1")
+    file = tmp_path / "books.csv"
+    run("books", "export", file)
+    with pytest.raises(InvalidInputError, match="an export with prices in euros"):
+        imports.read_list(io.BytesIO(file.read_bytes()), currency="GBP")
+    assert imports.read_list(io.BytesIO(file.read_bytes()), currency="GBP", columns={"price": "Price"}).rows
