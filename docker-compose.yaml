@@ -289,7 +289,7 @@ services:
       PAYMENT_BANK_SUCCESS_RATE: ${PAYMENT_BANK_SUCCESS_RATE:-0.90}
       PAYMENT_SEED: ${PAYMENT_SEED:-}
       STRIPE_SECRET_KEY_FILE: /run/secrets/stripe_secret_key
-      STRIPE_API_BASE: ${STRIPE_API_BASE:-https://api.stripe.com}
+      STRIPE_API_BASE: ${STRIPE_API_BASE:-}
     volumes: [payment-service:/data, payment_secrets:/run/secrets:ro, payment-service_identity:/run/identity:ro]
     networks: [payments, payment_provider]
     healthcheck:

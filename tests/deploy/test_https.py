@@ -108,6 +108,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         "certificate": str(tls / CERTIFICATE), "privateKey": str(tls / KEY), "httpPort": http, "tlsPort": https,
     }  # fmt: skip
     (home / "pebble.json").write_text(json.dumps({"pebble": pebble}))
+    page = page_app(8081, Proxy("127.0.0.1", unused, PAGE / "unavailable.html"))
     with ExitStack() as stack:
         stack.enter_context(running(
             home / "dns.log", dns, "pebble-challtestsrv", f"-dns01=127.0.0.1:{dns}", "-defaultIPv6=",
@@ -122,7 +123,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
             SHOP_DOMAIN=DOMAIN, ACME_CA=f"https://localhost:{acme}/dir", SSL_CERT_FILE=tls / TRUSTED,
             BIND_HOST="127.0.0.1", HTTP_PORT=http, HTTPS_PORT=https,
             ORCHESTRATOR=stack.enter_context(serving(api)),
-            FRONTEND=stack.enter_context(serving(page_app(8081, Proxy("127.0.0.1", unused, PAGE / "unavailable.html")))),
+            FRONTEND=stack.enter_context(serving(page)),
         ))  # fmt: skip
         eventually(lambda: is_in_use(management), "Pebble serves its root certificate")
         of_pebble = ssl.create_default_context(cafile=tls / TRUSTED)

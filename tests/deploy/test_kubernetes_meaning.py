@@ -64,6 +64,7 @@ def test_every_process_has_a_pod(directory: Path) -> None:
 def configuration(process: Process, environment: Mapping[str, str]) -> dict[str, Any]:
     known = {name: value for name, value in environment.items() if not name.endswith("_FILE")}
     files = {name.removesuffix("_FILE") for name in environment if name.endswith("_FILE")}
+    # The files of these two optional secrets are empty by default.
     known |= dict.fromkeys(files - {"STRIPE_SECRET_KEY", "SMTP_URL"}, "0" * 32)
     return dataclasses.asdict(from_environment(CONFIGURATIONS[process.module], known))
 

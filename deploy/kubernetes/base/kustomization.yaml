@@ -34,7 +34,7 @@ configMapGenerator:
       - PAYMENT_CARD_SUCCESS_RATE=
       - PAYMENT_BANK_SUCCESS_RATE=0.90
       - PAYMENT_SEED=
-      - STRIPE_API_BASE=https://api.stripe.com
+      - STRIPE_API_BASE=
       - BILL_READ_INTERVAL_S=
       - PROVIDER_EVENTS_INTERVAL_S=
       - GOOGLE_API_BASE_URL=
