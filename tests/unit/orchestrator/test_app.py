@@ -46,7 +46,7 @@ FRAUD = Verdict((Reason("fraud_domain", "We suspect fraud.", "/user/contact"),),
 class Shop:
     """The Flask application with in-memory fakes for all other services."""
 
-    def __init__(self, **limits: Any) -> None:
+    def __init__(self, *, sends_email: bool = False, **limits: Any) -> None:
         self.queue = FakeQueue()
         self.verifier = FakeVerifier(PASSED)
         self.database = FakeDatabase(
@@ -71,6 +71,7 @@ class Shop:
             limits=CheckoutLimits(**limits),
             settings=self.catalogue.settings,
             billing=Billing(identities, self.provider, Origins([PAGE])),
+            sends_email=sends_email,
         )
         discovery = Discovery(self.guide, self.finder)
         routes = Routes(
@@ -117,6 +118,14 @@ def test_checkout_responds_with_the_completed_order(shop: Shop) -> None:
         "taxCents": 0,
         "clock": {"orchestrator": 1},
     }
+
+
+@pytest.mark.parametrize("sends_email", [False, True])
+def test_an_order_records_whether_email_was_switched_on(sends_email: bool) -> None:
+    shop = Shop(sends_email=sends_email)
+    order = shop.queue.records[shop.post().get_json()["orderId"]].order
+    assert order is not None
+    assert order.notify is shop.get("/shop").get_json()["sendsEmail"] is sends_email
 
 
 def test_json_posted_as_plain_text_is_accepted(shop: Shop) -> None:
