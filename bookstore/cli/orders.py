@@ -1,22 +1,30 @@
-"""`python -m bookstore orders`: lists, packs and refunds orders.
+"""`python -m bookstore orders`: lists, packs and refunds orders, and records payments.
 
     python -m bookstore orders list --day 2026-12-23 --unsent
+    python -m bookstore orders list --attention
     python -m bookstore orders export orders.csv
+    python -m bookstore orders paid ORDER --amount 12.50
+    python -m bookstore orders cancel ORDER
     python -m bookstore orders pack
-    python -m bookstore orders unsend ORDER_ID
+    python -m bookstore orders unsend ORDER
     python -m bookstore orders erase ada@example.com
-    python -m bookstore orders show ORDER_ID
-    python -m bookstore orders refund ORDER_ID --reason "Returned unopened."
-    python -m bookstore orders refund ORDER_ID --reason "The parcel was lost." --no-restock
+    python -m bookstore orders show ORDER
+    python -m bookstore orders refund ORDER --reason "The parcel was lost." --no-restock
+    python -m bookstore orders refund ORDER --reason "Returned unopened." --book Emma --copies 1
+    python -m bookstore orders refund ORDER --reason "The cover is torn." --amount 3.00
+    python -m bookstore orders refunded ORDER
 
-`refund` returns the full amount of an approved order, and shows the reason to the customer. The copies are restocked
-unless you pass --no-restock. A requested refund continues even if you stop the command; repeat it to see the status.
+ORDER is an order number, such as 001-041, or an order id. Amounts are in the order's currency.
 
-`pack` writes a page of packing slips for the unshipped orders, and marks them as shipped. `erase` removes a customer's
-name, contact, address, gift message and comment from their orders.
+`refund` returns the full amount unless you name books or an amount. The copies are restocked unless you pass
+--no-restock. A requested refund continues even if you stop the command; repeat it to see the status. Repeating a
+command never refunds twice. The customer sees the reason only while payments are simulated.
+
+`pack` writes a page of packing slips for the paid, unshipped orders, and marks them as shipped. `erase` removes a
+customer's name, contact, address, gift message and comment from their orders.
 
 The command connects to the local shop, or to the order_queue nodes given by --nodes. Under Compose, the nodes are at
-127.0.0.1:50071 to 50073.
+127.0.0.1:50071 to 50073. With --nodes, add --database-nodes to use the shop's time zone, name and address.
 """
 
 import argparse
@@ -24,22 +32,30 @@ import functools
 import getpass
 import sys
 from dataclasses import dataclass
-from datetime import UTC, date, datetime
+from datetime import date
 from pathlib import Path
+from typing import get_args
 
-from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, write_export
+from bookstore.cli import orders_money
+from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, parse_addresses, write_export
+from bookstore.cli.orders_output import read_settings_or_warn, show_delivery, show_list, show_order
 from bookstore.launcher.system import ORCHESTRATOR, PORTS
-from bookstore.shop import order_history, orders, packing, privacy, refunds
+from bookstore.shop import order_history, orders, packing, privacy
 from bookstore.shop.connection import Shop
-from bookstore.shop.customers import CustomerData, address_lines
-from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
-from bookstore.shop.orders import STATES, OrderOutcome, local_time
+from bookstore.shop.customers import CustomerData
+from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
+from bookstore.shop.orders import OrderOutcome
 from utils.config import ConfigError, from_environment, variable
-from utils.domain.money import format_cents
 from utils.pb.order_queue_pb2 import OrderRecord
 
 _RESUME = " Repeat the command to resume."
-_RETRY_HINTS = {"refund": " The refund may have been requested: repeat the command.", "pack": _RESUME, "erase": _RESUME}
+_REPEAT = " The change may have been made: it is safe to repeat the command."
+_RETRY_HINTS = {
+    **dict.fromkeys(orders_money.ACTIONS, _REPEAT),
+    "refund": " The refund may have been requested: repeat the command.",
+    "pack": _RESUME,
+    "erase": _RESUME,
+}
 
 
 @dataclass(frozen=True)
@@ -50,31 +66,38 @@ class _Keys:
 
 def add_parser(commands: Commands) -> None:
     actions = add_command(commands, "orders", "list, pack, refund and export orders", __doc__, run)
-    actions.add_parser("show", help="show an order, its address and its history").add_argument("order_id")
+    commands.choices["orders"].add_argument(
+        "--database-nodes", type=parse_addresses, metavar="HOST:PORT", help="the database's nodes, for the settings"
+    )
+    show = actions.add_parser("show", help="show an order, its bill, its address and its history")
+    show.add_argument("order_id", metavar="ORDER")
     _add_filters(actions.add_parser("list", help="list orders, oldest first"))
     export = actions.add_parser("export", help="export orders for accounting")
     export.add_argument("file", type=Path, help="CSV, or an Excel workbook if its name ends in .xlsx")
     _add_filters(export)
-    pack = actions.add_parser("pack", help="write packing slips for unshipped orders, and mark them as shipped")
-    pack.add_argument("order_id", nargs="*", help="pack only these orders")
+    pack = actions.add_parser("pack", help="write packing slips for paid orders, and mark them as shipped")
+    pack.add_argument("order_id", nargs="*", metavar="ORDER", help="pack only these orders")
     pack.add_argument("--again", metavar="PACKING_LIST", help="only reprint the slips of this packing list")
     pack.add_argument("--operator", help="who is packing (default: your user name)")
     unsend = actions.add_parser("unsend", help="mark orders as not shipped")
-    unsend.add_argument("order_id", nargs="*")
+    unsend.add_argument("order_id", nargs="*", metavar="ORDER")
     unsend.add_argument("--packing-list", default="", help="all orders of this packing list")
     unsend.add_argument("--operator", help="who is making the correction (default: your user name)")
     erase = actions.add_parser("erase", help="erase the personal data of one customer")
     erase.add_argument("contact", help="the customer's email address or phone number, as on the order")
-    refund = actions.add_parser("refund", help="refund an approved order in full")
-    refund.add_argument("order_id")
-    refund.add_argument("--reason", required=True, help="shown to the customer")
-    refund.add_argument("--no-restock", action="store_true", help="do not return the copies to stock")
-    refund.add_argument("--operator", help="who is issuing the refund (default: your user name)")
-    refund.add_argument("--wait", type=float, default=30.0, metavar="SECONDS", help="how long to wait (default: 30)")
+    orders_money.add_parsers(actions)
 
 
 def _add_filters(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--state", choices=STATES.values())
+    state = parser.add_mutually_exclusive_group()
+    state.add_argument("--state", choices=get_args(orders.State))
+    state.add_argument(
+        "--unpaid", action="store_const", const="unpaid", dest="state", help="only orders with a due bill"
+    )
+    parser.add_argument("--overdue", action="store_true", help="only unpaid orders whose deadline has passed")
+    parser.add_argument(
+        "--attention", action="store_true", help="only owed refunds, notices, wrong amounts and undeliverable email"
+    )
     sent = parser.add_mutually_exclusive_group()
     sent.add_argument("--sent", action="store_const", const=True, help="only shipped orders")
     sent.add_argument("--unsent", action="store_const", const=False, dest="sent", help="only orders waiting to ship")
@@ -93,10 +116,14 @@ def _day(text: str) -> date:
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     nodes = addressed_nodes(data_directory, arguments, "order_queue")
+    database = getattr(arguments, "database_nodes", None) or ()
+    if not (database or arguments.nodes):
+        database = addressed_nodes(data_directory, arguments, "db_node")
     if arguments.action == "unsend" and not (arguments.order_id or arguments.packing_list):
         sys.exit("Give order ids or a --packing-list: `orders list --sent` shows the shipped orders.")
     try:
-        with Shop(queue_nodes=nodes, customers=_customers(data_directory, arguments)) as shop:
+        with Shop(queue_nodes=nodes, database_nodes=database, customers=_customers(data_directory, arguments)) as shop:
+            _resolve_numbers(shop, arguments)
             _act(shop, data_directory / "packing", arguments)
         if arguments.action == "show":
             _show_history(data_directory, arguments)
@@ -105,8 +132,8 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     except ShopError as error:
         sys.exit(error_text(error))
     except KeyboardInterrupt:
-        can_resume = arguments.action in ("pack", "erase")
-        sys.exit(f"Stopped.{_RESUME}" if can_resume else "Stopped. A requested refund continues in the background.")
+        hints = _RETRY_HINTS | {"refund": " A requested refund continues in the background."}
+        sys.exit(f"Stopped.{hints.get(arguments.action, '')}")
 
 
 def _customers(data_directory: Path, arguments: argparse.Namespace) -> CustomerData | None:
@@ -122,26 +149,33 @@ def _customers(data_directory: Path, arguments: argparse.Namespace) -> CustomerD
         return None
 
 
+def _resolve_numbers(shop: Shop, arguments: argparse.Namespace) -> None:
+    """Replaces order numbers by ids before anything is changed, so that one mistyped number stops the whole command."""
+    match getattr(arguments, "order_id", None):
+        case str(reference):
+            arguments.order_id = orders.resolve_order_id(shop, reference)
+        case list(references):
+            arguments.order_id = [orders.resolve_order_id(shop, reference) for reference in references]
+
+
 def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
     match arguments.action:
         case "show":
             record = orders.get_order(shop, arguments.order_id)
-            _show(record)
-            _show_delivery(record, shop.customers)
+            show_order(record, read_settings_or_warn(shop).time_zone)
+            show_delivery(record, shop.customers)
         case "list":
-            _show_list(_filtered(shop, arguments))
+            time_zone = read_settings_or_warn(shop).time_zone
+            show_list(_filtered(shop, arguments, time_zone), time_zone)
         case "export":
-            records = _filtered(shop, arguments)
-            write_export(arguments.file, orders.export_orders(records, arguments.file.suffix))
-            print(f"Exported {len(records)} orders to {arguments.file}")
+            _export(shop, arguments)
         case "pack" if arguments.again:
             if_empty = f"Packing list {arguments.again} has no parcels: `orders show` names an order's list."
-            _show_packing(packing.reprint(shop, slips_folder, arguments.again), if_empty)
+            _show_packing(packing.reprint(shop, slips_folder, arguments.again, read_settings_or_warn(shop)), if_empty)
         case "pack":
             show = functools.partial(_show_packing, if_empty="There is nothing to pack.")
-            packing.pack(
-                shop, slips_folder, operator=_operator(arguments), only=arguments.order_id or None, deliver=show
-            )
+            only, settings = arguments.order_id or None, read_settings_or_warn(shop)
+            packing.pack(shop, slips_folder, operator=_operator(arguments), only=only, deliver=show, settings=settings)
         case "unsend":
             ids, name, operator = arguments.order_id, arguments.packing_list, _operator(arguments)
             if not packing.mark_not_shipped(shop, ids, packing_list=name, operator=operator, on_progress=_show_unsent):
@@ -149,32 +183,29 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
         case "erase":
             outcomes = privacy.erase_customer(shop, arguments.contact, slips_folder, _show_erased)
             print(f"Orders of this customer: {len(outcomes)}")
-        case "refund":
-            operator, reason, restock = _operator(arguments), arguments.reason, not arguments.no_restock
-            record = refunds.refund_order(
-                shop, arguments.order_id, operator=operator, reason=reason, restock=restock, wait_s=arguments.wait
-            )
-            _show(record)
-            if not record.refund.refund_code:
-                sys.exit(f"The refund is not complete after {arguments.wait:g} s. It continues in the background.")
+        case action:
+            orders_money.ACTIONS[action](shop, arguments, _operator(arguments))
 
 
 def _operator(arguments: argparse.Namespace) -> str:
     return arguments.operator or getpass.getuser()
 
 
-def _filtered(shop: Shop, given: argparse.Namespace) -> list[OrderRecord]:
-    wanted = orders.OrderFilter(given.state, given.sent, given.day, given.title, given.id, given.customer)
-    return orders.list_orders(shop, wanted)
+def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str) -> list[OrderRecord]:
+    wanted = orders.OrderFilter(
+        given.state, given.sent, given.day, given.title, given.id, given.customer, given.overdue, given.attention
+    )
+    return orders.list_orders(shop, wanted, time_zone)
 
 
-def _show_list(records: list[OrderRecord]) -> None:
-    line = "{:32}  {:10}  {:8}  {:>10}  {:10}  {}"
-    print(line.format("order", "placed", "state", "total", "sent", "books"))
-    for record in records:
-        row = orders.summary(record)
-        state = "refunded" if record.HasField("refund") else row["state"]
-        print(line.format(row["order"], row["placed"][:10], state, row["total"], row["sent"][:10], row["books"]))
+def _export(shop: Shop, arguments: argparse.Namespace) -> None:
+    time_zone = read_settings_or_warn(shop).time_zone
+    records = _filtered(shop, arguments, time_zone)
+    write_export(arguments.file, orders.export_orders(records, arguments.file.suffix, time_zone))
+    tests = sum(record.is_test for record in records)
+    print(f"Exported {len(records) - tests} orders to {arguments.file}")
+    if tests:
+        print(f"Test orders left out: {tests}")
 
 
 def _show_packing(result: packing.PackingResult, if_empty: str) -> None:
@@ -190,8 +221,7 @@ def _show_unsent(outcome: OrderOutcome) -> None:
 
 
 def _show_erased(outcome: OrderOutcome) -> None:
-    refusal = f"{outcome.error}: nothing was erased. Ship or refund it, and repeat this command."
-    print(refusal if outcome.error else f"order {outcome.order_id}: erased")
+    print(f"{outcome.error}, and repeat this command." if outcome.error else f"order {outcome.order_id}: erased")
 
 
 def _show_history(data_directory: Path, arguments: argparse.Namespace) -> None:
@@ -201,6 +231,8 @@ def _show_history(data_directory: Path, arguments: argparse.Namespace) -> None:
         address = f"{address.rpartition(':')[0]}:{PORTS[ORCHESTRATOR]}"
     try:
         history = order_history.get_history(address, arguments.order_id)
+    except RefusedError:
+        return
     except ShopError as error:
         print(f"  {error}")
         return
@@ -208,42 +240,3 @@ def _show_history(data_directory: Path, arguments: argparse.Namespace) -> None:
     lines += [f"   Pending: {step}." for step in history.pending]
     lines += [f"   {service} is unavailable, so its events are missing." for service in history.unavailable]
     print("  History:", *lines, sep="\n  ")
-
-
-def _show(record: OrderRecord) -> None:
-    print(f"order {record.order_id}: {STATES.get(record.state, 'unknown')}")
-    if record.HasField("order"):
-        items = orders.items_of(record.order)
-        books = ", ".join(f"{item.quantity} × {item.display_title}" for item in items)
-        print(f"  {books}: {record.order.amount_cents} cents (€{format_cents(record.order.amount_cents)})")
-        for item in items:
-            if known := [f"{name} {text}" for name, text in (("SKU", item.sku), ("shelf", item.location)) if text]:
-                print(f"  {item.display_title}: {', '.join(known)}")
-        instrument = record.order.instrument
-        code = f", confirmation code {record.confirmation_code}" if record.confirmation_code else ""
-        print(f"  placed at {local_time(record.order.accepted_at_ms)}, {instrument.brand} {instrument.last_four}{code}")
-    for reason in record.reasons:
-        print(f"  {reason.message} ({reason.code})")
-    if record.HasField("refund"):
-        refund = record.refund
-        at = datetime.fromtimestamp(refund.requested_at_ms / 1_000, UTC)
-        copies = "the copies return to stock" if refund.restock else "the copies are lost"
-        print(f"  refund requested by {refund.operator} at {at:%Y-%m-%d %H:%M:%S} UTC: {refund.reason}")
-        print(f"  {copies}; " + (f"done, {refund.refund_code}" if refund.refund_code else "not done yet"))
-    if record.HasField("sent"):
-        print(f"  sent by {record.sent.operator} at {local_time(record.sent.sent_at_ms)}: {record.sent.packing_list}")
-
-
-def _show_delivery(record: OrderRecord, customers: CustomerData | None) -> None:
-    if record.erased:
-        print("  the customer's data is erased")
-    elif not record.delivery:
-        return
-    elif customers is None or (delivery := customers.delivery(record)) is None:
-        print("  the address is encrypted with another key")
-    else:
-        print(f"  {delivery.shipping_method} to {', '.join(address_lines(delivery))}")
-        print(f"  contact: {delivery.customer.contact}" + ("; wrap it as a gift" if delivery.gift_wrapping else ""))
-        for name, text in (("message", delivery.gift_message), ("comment", delivery.comment)):
-            if text:
-                print(f"  {name}: {text}")

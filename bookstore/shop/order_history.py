@@ -8,7 +8,7 @@ import httpx
 import msgspec
 
 from bookstore.shop.connection import TIMEOUT_S
-from bookstore.shop.errors import NotFoundError, UnavailableError
+from bookstore.shop.errors import NotFoundError, RefusedError, UnavailableError
 
 _RETRIED: Final = "The shop could not reserve both the copies and the payment, and retried."
 # The keys are "<event>" or "<host> <event>". docs/event_history.md lists the events.
@@ -55,12 +55,17 @@ class OrderHistory(msgspec.Struct, frozen=True):
 
 
 def get_history(orchestrator: str, order_id: str) -> OrderHistory:
-    """Fetches the history from the orchestrator at this host:port. Raises NotFoundError or UnavailableError."""
+    """Fetches the history from the orchestrator at this host:port.
+
+    Raises NotFoundError, UnavailableError, or RefusedError for a live shop, which publishes no histories.
+    """
     url = f"http://{orchestrator}/v2/orders/{quote(order_id, safe='')}/trace"
     try:
         trace = httpx.get(url, timeout=TIMEOUT_S, trust_env=False).raise_for_status().json()
     except (httpx.HTTPError, ValueError) as error:
         is_unknown = isinstance(error, httpx.HTTPStatusError) and error.response.status_code == 404
+        if isinstance(error, httpx.HTTPStatusError) and '"not_public"' in error.response.text:
+            raise RefusedError("A live shop does not publish the history of an order.") from error
         kind = NotFoundError if is_unknown else UnavailableError
         raise kind(f"The order's history is not available from the orchestrator: GET {url}") from error
     return describe(trace)

@@ -1,8 +1,9 @@
 """Renders the pick list and the packing slips as one HTML page."""
 
+import functools
 import re
 from collections.abc import Iterable, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 import jinja2
 from msgspec.structs import replace
@@ -11,6 +12,7 @@ from bookstore.shop.customers import address_lines
 from bookstore.shop.orders import items_of, local_time
 from utils.domain.delivery import Delivery
 from utils.domain.order import PricedItem
+from utils.domain.settings import ShopSettings
 from utils.pb.order_queue_pb2 import QueuedOrder
 
 _TEMPLATES: Final = jinja2.Environment(
@@ -19,15 +21,28 @@ _TEMPLATES: Final = jinja2.Environment(
 _NUMBER: Final = re.compile(r"([0-9]+)")
 
 
-def render_slips(packing_list: str, parcels: Sequence[tuple[QueuedOrder, Delivery]]) -> str:
-    """Returns self-contained HTML: a pick list, then one slip per parcel."""
+class Parcel(NamedTuple):
+    """`order` holds only the copies to pack. `paid` is the amount that the slip shows, if any."""
+
+    order: QueuedOrder
+    delivery: Delivery
+    number: str = ""
+    paid: str = ""
+
+
+def render_slips(
+    packing_list: str, parcels: Sequence[Parcel | tuple[QueuedOrder, Delivery]], settings: ShopSettings | None = None
+) -> str:
+    """Returns self-contained HTML: a pick list, then one slip per parcel. `settings` supply the sender."""
+    has_sender = settings is not None and (settings.name, settings.address) != (ShopSettings().name, "")
     return _TEMPLATES.get_template("packing_slips.html").render(
         name=packing_list,
-        pick_list=pick_list(order for order, _ in parcels),
-        parcels=parcels,
+        pick_list=pick_list(parcel[0] for parcel in parcels),
+        parcels=[Parcel(*parcel) for parcel in parcels],
+        sender=settings if has_sender else None,
         address_lines=address_lines,
         items_of=items_of,
-        local_time=local_time,
+        local_time=functools.partial(local_time, time_zone=settings.time_zone if settings else ""),
     )
 
 

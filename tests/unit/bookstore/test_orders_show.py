@@ -14,12 +14,18 @@ from bookstore.launcher.system import HOST, ORCHESTRATOR, PORTS
 from tests.unit.lab.scenes import trace
 
 UNKNOWN = "abc"
+LIVE = "live"
 
 
 class Orchestrator(BaseHTTPRequestHandler):
-    """Serves a trace for every order except UNKNOWN."""
+    """Serves a trace for every order except UNKNOWN and LIVE."""
 
     def do_GET(self) -> None:
+        if self.path == f"/v2/orders/{LIVE}/trace":
+            self.send_response(404)
+            self.end_headers()
+            self.wfile.write(b'{"error": {"code": "not_public", "message": "The history is private."}}')
+            return
         is_known = self.path != f"/v2/orders/{UNKNOWN}/trace"
         self.send_response(200 if is_known else 404)
         self.end_headers()
@@ -54,3 +60,8 @@ def test_the_history_comes_from_the_host_of_the_nodes(capsys: pytest.CaptureFixt
 def test_a_missing_history_is_reported_with_its_url(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     show(tmp_path, UNKNOWN)
     assert f"GET http://{HOST}:{PORTS[ORCHESTRATOR]}/v2/orders/abc/trace" in capsys.readouterr().out
+
+
+def test_the_history_of_a_live_shop_is_left_out(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
+    show(tmp_path, LIVE)
+    assert capsys.readouterr().out == ""

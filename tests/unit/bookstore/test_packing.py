@@ -14,6 +14,7 @@ import pytest
 from openpyxl import load_workbook
 
 from bookstore.cli import orders as cli
+from bookstore.cli.orders_output import show_order
 from bookstore.shop import orders, packing, slips
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
@@ -264,7 +265,7 @@ def test_orders_are_listed_and_found_by_the_title_as_sold(shop: Shop) -> None:
 
 
 def test_show_prints_the_title_the_sku_and_the_location(capsys: pytest.CaptureFixture[str]) -> None:
-    cli._show(sold(USED_COPY))
+    show_order(sold(USED_COPY))
     assert capsys.readouterr().out.splitlines()[1:3] == [
         "  1 × Dune (Used - Good): 0 cents (€0.00)",
         "  Dune (Used - Good): SKU U-17, shelf A2",

@@ -1,0 +1,188 @@
+"""The actions of `bookstore orders` that concern money. Each exits with an error if it did not achieve its purpose."""
+
+import argparse
+import math
+import sys
+from collections.abc import Sequence
+from typing import Final
+
+from bookstore.cli.nodes import Commands
+from bookstore.cli.orders_output import read_settings_or_warn, say, show_order
+from bookstore.shop import bills, orders, refunds
+from bookstore.shop.connection import Shop
+from bookstore.shop.orders import money
+from utils.domain.bill import OWED, RETURNED, Bill, BillRefund, BillState, RefundState
+from utils.domain.money import format_cents
+from utils.domain.order import PaymentMethod
+from utils.domain.order_number import order_number
+from utils.pb.order_queue_pb2 import OrderRecord
+from utils.rpc.convert import order_record_from_proto
+
+_WAIT_S: Final = 30.0
+_WAIT_S_MAX: Final = 86_400
+
+
+def add_parsers(actions: Commands) -> None:
+    def add(name: str, summary: str, *, waits: bool = True) -> argparse.ArgumentParser:
+        parser = actions.add_parser(name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.")
+        parser.add_argument("order_id", metavar="ORDER", help="the order number or the order id")
+        parser.add_argument("--operator", help="who is making the change (default: your user name)")
+        if waits:
+            text = "how long to wait (default: 30)"
+            parser.add_argument("--wait", type=_seconds, default=_WAIT_S, metavar="SECONDS", help=text)
+        return parser
+
+    paid = add("paid", "record a bank transfer or a payment at the counter")
+    paid.add_argument("--amount", required=True, help="the total received so far, in the order's currency")
+    add("cancel", "cancel an unpaid order, and return its copies to stock")
+    refund = add("refund", "refund an approved order, in full or in part")
+    refund.add_argument("--reason", required=True, help="private in a live shop; otherwise shown to the customer")
+    refund.add_argument("--no-restock", action="store_true", help="do not return the copies to stock")
+    refund.add_argument("--amount", help="refund only this amount (default with --book: the price of the copies)")
+    refund.add_argument(
+        "--book", action="append", default=[], help="refund this book: its line number, title or SKU; may be repeated"
+    )
+    refund.add_argument(
+        "--copies", action="append", default=[], type=int, metavar="N", help="one for each --book (default: 1)"
+    )
+    refund.add_argument("--key", default="", help="any new word, to make the same partial refund again on purpose")
+    add("refunded", "confirm that you have returned the owed money by hand", waits=False)
+    add("release", "release an order that notices hold, so that it can be packed", waits=False)
+
+
+def _seconds(text: str) -> float:
+    seconds = float(text)
+    if math.isnan(seconds):
+        raise ValueError(text)
+    return min(max(seconds, 0), _WAIT_S_MAX)
+
+
+def _paid(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    record = bills.record_payment(shop, given.order_id, given.amount, operator=operator, wait_s=given.wait)
+    bill, number = bills.require_bill(record), order_number(record.position)
+    received, total = money(record, bill.received_cents), money(record, bill.amount_cents)
+    if bill.is_paid:
+        refunds_note = " It has refunds: `orders show` lists them." if bill.refunds else ""
+        print(f"Order {number} is paid: {received} received.{refunds_note}")
+        return
+    if bill.closing:
+        left_cents = bill.received_cents - bill.refunded_cents
+        advice = _how_to_repay(record, left_cents) if left_cents > 0 else "Nothing is owed to the customer."
+        sys.exit(f"Order {number} was cancelled, and stays cancelled. It has received {received}. {advice}")
+    difference = money(record, abs(bill.amount_cents - bill.received_cents))
+    if bill.received_cents < bill.amount_cents:
+        advice = f"{difference} is missing. When the rest arrives, record the total"
+    else:
+        advice = f"that is {difference} too much. Return the difference to the customer, and record what you keep"
+    exact = format_cents(bill.amount_cents, orders.currency_of(record.order))
+    sys.exit(
+        f"Order {number} is still unpaid. {received} is recorded, but the bill is {total}: {advice} with "
+        f"`orders paid {number} --amount {exact}`. Or give up the order with `orders cancel {number}`."
+    )
+
+
+def _cancel(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    record = bills.cancel_order(shop, given.order_id, operator=operator, wait_s=given.wait)
+    bill = bills.require_bill(record)
+    _report(record, bill, bill.refunds, given.wait)
+
+
+def _refund(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    if given.book or given.copies or given.amount is not None:
+        _refund_part(shop, given, operator)
+        return
+    if given.key:
+        sys.exit("--key is for partial refunds: add --amount or --book. Nothing was refunded.")
+    record = refunds.refund_order(
+        shop, given.order_id, operator=operator, reason=given.reason, restock=not given.no_restock, wait_s=given.wait
+    )
+    show_order(record, read_settings_or_warn(shop).time_zone)
+    if (bill := orders.bill_of(record)) is not None:
+        _report(record, bill, bill.refunds, given.wait)
+    elif not record.refund.refund_code:
+        sys.exit(_not_complete("refund", given.wait))
+
+
+def _refund_part(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    books = given.book or [""] * bool(given.copies)
+    if given.copies and len(given.copies) != len(books):
+        sys.exit("Give one --copies for each --book, or none for one copy of each. Nothing was refunded.")
+    part = refunds.refund_part(
+        shop,
+        given.order_id,
+        operator=operator,
+        reason=given.reason,
+        copies=list(zip(books, given.copies or [1] * len(books), strict=True)),
+        amount=given.amount,
+        restock=not given.no_restock,
+        key=given.key,
+        wait_s=given.wait,
+    )
+    show_order(part.record, read_settings_or_warn(shop).time_zone)
+    if part.is_repeat:
+        print("This refund was requested before, and is not made twice.")
+        print("To refund the same again on purpose, add --key with a new word, such as --key second.")
+    bill = bills.require_bill(part.record)
+    _report(part.record, bill, [refund for refund in bill.refunds if refund.refund_id == part.refund_id], given.wait)
+
+
+def _report(record: OrderRecord, bill: Bill, requested: Sequence[BillRefund], wait_s: float) -> None:
+    """Says what has become of a cancellation and of the `requested` refunds."""
+    states = {refund.state for refund in requested}
+    if bill.closing:
+        if not bill.restocked:
+            sys.exit(_not_complete("cancellation", wait_s))
+        money_note = "" if bill.received_cents else " Nothing was paid, so nothing is refunded."
+        print(f"Order {order_number(record.position)} is cancelled, and its copies are back in stock.{money_note}")
+    if RefundState.REQUESTED in states or any(refund.awaits_restock for refund in requested):
+        sys.exit(_not_complete("refund", wait_s))
+    if bill.owed_cents and states.intersection(OWED):
+        advice = _how_to_repay(record, bill.owed_cents)
+        if orders.method_of(record.order) == PaymentMethod.STRIPE:
+            sys.exit(f"Stripe has not confirmed the refund: look at the payment in its dashboard first. {advice}")
+        print(advice)
+    elif RefundState.PENDING in states:
+        sys.exit("The refund is pending at Stripe. The shop keeps checking it: do not refund the money in another way.")
+    elif returned_cents := sum(refund.amount_cents for refund in requested if refund.state in RETURNED):
+        print(f"{money(record, returned_cents)} is refunded.")
+
+
+def _not_complete(what: str, wait_s: float) -> str:
+    return f"The {what} is not complete after {wait_s:g} s. It continues in the background."
+
+
+def _how_to_repay(record: OrderRecord, owed_cents: int) -> str:
+    command = f"orders refunded {order_number(record.position)}"
+    return f"A refund of {money(record, owed_cents)} is owed: return the money yourself, then run `{command}`."
+
+
+def _refunded(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    record = orders.get_order(shop, given.order_id)
+    before, number = bills.require_bill(record), order_number(record.position)
+    bill = before
+    if before.owed_cents:
+        owed = [refund.refund_id for refund in before.refunds if refund.state in OWED]
+        bill = bills.require_bill(bills.confirm_refunds(shop, given.order_id, owed, operator=operator))
+        print(f"Order {number}: recorded that you returned {money(record, before.owed_cents)}.")
+    if bill.state is BillState.REFUND_OWED or any(refund.state is RefundState.REQUESTED for refund in bill.refunds):
+        sys.exit(f"Order {number} has a refund that is not confirmed yet: see `orders show {number}`, and try again.")
+    if not before.owed_cents:
+        print(f"Order {number} has no owed refund. Refunded so far: {money(record, bill.refunded_cents)}.")
+
+
+def _release(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    record = orders.get_order(shop, given.order_id)
+    notices, number = bills.require_bill(record).open_notices, order_number(record.position)
+    if not notices:
+        print(f"No notice holds order {number}.")
+        return
+    record = bills.release_notices(shop, given.order_id, [notice.key for notice in notices], operator=operator)
+    for notice in notices:
+        say(f"Released: {notice.text}")
+    if bills.require_bill(record).open_notices:
+        sys.exit(f"A new notice holds order {number}: see `orders show {number}`.")
+    if (order := order_record_from_proto(record)).is_sold and not order.is_sent:
+        print(f"Order {number} can be packed.")
+
+
+ACTIONS: Final = {"paid": _paid, "cancel": _cancel, "refund": _refund, "refunded": _refunded, "release": _release}

@@ -1,0 +1,179 @@
+"""Prints orders for `bookstore orders`."""
+
+import re
+import sys
+from datetime import UTC, datetime
+from typing import Final
+
+from bookstore.shop import orders
+from bookstore.shop.connection import Shop
+from bookstore.shop.customers import CustomerData, address_lines
+from bookstore.shop.errors import NotConfiguredError, ShopError
+from bookstore.shop.orders import local_time, money
+from bookstore.shop.settings import read_settings
+from utils import addresses
+from utils.domain.bill import Bill, BillRefund, BillState, Closing, RefundState
+from utils.domain.money import CURRENCY_CODE, format_cents
+from utils.domain.order_number import order_number
+from utils.domain.settings import ShopSettings
+from utils.pb.order_queue_pb2 import OrderRecord
+
+# Control characters and direction overrides, with which a customer's text could rewrite the screen.
+_CONTROLS: Final = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
+_CLOSINGS: Final = {
+    Closing.EXPIRED: "the payment page expired",
+    Closing.CANCELLED: "the shop cancelled the order",
+    Closing.WITHDRAWN: "the customer withdrew the order",
+    Closing.NOT_OPENED: "no payment page could be created",
+}
+_REFUND_STATES: Final = {
+    RefundState.REQUESTED: "not done yet",
+    RefundState.OWED: "owed",
+    RefundState.PENDING: "pending at the provider",
+    RefundState.SUCCEEDED: "done",
+    RefundState.FAILED: "failed",
+    RefundState.REPAID: "repaid by hand",
+}
+
+
+def say(text: str) -> None:
+    """Prints text that others wrote. Its further lines are indented, so that they cannot pass for the shop's own."""
+    print(_CONTROLS.sub("\ufffd", text.replace("\r\n", "\n")).replace("\n", "\n      "))
+
+
+def read_settings_or_warn(shop: Shop) -> ShopSettings:
+    """Returns the defaults if the settings cannot be read, because orders can be handled without the database."""
+    try:
+        return read_settings(shop)
+    except NotConfiguredError:
+        return ShopSettings()
+    except ShopError as error:
+        print(
+            f"The settings cannot be read, so times are this machine's and slips have no sender: {error}",
+            file=sys.stderr,
+        )
+        return ShopSettings()
+
+
+def show_list(records: list[OrderRecord], time_zone: str) -> None:
+    line = "{:32}  {:>8}  {:10}  {:8}  {:11}  {:>10} {:3}  {:10}  {}"
+    print(line.format("order", "number", "placed", "state", "payment", "total", "", "sent", "books"))
+    for record in records:
+        row = orders.summary(record, time_zone)
+        is_refunded = row["state"] == "approved" and (record.HasField("refund") or row["bill state"] == "refunded")
+        # A bill's refund can fail, so it counts only once the money is back.
+        is_refunded &= row["bill state"] in ("", "refunded")
+        state = "test" if record.is_test else "refunded" if is_refunded else row["state"]
+        start = (row["order"], row["number"], row["placed"][:10], state, _payment(record))
+        say(line.format(*start, row["total"], row["currency"], row["sent"][:10], row["books"]))
+        for problem in orders.problems(record):
+            say(f"  ! {problem}")
+
+
+def _payment(record: OrderRecord) -> str:
+    if (bill := orders.bill_of(record)) is None:
+        return "simulated" if record.state == OrderRecord.STATE_APPROVED else ""
+    if orders.is_overdue(record):
+        return "overdue"
+    return "refund owed" if bill.state is BillState.REFUND_OWED else bill.state.value
+
+
+def show_order(record: OrderRecord, time_zone: str = "") -> None:
+    test = " (a test order: it is never packed or counted)" if record.is_test else ""
+    print(f"order {record.order_id}: {orders.state_of(record)}{test}")
+    if record.HasField("order"):
+        _show_contents(record, time_zone)
+    print(f"  order number {order_number(record.position)}")
+    for reason in record.reasons:
+        say(f"  {reason.message} ({reason.code})")
+    if (bill := orders.bill_of(record)) is not None:
+        _show_bill(record, bill, time_zone)
+    elif record.HasField("refund"):
+        refund = record.refund
+        in_utc = f"{datetime.fromtimestamp(refund.requested_at_ms / 1_000, UTC):%Y-%m-%d %H:%M:%S} UTC"
+        at = local_time(refund.requested_at_ms, time_zone) if time_zone else in_utc
+        copies = "the copies return to stock" if refund.restock else "the copies are lost"
+        say(f"  refund requested by {refund.operator} at {at}: {refund.reason}")
+        print(f"  {copies}; " + (f"done, {refund.refund_code}" if refund.refund_code else "not done yet"))
+    if record.HasField("sent"):
+        sent = record.sent
+        say(f"  sent by {sent.operator} at {local_time(sent.sent_at_ms, time_zone)}: {sent.packing_list}")
+    if mails := orders.mails_of(record):
+        print(f"  email: {', '.join(f'{mail.kind} ({mail.state})' for mail in mails)}")
+
+
+def _show_contents(record: OrderRecord, time_zone: str) -> None:
+    order, items = record.order, orders.items_of(record.order)
+    is_billed, total = order.HasField("terms"), money(record, order.amount_cents)
+    if not is_billed and orders.currency_of(order) == CURRENCY_CODE:
+        total = f"{order.amount_cents} cents (€{format_cents(order.amount_cents)})"
+    say(f"  {', '.join(f'{item.quantity} × {item.display_title}' for item in items)}: {total}")
+    for number, item in enumerate(items, 1):
+        known = [f"{name} {text}" for name, text in (("SKU", item.sku), ("shelf", item.location)) if text]
+        if is_billed:
+            details = ", ".join((f"{item.quantity} × {money(record, item.unit_price_cents)}", *known))
+            say(f"  line {number}: {item.display_title}: {details}")
+        elif known:
+            say(f"  {item.display_title}: {', '.join(known)}")
+    if is_billed:
+        print(f"  delivery: {money(record, order.shipping_cents)}")
+    if order.tax_percent:
+        print(f"  the total includes {money(record, order.tax_cents)} tax at {order.tax_percent} %")
+    payment = orders.method_of(order) if is_billed else f"{order.instrument.brand} {order.instrument.last_four}"
+    code = f", confirmation code {record.confirmation_code}" if record.confirmation_code else ""
+    print(f"  placed at {local_time(order.accepted_at_ms, time_zone)}, {payment}{code}")
+
+
+def _show_bill(record: OrderRecord, bill: Bill, time_zone: str) -> None:
+    facts = [_payment(record)]
+    if bill.state is BillState.DUE:
+        facts.append(f"to be paid by {local_time(bill.due_at_ms, time_zone)}")
+    if bill.closing:
+        facts.append(_CLOSINGS[bill.closing])
+    if bill.received_cents:
+        facts.append(f"{money(record, bill.received_cents)} received at {local_time(bill.received_at_ms, time_zone)}")
+    if bill.refunded_cents:
+        facts.append(f"{money(record, bill.refunded_cents)} refunded")
+    if bill.owed_cents:
+        facts.append(f"{money(record, bill.owed_cents)} owed to the customer")
+    print(f"  bill: {'; '.join(facts)}")
+    if provider_id := bill.payment_id or bill.session_id:
+        print(f"  at the provider: {provider_id}")
+    for refund in bill.refunds:
+        _show_refund(record, refund, time_zone)
+    for notice in bill.notices:
+        say(f"  notice ({'released' if notice.released else 'holds the order'}): {notice.text}")
+
+
+def _show_refund(record: OrderRecord, refund: BillRefund, time_zone: str) -> None:
+    state = ", ".join(filter(None, (_REFUND_STATES[refund.state], refund.provider_id, refund.detail)))
+    say(f"  refund of {money(record, refund.amount_cents)}: {state}")
+    by = f" by {refund.operator}" if refund.operator else ""
+    say(f"    requested{by} at {local_time(refund.requested_at_ms, time_zone)}: {refund.reason}".removesuffix(": "))
+    items = [item for item in orders.items_of(record.order) if item.title in refund.copies]
+    if books := ", ".join(f"{refund.copies[item.title]} × {item.display_title}" for item in items):
+        stock = "back in stock" if refund.restocked else "returning to stock" if refund.restock else "not restocked"
+        say(f"    {books}: {stock}")
+
+
+def show_delivery(record: OrderRecord, customers: CustomerData | None) -> None:
+    if record.erased:
+        print("  the customer's data is erased")
+    elif not record.delivery:
+        return
+    elif customers is None or (delivery := customers.delivery(record)) is None:
+        print("  the address is encrypted with another key")
+    else:
+        buyer = delivery.customer.name
+        if delivery.collect:
+            say(f"  {delivery.shipping_method}: {delivery.recipient or buyer} collects the books in the shop")
+        else:
+            say(f"  {delivery.shipping_method} to {', '.join(address_lines(delivery))}")
+        if delivery.billing_address is not None:
+            say(f"  ordered by {', '.join(addresses.address_lines(buyer, delivery.billing_address))}")
+        elif delivery.recipient not in ("", buyer):
+            say(f"  ordered by {buyer}")
+        say(f"  contact: {delivery.customer.contact}" + ("; wrap it as a gift" if delivery.gift_wrapping else ""))
+        for name, text in (("message", delivery.gift_message), ("comment", delivery.comment)):
+            if text:
+                say(f"  {name}: {text}")
