@@ -60,7 +60,7 @@ def _document(file: IO[bytes]) -> dict[str, Any]:
     if len(data) > FILE_BYTES_MAX:
         raise InvalidInputError(f"the file exceeds the limit of {FILE_BYTES_MAX >> 20} MB")
     try:
-        text = re.sub(r"\r+\n?", "\n", data.decode(unicode_encoding(data) or "utf-8"))
+        text = re.sub(r"\r\r\n|\r\n?", "\n", data.decode(unicode_encoding(data) or "utf-8"))
     except UnicodeDecodeError as error:
         number = data.count(b"\n", 0, error.start) + 1
         raise InvalidInputError(f"line {number} is not valid UTF-8: save the file with the encoding UTF-8") from None
@@ -149,7 +149,7 @@ def _delivery(root: Table, currency: str | None) -> tuple[DeliveryOption, ...]:
 def _option(table: Table, currency: str | None) -> DeliveryOption:
     amounts = dict.fromkeys(_AMOUNTS, partial(values.amount, currency_code=currency) if currency else lambda _: 0)
     fields = table.read({"name": values.line, "countries": _countries, **amounts, "collect": values.boolean})
-    if not table.has("name") or fields.get("name") == "":
+    if not table.has("name"):
         table.refuse("name", "is missing")
     if fields.get("collect") and fields.get("countries"):
         table.refuse("countries", "cannot limit a collection option, because collection needs no address")

@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
 from bookstore.shop.settings_file.values import quoted
+from utils.domain import spelling
 
 Parse = Callable[[Any], object]
 
@@ -34,7 +35,7 @@ class Table:
     def has(self, key: str) -> bool:
         """An empty text counts as absent."""
         value = self.content.get(key, "")
-        return not isinstance(value, str) or bool(value.strip())
+        return not isinstance(value, str) or bool(spelling.line(value))
 
     def read(self, parsers: Mapping[str, Parse], tables: Collection[str] = ()) -> dict[str, Any]:
         """Returns the valid values by key. Refuses every key that is in neither `parsers` nor `tables`."""
@@ -42,15 +43,15 @@ class Table:
         for key, value in self.content.items():
             if key in tables:
                 continue
-            if _SECRET_VALUE.search(f"{key} {value}") or _SECRET_KEY.search(key):
-                self.refuse(key, _NO_SECRETS)
-            elif key not in parsers:
-                self.refuse(key, self._unknown(key, [*parsers, *tables]))
-            elif self.has(key):
-                try:
+            try:
+                if _SECRET_VALUE.search(f"{key} {value}") or _SECRET_KEY.search(key):
+                    self.refuse(key, _NO_SECRETS)
+                elif key not in parsers:
+                    self.refuse(key, self._unknown(key, [*parsers, *tables]))
+                elif self.has(key):
                     values[key] = parsers[key](value)
-                except ValueError as error:
-                    self.refuse(key, str(error))
+            except ValueError as error:
+                self.refuse(key, str(error))
         return values
 
     def table(self, key: str) -> "Table":

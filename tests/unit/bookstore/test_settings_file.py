@@ -36,9 +36,9 @@ def test_the_example_describes_a_live_shop_to_which_stripe_can_be_added() -> Non
     )
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le"])
-def test_a_file_from_windows_is_read(encoding: str) -> None:
-    assert read(EXAMPLE.replace("\n", "\r\n").encode(encoding)) == read(EXAMPLE)
+@pytest.mark.parametrize(("encoding", "line_end"), [("utf-8-sig", "\r\n"), ("utf-16", "\r\n"), ("utf-16-le", "\r")])
+def test_a_file_is_read_as_editors_save_it(encoding: str, line_end: str) -> None:
+    assert read(EXAMPLE.replace("\n", line_end).encode(encoding)) == read(EXAMPLE)
 
 
 @pytest.mark.parametrize(
