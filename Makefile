@@ -113,8 +113,8 @@ bench-raft: setup ## Compares commits/s of utils/raft, pysyncobj and etcd; FAILO
 bench-suggest: setup ## Measures how well and how fast books are found and recommended
 	@$(PYTHON) -m benchmarks.suggestions
 
-chaos: setup ## Injects faults into a separate bookstore under load, and checks every promise (CYCLES=n, SEED=n)
-	@$(PYTHON) -m tests.chaos $(if $(CYCLES),--cycles $(CYCLES)) $(if $(SEED),--seed $(SEED))
+chaos: setup ## Injects faults into a separate bookstore under load, and checks every promise (CYCLES=n, SEED=n, LIVE=1)
+	@$(PYTHON) -m tests.chaos $(if $(LIVE),--live) $(if $(CYCLES),--cycles $(CYCLES)) $(if $(SEED),--seed $(SEED))
 
 chaos-compose: setup ## Does the same in containers, and also breaks their networks and disks (CYCLES=n, SEED=n)
 	@$(PYTHON) -m tests.chaos --containers $(if $(CYCLES),--cycles $(CYCLES)) $(if $(SEED),--seed $(SEED))

@@ -11,8 +11,10 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
+from tests.chaos.live import run as live
 from tests.chaos.machines import Machines
 from tests.chaos.processes import Processes
 from tests.chaos.run import FIXED_PAYMENT_OUTCOMES, GAP_S_MAX, Plan, new_seed, run
@@ -22,21 +24,33 @@ from tests.containers.machines import Containers
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.chaos", description=__doc__)
-    parser.add_argument("--seconds", type=float, default=600.0, help="how long to inject faults")
+    parser.add_argument("--seconds", type=float, help="how long to inject faults (default: 600)")
     parser.add_argument("--cycles", type=int, help="inject this many faults, however long they take")
     parser.add_argument("--seed", type=int, help="replays the schedule of an earlier run")
-    parser.add_argument("--containers", action="store_true", help="test the containers of the compose file")
+    where = parser.add_mutually_exclusive_group()
+    where.add_argument("--containers", action="store_true", help="test the containers of the compose file")
+    where.add_argument(
+        "--live",
+        action="store_true",
+        help=f"test a live shop whose payment provider and mail server fail, too (default: {live.CYCLES} faults)",
+    )
     parser.add_argument("--keep", action="store_true", help="keep logs and history of a run without violations too")
     arguments = parser.parse_args()
     seed = new_seed() if arguments.seed is None else arguments.seed
     directory = Path(tempfile.mkdtemp(prefix="bookstore-chaos-"))
-    plan = Plan(seed, arguments.seconds, arguments.cycles, gap_s_max=GAP_S_MAX)
+    plan = Plan(seed, arguments.seconds or 600.0, arguments.cycles, gap_s_max=GAP_S_MAX)
     if arguments.containers:
         # When running in containers, do not limit the gaps between completed orders. Docker takes seconds to disconnect
         # or start a container, and stalls the other containers meanwhile.
         plan = replace(plan, where="--containers", gap_s_max=math.inf)
-    with _machines(directory, in_containers=arguments.containers) as machines:
-        verdict = run(plan, machines, directory, lambda line: print(line, flush=True))
+    say = partial(print, flush=True)
+    if arguments.live:
+        cycles = arguments.cycles or (None if arguments.seconds else live.CYCLES)
+        # Customers also wait for payment pages, so a time without a completed order need not be a stall.
+        verdict = live.run(replace(plan, cycles=cycles, where="--live", gap_s_max=math.inf), directory, say)
+    else:
+        with _machines(directory, in_containers=arguments.containers) as machines:
+            verdict = run(plan, machines, directory, say)
     if verdict.passed and not arguments.keep:
         shutil.rmtree(directory)
     else:

@@ -55,7 +55,8 @@ DOUBLE_CHARGES = (Rule.CHARGED_TWICE,)
 
 
 class Violation(msgspec.Struct, frozen=True):
-    rule: Rule
+    # A Rule, or a rule of live shops.
+    rule: enum.StrEnum
     # What the violation concerns: an order id, an idempotency key or a title.
     subject: str
     detail: str = ""
@@ -65,18 +66,30 @@ class Violation(msgspec.Struct, frozen=True):
 
 
 def check(history: History, evidence: Evidence) -> list[Violation]:
+    """Checks the run of a shop with simulated payments."""
+    return check_orders(
+        history,
+        evidence,
+        _outcomes_are_justified,
+        _stock_adds_up,
+        _each_approved_order_is_charged_once,
+        _refunds_are_done_once,
+    )
+
+
+def check_orders(
+    history: History, evidence: Evidence, *more: Callable[["_Case"], Iterator[Violation]]
+) -> list[Violation]:
+    """Checks the rules that do not depend on how orders are paid."""
     case = _Case(history, evidence)
-    checks: tuple[Callable[[_Case], Iterator[Violation]], ...] = (
+    checks = (
         _responses_are_valid,
         _every_purchase_is_settled,
         _a_key_has_one_order_and_one_outcome,
         _reads_are_linearizable,
-        _outcomes_are_justified,
         _amounts_are_frozen,
-        _stock_adds_up,
         _nothing_is_left_undecided,
-        _each_approved_order_is_charged_once,
-        _refunds_are_done_once,
+        *more,
         _records_agree,
         _larger_orders_come_first,
         _no_alarm_is_logged,
@@ -137,6 +150,7 @@ def _is_valid(exchange: Exchange, means: PaymentMethod) -> bool:
                 Route.CHECKOUT: (APPROVED, REJECTED),
                 Route.CHECKOUT_V2: (PENDING,),
                 Route.ORDER: (PENDING, APPROVED, REJECTED),
+                Route.CANCEL: (APPROVED,),
             }[exchange.route]
             return exchange.order_status in allowed and bool(exchange.order_id)
         case 400:
@@ -174,10 +188,11 @@ def _a_key_has_one_order_and_one_outcome(case: _Case) -> Iterator[Violation]:
         order_ids = {exchange.order_id for exchange in exchanges if exchange.order_id}
         if len(order_ids) > 1:
             yield Violation(Rule.TWO_ORDERS, key, ", ".join(sorted(order_ids)))
-        ends = {
-            (exchange.end, exchange.reason_codes, exchange.confirmation_code) for exchange in exchanges if exchange.end
-        }
-        if len(ends) > 1:
+        told = [exchange for exchange in exchanges if exchange.end]
+        outcomes = {(exchange.end, exchange.reason_codes) for exchange in told}
+        codes = {exchange.confirmation_code for exchange in told if not exchange.withholds_code}
+        if len(outcomes) > 1 or len(codes) > 1:
+            ends = {(exchange.end, exchange.reason_codes, exchange.confirmation_code) for exchange in told}
             yield Violation(Rule.CONTRADICTED, case.order_ids.get(key, key), "; ".join(map(str, sorted(ends))))
 
 
@@ -309,7 +324,7 @@ def _records_agree(case: _Case) -> Iterator[Violation]:
             "approved" if end.end == APPROVED else "rejected",
             purchase.amount_cents if verified else None,
             purchase.items if verified else None,
-            end.confirmation_code,
+            record.confirmation_code if end.withholds_code else end.confirmation_code,
         )
         found = (record.state, record.amount_cents, record.items, record.confirmation_code)
         if found != expected:

@@ -27,12 +27,21 @@ class PaymentMethod(enum.StrEnum):
     BANK_TRANSFER = "bank_transfer"
     # Transaction verification rejects an expired card.
     EXPIRED_CARD = "expired_card"
+    # The methods of a live shop. Each value is the request's `paymentMethod`.
+    STRIPE = "stripe"
+    PREPAYMENT = "prepayment"
+    ON_COLLECTION = "onCollection"
+
+    @property
+    def is_real(self) -> bool:
+        return self in (PaymentMethod.STRIPE, PaymentMethod.PREPAYMENT, PaymentMethod.ON_COLLECTION)
 
 
 class Route(enum.StrEnum):
     CHECKOUT = "POST /checkout"
     CHECKOUT_V2 = "POST /v2/checkout"
     ORDER = "GET /v2/orders"
+    CANCEL = "POST /v2/orders/cancel"
 
 
 class Purchase(msgspec.Struct, frozen=True):
@@ -43,6 +52,11 @@ class Purchase(msgspec.Struct, frozen=True):
     means: PaymentMethod
     shipping_cents: int
     amount_cents: int
+
+    @property
+    def contact(self) -> str:
+        """Each purchase has its own customer, so that fraud detection rejects nobody for ordering too often."""
+        return f"{self.key}@example.com"
 
 
 class Exchange(msgspec.Struct, frozen=True):
@@ -61,6 +75,8 @@ class Exchange(msgspec.Struct, frozen=True):
     reason_codes: tuple[str, ...] = ()
     confirmation_code: str = ""
     amount_cents: int | None = None
+    bill_state: str = ""
+    bill_url: str = ""
 
     @property
     def accepted(self) -> bool:
@@ -73,6 +89,11 @@ class Exchange(msgspec.Struct, frozen=True):
         if self.error_code == "order_rejected":
             return REJECTED
         return self.order_status if self.order_status in OUTCOMES else ""
+
+    @property
+    def withholds_code(self) -> bool:
+        """An order with a bill shows its confirmation code only once it is paid."""
+        return bool(self.bill_state) and not self.confirmation_code
 
     @property
     def nothing_ordered(self) -> bool:

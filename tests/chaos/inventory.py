@@ -14,6 +14,8 @@ EDITION_CENTS = 2500
 EDITION_COPIES_MAX = 30
 # Buyers switch to the next limited edition once this many orders have been rejected as out of stock.
 REJECTIONS_MAX = 12
+# The weights of the payment methods in the random draw.
+SIMULATED_METHODS = {PaymentMethod.CARD: 85, PaymentMethod.BANK_TRANSFER: 11, PaymentMethod.EXPIRED_CARD: 4}
 
 
 @dataclass
@@ -22,6 +24,7 @@ class Inventory:
 
     editions: int
     seed: int
+    methods: dict[PaymentMethod, int] = field(default_factory=SIMULATED_METHODS.copy)
     _current: int = 0
     _rejections: int = 0
     _guard: threading.Lock = field(default_factory=threading.Lock)
@@ -41,7 +44,7 @@ class Inventory:
         return self._prices_cents
 
     def purchase(self, random_source: random.Random) -> Purchase:
-        """Returns a random purchase of limited or ordinary books, usually paid by card."""
+        """Returns a random purchase of limited or ordinary books."""
         items: dict[str, int] = {}
         if random_source.random() < 0.5:
             items[self._limited(random_source)] = random_source.choice((1, 1, 1, 2, 3))
@@ -51,9 +54,9 @@ class Inventory:
             items |= {title: random_source.randint(1, 4) for title in random_source.sample(PLENTIFUL, 2)}
         prices = self._prices_cents
         shipping_cents = random_source.choice(list(SHIPPING_METHODS))
-        means = random_source.choices(
-            (PaymentMethod.CARD, PaymentMethod.BANK_TRANSFER, PaymentMethod.EXPIRED_CARD), (85, 11, 4)
-        )[0]
+        means = random_source.choices(list(self.methods), list(self.methods.values()))[0]
+        if means is PaymentMethod.ON_COLLECTION:
+            shipping_cents = 0
         return Purchase(
             key=f"{random_source.getrandbits(96):024x}",
             items=items,

@@ -18,6 +18,8 @@ from bookstore.testing.shop_client import CLUSTERS
 from tests.chaos.evidence import Capture, Evidence, HandOut, Record, StockLevel
 from tests.chaos.machines import Machines
 from tests.support.waiting import eventually
+from utils.db_client.client import DatabaseClient
+from utils.domain.settings import ShopSettings
 from utils.pb import (
     database_pb2,
     database_pb2_grpc,
@@ -32,6 +34,7 @@ from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import NotFound, ServiceError
+from utils.settings import stored
 
 RPC_TIMEOUT_S = 20.0
 LEADER_TIMEOUT_S = 30.0
@@ -102,14 +105,28 @@ class Observer:
         request = refund_pb2.RequestRefundRequest(
             order_id=order_id, operator="chaos", reason="A test.", restock=restock, wait_ms=_REFUND_WAIT_MS
         )
+        response = self.ask_queue(refund_pb2_grpc.RefundServiceStub, "RequestRefund", request)
+        return str(response.record.refund.refund_code)
 
-        async def ask(channel: Any) -> str:
-            stub = refund_pb2_grpc.RefundServiceStub(channel)
-            response = await stub.RequestRefund(request, timeout=RPC_TIMEOUT_S)
-            return str(response.record.refund.refund_code)
+    def ask_queue(self, stub: Callable[[Any], Any], method: str, request: Any) -> Any:
+        """Calls the queue's leader. Raises ServiceError, or RuntimeError while the whole system is restarting."""
+
+        async def ask(channel: Any) -> Any:
+            return await getattr(stub(channel), method)(request, timeout=RPC_TIMEOUT_S)
 
         addresses = [self._machines.address(node) for node in QUEUE_NODES]
         return self._runtime.run(_with_channel(lambda: ClusterChannel(addresses), ask))
+
+    def write_settings(self, settings: ShopSettings) -> None:
+        async def write(database: DatabaseClient) -> None:
+            await database.write_all(stored.encode(settings), timeout_s=RPC_TIMEOUT_S)
+
+        addresses = [self._machines.address(node) for node in DB_NODES]
+        self._runtime.run(_with_channel(lambda: DatabaseClient(addresses), write))
+
+    def stock(self) -> dict[str, int]:
+        levels, _ = self._runtime.run(_with_channel(self._database, _read_database))
+        return {title: level.copies for title, level in levels.items()}
 
     def gather(self, order_ids: set[str], *, settle_s: float) -> Evidence:
         """Collects all evidence. Waits up to `settle_s` for missing records and undecided transactions."""

@@ -4,6 +4,7 @@ import random
 import threading
 from collections.abc import Callable
 
+from tests.chaos.actor import Actor
 from tests.chaos.history import APPROVED, Recorder
 from tests.chaos.inventory import PLENTIFUL
 from utils.rpc.errors import ServiceError
@@ -18,43 +19,25 @@ RESTOCK_SHARE = 0.6
 Ask = Callable[[str, bool], str]
 
 
-class Refunder:
+class Refunder(Actor):
     """Requests refunds in its own thread until `closing` is set."""
 
     def __init__(self, seed: int, ask: Ask, recorder: Recorder, closing: threading.Event) -> None:
+        super().__init__("refunder", closing)
         self._random = random.Random(seed)
         self._ask = ask
         self._recorder = recorder
-        self._closing = closing
-        self._abandon = threading.Event()
-        self._thread = threading.Thread(target=self._run, name="refunder")
-        # An unexpected exception in the thread, which `join` re-raises.
-        self._failure: BaseException | None = None
 
-    def start(self) -> None:
-        self._thread.start()
-
-    def join(self, timeout_s: float) -> None:
-        """Waits up to `timeout_s` for the current refund, then abandons it. Re-raises the thread's exception."""
-        self._thread.join(timeout_s)
-        self._abandon.set()
-        self._thread.join()
-        if self._failure is not None:
-            raise self._failure
-
-    def _run(self) -> None:
+    def _work(self) -> None:
         looked_at = 0
         approved: dict[str, str] = {}
-        try:
-            while not self._closing.wait(self._random.uniform(*THINK_S)):
-                news = self._recorder.seen_since(looked_at)
-                looked_at += len(news)
-                approved |= {exchange.order_id: exchange.key for exchange in news if exchange.end == APPROVED}
-                if waiting := sorted(approved.keys() - self._recorder.history.refunds.keys()):
-                    order_id = self._random.choice(waiting)
-                    self._refund(order_id, approved[order_id])
-        except BaseException as error:  # noqa: BLE001
-            self._failure = error
+        while not self._closing.wait(self._random.uniform(*THINK_S)):
+            news = self._recorder.seen_since(looked_at)
+            looked_at += len(news)
+            approved |= {exchange.order_id: exchange.key for exchange in news if exchange.end == APPROVED}
+            if waiting := sorted(approved.keys() - self._recorder.history.refunds.keys()):
+                order_id = self._random.choice(waiting)
+                self._refund(order_id, approved[order_id])
 
     def _refund(self, order_id: str, key: str) -> None:
         # Limited editions are never restocked, because the checker expects a sold-out edition to stay sold out.

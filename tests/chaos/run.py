@@ -6,18 +6,19 @@ import secrets
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 import msgspec
 
-from tests.chaos.checker import END_S_MAX, check
+from tests.chaos.actor import Actor
+from tests.chaos.checker import END_S_MAX, Violation, check
 from tests.chaos.evidence import Evidence
 from tests.chaos.gaps import longest_by_phase
-from tests.chaos.history import REFUNDED, Exchange, History, Recorder
+from tests.chaos.history import REFUNDED, Exchange, History, PaymentMethod, Recorder
 from tests.chaos.injector import Injector
-from tests.chaos.inventory import Inventory
+from tests.chaos.inventory import SIMULATED_METHODS, Inventory
 from tests.chaos.machines import Machines
 from tests.chaos.observer import Observer
 from tests.chaos.refunder import Refunder
@@ -85,45 +86,86 @@ def play(
 ) -> Verdict:
     """Runs `plan` with the given `faults`."""
     with Observer(machines) as observer:
-        expected_s = plan.seconds if plan.cycles is None else plan.cycles * SECONDS_PER_CYCLE_MAX
-        inventory = Inventory(editions=5 + int(expected_s / 60 * EDITIONS_PER_MINUTE), seed=plan.seed)
-        observer.write_inventory(inventory.copies(), inventory.prices_cents())
-        before = observer.gather(set(), settle_s=END_S_MAX)
-        recorder = Recorder({title: level.copies for title, level in before.stock.items()})
-        shop = ShopClient(machines.shop_port, recorder)
-        closing = threading.Event()
-        shoppers = [Shopper(plan.seed + number, inventory, shop, recorder, closing) for number in range(SHOPPERS)]
-        refunder = Refunder(plan.seed, observer.refund, recorder, closing)
-        clients: tuple[Shopper | Refunder, ...] = (*shoppers, refunder)
-        for client in clients:
-            client.start()
-        try:
-            injector = Injector(
-                machines,
-                observer=observer,
-                shop=shop,
-                recorder=recorder,
-                say=lambda line: say(f"{recorder.now_s():7.1f} s  {line}"),
-            )
-            unrecovered = _why_not(lambda: _disturb(plan, faults, injector, recorder, say))
-            unrecovered = unrecovered or _why_not(injector.wait_until_running)
-            recorder.history.healed_at_s = recorder.now_s()
-            say(f"{recorder.now_s():7.1f} s  {unrecovered or 'healed'}; waiting for the last orders")
-        finally:
-            closing.set()
-            finish_by = time.monotonic() + FINISH_S
-            with contextlib.closing(shop):
-                for client in clients:
-                    client.join(max(0.0, finish_by - time.monotonic()))
-        unrecovered = unrecovered or _why_not(injector.wait_until_healthy)
-        history = recorder.history
-        evidence = observer.gather(history.order_ids(), settle_s=END_S_MAX).since(before)
-    history.save(directory / "history.json")
-    (directory / "evidence.json").write_bytes(msgspec.json.encode(evidence))
-    verdict = _judge(plan, history, evidence, unrecovered)
+        stage = Stage(plan, machines, observer, SIMULATED_METHODS, say)
+        recorder, closing = stage.recorder, stage.closing
+        shoppers = [Shopper(plan.seed + n, stage.inventory, stage.shop, recorder, closing) for n in range(SHOPPERS)]
+        stage.perform(faults, [*shoppers, Refunder(plan.seed, observer.refund, recorder, closing)])
+        evidence = stage.gather(directory)
+    verdict = stage.judge(evidence, check(recorder.history, evidence))
+    verdict.responses[REFUNDED] = _refunded(recorder.history)
     for line in verdict.report():
         say(line)
     return verdict
+
+
+class Stage:
+    """What every run needs: a stocked shop, a client that records its requests, and a fault injector."""
+
+    def __init__(
+        self,
+        plan: Plan,
+        machines: Machines,
+        observer: Observer,
+        methods: dict[PaymentMethod, int],
+        say: Callable[[str], None],
+    ) -> None:
+        self._plan, self._observer, self._say = plan, observer, say
+        expected_s = plan.seconds if plan.cycles is None else plan.cycles * SECONDS_PER_CYCLE_MAX
+        self.inventory = Inventory(5 + int(expected_s / 60 * EDITIONS_PER_MINUTE), plan.seed, methods)
+        observer.write_inventory(self.inventory.copies(), self.inventory.prices_cents())
+        self._before = observer.gather(set(), settle_s=END_S_MAX)
+        self.recorder = Recorder({title: level.copies for title, level in self._before.stock.items()})
+        self.shop = ShopClient(machines.shop_port, self.recorder)
+        self.closing = threading.Event()
+        self._injector = Injector(machines, observer=observer, shop=self.shop, recorder=self.recorder, say=self.say)
+        self._unrecovered = ""
+
+    def say(self, line: str) -> None:
+        self._say(f"{self.recorder.now_s():7.1f} s  {line}")
+
+    def perform(
+        self, faults: Iterator[Fault], actors: Sequence[Actor], linger: Callable[[], None] = lambda: None
+    ) -> None:
+        """Injects the faults while the actors work. They go on working until `linger` returns."""
+        recorder, injector = self.recorder, self._injector
+        for actor in actors:
+            actor.start()
+        try:
+            unrecovered = _why_not(lambda: _disturb(self._plan, faults, injector, recorder, self._say))
+            unrecovered = unrecovered or _why_not(injector.wait_until_running)
+            recorder.history.healed_at_s = recorder.now_s()
+            self.say(f"{unrecovered or 'healed'}; waiting for the last orders")
+            linger()
+        finally:
+            self.closing.set()
+            finish_by = time.monotonic() + FINISH_S
+            # The stack joins every actor, even if one of them has failed.
+            with contextlib.closing(self.shop), contextlib.ExitStack() as joins:
+                for actor in actors:
+                    joins.callback(lambda actor=actor: actor.join(max(0.0, finish_by - time.monotonic())))
+        self._unrecovered = unrecovered or _why_not(injector.wait_until_healthy)
+
+    def gather(self, directory: Path) -> Evidence:
+        """Also saves the history and the evidence in `directory`."""
+        history = self.recorder.history
+        evidence = self._observer.gather(history.order_ids(), settle_s=END_S_MAX).since(self._before)
+        history.save(directory / "history.json")
+        (directory / "evidence.json").write_bytes(msgspec.json.encode(evidence))
+        return evidence
+
+    def judge(self, evidence: Evidence, violations: list[Violation]) -> Verdict:
+        history = self.recorder.history
+        return Verdict(
+            orders=len(history.order_ids()),
+            fault_cycles=len(history.disturbances),
+            violations=violations,
+            gaps=longest_by_phase(history),
+            responses=responses_of(history),
+            cycles_min=self._plan.cycles_min,
+            handed_out=len({order_id for hand_out in evidence.hand_outs for order_id in hand_out.order_ids}),
+            gap_s_max=self._plan.gap_s_max,
+            unrecovered=self._unrecovered,
+        )
 
 
 def _disturb(
@@ -156,18 +198,8 @@ def _why_not(wait: Callable[[], None]) -> str:
     return ""
 
 
-def _judge(plan: Plan, history: History, evidence: Evidence, unrecovered: str) -> Verdict:
-    return Verdict(
-        orders=len(history.order_ids()),
-        fault_cycles=len(history.disturbances),
-        violations=check(history, evidence),
-        gaps=longest_by_phase(history),
-        responses=Counter(map(_response_kind, history.exchanges)) + Counter({REFUNDED: _refunded(history)}),
-        cycles_min=plan.cycles_min,
-        handed_out=len({order_id for hand_out in evidence.hand_outs for order_id in hand_out.order_ids}),
-        gap_s_max=plan.gap_s_max,
-        unrecovered=unrecovered,
-    )
+def responses_of(history: History) -> Counter[str]:
+    return Counter(map(_response_kind, history.exchanges))
 
 
 def _refunded(history: History) -> int:

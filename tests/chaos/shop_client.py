@@ -12,6 +12,7 @@ from tests.chaos.history import Exchange, PaymentMethod, Purchase, Recorder, Rou
 from tests.support.shop import bank_transfer_body
 
 SHIPPING_METHODS = {0: "Standard", 499: "Express", 999: "Next-Day"}
+COLLECTION = "Collection"
 
 
 @dataclass(frozen=True)
@@ -54,6 +55,11 @@ class ShopClient:
         headers = {"Prefer": f"wait={wait_s}"} if wait_s else {}
         return self._exchange(purchase_key, Route.ORDER, _Request("GET", f"/v2/orders/{order_id}", headers), timeout_s)
 
+    def cancel(self, purchase_key: str, order_id: str, *, timeout_s: float) -> Exchange:
+        """Sends POST /v2/orders/{id}/cancel."""
+        http_request = _Request("POST", f"/v2/orders/{order_id}/cancel", {})
+        return self._exchange(purchase_key, Route.CANCEL, http_request, timeout_s)
+
     def _exchange(self, key: str, route: Route, http_request: _Request, timeout_s: float) -> Exchange:
         sent_at_s = self._recorder.now_s()
         status, body = self._send(http_request, timeout_s)
@@ -71,6 +77,8 @@ class ShopClient:
             reason_codes=tuple(reason["code"] for reason in reasons),
             confirmation_code=body.get("confirmationCode", ""),
             amount_cents=body.get("amountCents"),
+            bill_state=body.get("bill", {}).get("state", ""),
+            bill_url=body.get("bill", {}).get("url", ""),
         )
         self._recorder.saw(exchange)
         return exchange
@@ -109,7 +117,10 @@ def _body(purchase: Purchase) -> dict[str, Any]:
     body = bank_transfer_body(*items) if purchase.means is PaymentMethod.BANK_TRANSFER else order_body(*items)
     if purchase.means is PaymentMethod.EXPIRED_CARD:
         body["creditCard"]["expirationDate"] = expiration(years=-2)
-    # Each purchase has its own customer, so that fraud detection does not reject a customer for ordering too often.
-    body["user"] = {"name": "Ada Lovelace", "contact": f"{purchase.key}@example.com"}
-    body["shippingMethod"] = SHIPPING_METHODS[purchase.shipping_cents]
+    if purchase.means.is_real:
+        del body["creditCard"]
+        body["paymentMethod"] = purchase.means
+    body["user"] = {"name": "Ada Lovelace", "contact": purchase.contact}
+    collects = purchase.means is PaymentMethod.ON_COLLECTION
+    body["shippingMethod"] = COLLECTION if collects else SHIPPING_METHODS[purchase.shipping_cents]
     return body

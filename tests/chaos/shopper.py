@@ -4,7 +4,8 @@ import random
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.chaos.history import Exchange, Purchase, Recorder, Route
+from tests.chaos.actor import Actor
+from tests.chaos.history import APPROVED, Exchange, Purchase, Recorder, Route
 from tests.chaos.inventory import Inventory
 from tests.chaos.shop_client import ShopClient
 
@@ -23,45 +24,27 @@ ASK_AGAIN_SHARE = 0.15
 GIVE_UP_SHARE = 0.2
 
 
-class Shopper:
+class Shopper(Actor):
     """Places orders in its own thread until `closing` is set."""
 
     def __init__(
         self, seed: int, inventory: Inventory, shop: ShopClient, recorder: Recorder, closing: threading.Event
     ) -> None:
+        super().__init__(f"shopper {seed}", closing)
         self._random = random.Random(seed)
         self._inventory = inventory
         self._shop = shop
         self._recorder = recorder
-        self._closing = closing
-        self._abandon = threading.Event()
         # A second thread, which sends a duplicate while the first request is in flight.
         self._echo = ThreadPoolExecutor(1)
-        self._thread = threading.Thread(target=self._run, name=f"shopper {seed}")
-        # An unexpected exception in the thread, which `join` re-raises.
-        self._failure: BaseException | None = None
 
-    def start(self) -> None:
-        self._thread.start()
-
-    def join(self, timeout_s: float) -> None:
-        """Waits up to `timeout_s` for the current orders, then abandons them. Re-raises the thread's exception."""
-        self._thread.join(timeout_s)
-        self._abandon.set()
-        self._thread.join()
-        self._echo.shutdown()
-        if self._failure is not None:
-            raise self._failure
-
-    def _run(self) -> None:
-        try:
+    def _work(self) -> None:
+        with self._echo:
             while not self._closing.wait(self._random.uniform(*THINK_S)):
                 if self._random.random() < 0.5:
                     self._buy_and_wait()
                 else:
                     self._order_and_look()
-        except BaseException as error:  # noqa: BLE001
-            self._failure = error
 
     def _buy_and_wait(self) -> None:
         purchase = self._new_purchase()
@@ -120,6 +103,11 @@ class Shopper:
                 self._abandon.wait(self._random.uniform(*RETRY_S))
         if "out_of_stock" in response.reason_codes:
             self._inventory.note_out_of_stock()
+        if response.end == APPROVED:
+            self._follow_up(purchase, response)
         if self._random.random() < ASK_AGAIN_SHARE:
             self._shop.order(purchase, self._random.choice((Route.CHECKOUT, Route.CHECKOUT_V2)), TIMEOUT_S)
             self._shop.look(purchase.key, order_id, wait_s=0, timeout_s=TIMEOUT_S)
+
+    def _follow_up(self, purchase: Purchase, approval: Exchange) -> None:
+        """A simulated payment leaves nothing to do after the approval."""

@@ -1,4 +1,4 @@
-"""One minute of chaos with a random seed. A failure prints the command that replays the schedule."""
+"""Short chaos runs. A failure prints the command that replays the schedule."""
 
 import itertools
 from collections.abc import Collection
@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.chaos.cuts import CUTS
+from tests.chaos.live import run as live
 from tests.chaos.processes import Processes
 from tests.chaos.run import FIXED_PAYMENT_OUTCOMES, Plan, new_seed, run
 from tests.chaos.schedule import Kind, schedule
@@ -14,6 +15,8 @@ from tests.chaos.schedule import Kind, schedule
 pytestmark = pytest.mark.system
 
 SECONDS = 60
+# The first faults of this seed are a kill, a power cut, another kill and a partition.
+LIVE_PLAN = Plan(seed=1, seconds=0, cycles=4, where="--live")
 
 
 def seed_with_a_partition(possible: Collection[Kind]) -> int:
@@ -37,4 +40,12 @@ def test_minute_of_chaos_breaks_no_promise(tmp_path: Path) -> None:
         verdict = run(plan, machines, tmp_path, say)
     report = "\n".join(lines)
     assert verdict.passed, f"replay with: {plan.command}\n{report}"
+    print(verdict.summary())
+
+
+@pytest.mark.timeout(900)
+def test_a_live_shop_agrees_with_its_failing_providers(tmp_path: Path) -> None:
+    lines: list[str] = []
+    verdict = live.run(LIVE_PLAN, tmp_path, lines.append)
+    assert verdict.passed, "\n".join(lines)
     print(verdict.summary())

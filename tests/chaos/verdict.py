@@ -5,7 +5,7 @@ import json
 import math
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from tests.chaos.checker import DOUBLE_CHARGES, LOSSES, OVERSALES, Rule, Violation
 from tests.chaos.gaps import Gap
@@ -46,6 +46,13 @@ class Verdict:
     gap_s_max: float = math.inf
     # If the run ended early because the system did not recover from a fault, this describes the failure.
     unrecovered: str = ""
+    # What people did besides ordering, by kind.
+    deeds: Counter[str] = field(default_factory=Counter)
+    # The responses and deeds without which the run is inconclusive.
+    required: tuple[str, ...] = REQUIRED_RESPONSES
+    # More lines for the report, and more fields for the summary.
+    details: tuple[str, ...] = ()
+    figures: dict[str, int] = field(default_factory=dict)
 
     @property
     def longest_gap_s(self) -> float:
@@ -61,8 +68,8 @@ class Verdict:
             return f"{self.fault_cycles} faults, fewer than {self.cycles_min}"
         if self.handed_out < HANDED_OUT_MIN:
             return f"{self.handed_out} orders in the queue's logs, fewer than {HANDED_OUT_MIN}"
-        missing = [response for response in REQUIRED_RESPONSES if not self.responses[response]]
-        return f"no client ever received: {', '.join(missing)}" if missing else ""
+        missing = [what for what in self.required if not self.responses[what] + self.deeds[what]]
+        return f"this never happened: {', '.join(missing)}" if missing else ""
 
     @property
     def passed(self) -> bool:
@@ -80,8 +87,11 @@ class Verdict:
         """Yields the lines of a human-readable report."""
         for response, count in self.responses.most_common():
             yield f"  {count:6} responses: {response}"
+        for deed, count in self.deeds.most_common():
+            yield f"  {count:6} times: {deed}"
         for phase, gap in self.gaps.items():
             yield f"  longest gap {gap.length_s:6.2f} s, from {gap.from_s:.1f} s: {phase}"
+        yield from self.details
         for violation in itertools.islice(self.violations, VIOLATIONS_SHOWN_MAX):
             yield f"  VIOLATION {violation}"
         if self.unrecovered:
@@ -106,5 +116,6 @@ class Verdict:
                 "double_charges": count(DOUBLE_CHARGES),
                 "oversold": count(OVERSALES),
                 "longest_gap_s": round(self.longest_gap_s, 2),
+                **self.figures,
             }
         )

@@ -1,0 +1,252 @@
+"""Checks the money, the stock and the email of a live run.
+
+The shop's records are compared with the clients' log, the owner's notes, Stripe's ledger and the mail server. All
+amounts are in euro cents, which are also Stripe's units.
+"""
+
+import enum
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from orchestrator.mail.message import message_id
+from tests.chaos.checker import Rule, Violation
+from tests.chaos.history import APPROVED, REJECTED, Exchange, History, PaymentMethod, Purchase
+from tests.chaos.inventory import PLENTIFUL
+from tests.chaos.live.journal import Account, Outcome
+from tests.support.fake_stripe import Entry
+from utils.domain.bill import Bill, BillRefund, BillState, Closing, RefundState
+from utils.domain.bill_events import WHOLE, Refund, refund_id_of
+from utils.domain.bill_steps import next_step
+from utils.domain.mail import MailKind, MailState
+from utils.domain.order_record import OrderRecord
+
+OWNER_EMAIL = "owner@shop.example"
+# Later events can make these messages untrue before they are sent.
+_MAY_BE_SKIPPED = (MailKind.INSTRUCTIONS, MailKind.SHIPPED, MailKind.REFUNDED, MailKind.ATTENTION)
+
+
+class LiveRule(enum.StrEnum):
+    """The kinds of violation that only a live shop can have."""
+
+    LEDGER = "the provider's ledger differs from the shop's"
+    TWO_LINKS = "an order showed more than one payment page"
+    WRONGLY_PAID = "a bill was called paid without its money"
+    PAYMENT_IGNORED = "a bill that was paid in full is still due"
+    SHIPPED_UNPAID = "an order was shipped unpaid"
+    MONEY_KEPT = "money was kept without an order, or for a closed one"
+    REFUNDED_TWICE = "a refund was made more than once"
+    REFUNDED_TOO_MUCH = "more money was returned than was paid"
+    UNSETTLED = "a bill has not settled"
+    DISPUTE_MISSED = "a dispute is not shown beside its order"
+    MAIL_LOST = "an email never arrived"
+    MAIL_UNEXPECTED = "an email was sent that should not have been"
+
+
+@dataclass
+class _Order:
+    """An approved order, as each party sees it."""
+
+    order_id: str
+    purchase: Purchase
+    exchanges: list[Exchange]
+    record: OrderRecord
+    bill: Bill
+    account: Account
+    entry: Entry
+
+    @property
+    def paid_cents(self) -> int:
+        return self.entry.paid + self.account.received_cents
+
+    @property
+    def returned_cents(self) -> int:
+        return self.entry.refunded + self.account.repaid_cents
+
+    def violation(self, rule: Rule | LiveRule, detail: str = "") -> Violation:
+        return Violation(rule, self.order_id, detail)
+
+
+def check_live(history: History, outcome: Outcome) -> list[Violation]:
+    exchanges: dict[str, list[Exchange]] = defaultdict(list)
+    for exchange in history.exchanges:
+        exchanges[exchange.key].append(exchange)
+    approved = {exchange.order_id: exchange.key for exchange in history.exchanges if exchange.end == APPROVED}
+    violations, orders = [], []
+    for order_id, key in approved.items():
+        if (record := outcome.records.get(order_id)) is None or record.bill is None:
+            violations.append(Violation(Rule.NOT_RECORDED, order_id, "it has no bill"))
+            continue
+        account, entry = outcome.accounts.get(order_id, Account()), outcome.ledger.get(order_id, Entry("eur"))
+        orders.append(_Order(order_id, history.purchases[key], exchanges[key], record, record.bill, account, entry))
+    for find in (_charged_once, _ledgers_agree, _paid_means_paid, _money_is_returned, _refunded_as_requested, _settled):
+        violations += [violation for order in orders for violation in find(order)]
+    for order_id in outcome.ledger.keys() - approved.keys():
+        violations.append(Violation(LiveRule.MONEY_KEPT, order_id, "no client was told of its approval"))
+    return [
+        *violations,
+        *_rejections_are_justified(history),
+        *_each_refund_reached_stripe_once(outcome),
+        *_stock_adds_up(history, outcome, orders),
+        *(violation for order in orders for violation in _outbox_is_complete(order)),
+        *_mail_arrived(outcome, orders),
+    ]
+
+
+def through_stripe(record: OrderRecord) -> tuple[int, int]:
+    """Returns the money that Stripe has received and returned, according to the shop."""
+    if record.bill is None or not record.order.instrument.method.is_hosted:
+        return 0, 0
+    made = (RefundState.PENDING, RefundState.SUCCEEDED)
+    return record.bill.received_cents, sum(it.amount_cents for it in record.bill.refunds if it.state in made)
+
+
+def _charged_once(order: _Order) -> Iterator[Violation]:
+    if len(order.entry.payments) > 1:
+        yield order.violation(Rule.CHARGED_TWICE, str(order.entry.payments))
+    if wrong := set(order.entry.payments) - {order.purchase.amount_cents}:
+        yield order.violation(Rule.CHARGED_WRONGLY, f"{wrong} instead of {order.purchase.amount_cents}")
+    if len(links := {order.bill.url, *(exchange.bill_url for exchange in order.exchanges)} - {""}) > 1:
+        yield order.violation(LiveRule.TWO_LINKS, ", ".join(sorted(links)))
+
+
+def _ledgers_agree(order: _Order) -> Iterator[Violation]:
+    bill, account = order.bill, order.account
+    received, refunded = through_stripe(order.record)
+    repaid = sum(refund.amount_cents for refund in bill.refunds if refund.state is RefundState.REPAID)
+    for what, ours, theirs in (
+        ("paid through Stripe", received, order.entry.paid),
+        ("refunded through Stripe", refunded, order.entry.refunded),
+        ("paid by hand", bill.received_cents - received, account.received_cents),
+        ("repaid by hand", repaid, account.repaid_cents),
+    ):
+        if ours != theirs:
+            yield order.violation(LiveRule.LEDGER, f"{what}: {theirs}, and the shop has {ours}")
+
+
+def _paid_means_paid(order: _Order) -> Iterator[Violation]:
+    bill, amount_cents = order.bill, order.purchase.amount_cents
+    was_called_paid = any(it.bill_state == BillState.PAID or it.confirmation_code for it in order.exchanges)
+    if (bill.is_paid or was_called_paid) and (order.paid_cents != amount_cents or bill.closing):
+        yield order.violation(LiveRule.WRONGLY_PAID, f"{order.paid_cents} of {amount_cents}, {bill.state}")
+    if order.paid_cents == amount_cents and not (bill.is_paid or bill.closing):
+        yield order.violation(LiveRule.PAYMENT_IGNORED)
+    then_cents = order.account.paid_when_packed_cents
+    if (order.record.is_sent and not bill.is_paid) or (then_cents is not None and then_cents < amount_cents):
+        yield order.violation(LiveRule.SHIPPED_UNPAID, f"{then_cents} of {amount_cents}")
+
+
+def _money_is_returned(order: _Order) -> Iterator[Violation]:
+    detail = f"{order.paid_cents} paid, {order.returned_cents} returned"
+    if order.returned_cents > order.paid_cents:
+        yield order.violation(LiveRule.REFUNDED_TOO_MUCH, detail)
+    elif order.returned_cents < order.paid_cents and order.bill.closing:
+        yield order.violation(LiveRule.MONEY_KEPT, detail)
+    elif order.returned_cents < order.paid_cents and WHOLE in order.account.accepted:
+        yield order.violation(Rule.NOT_REFUNDED, detail)
+
+
+def _refunded_as_requested(order: _Order) -> Iterator[Violation]:
+    requests = {refund_id_of(order.order_id, key): request for key, request in order.account.requests.items()}
+    times = Counter(refund.refund_id for refund in order.bill.refunds)
+    for refund_id, request in requests.items():
+        # A request for everything adds no refund if nothing is left.
+        if request.key in order.account.accepted - {WHOLE} and not times[refund_id]:
+            yield order.violation(Rule.NOT_REFUNDED, request.key)
+        if times[refund_id] > 1:
+            yield order.violation(LiveRule.REFUNDED_TWICE, request.key)
+    for refund in order.bill.refunds:
+        if (request := requests.get(refund.refund_id)) is None:
+            # Only the dashboard, or money for a closed bill, causes a refund without a request.
+            if not (refund.operator == "Stripe dashboard" or order.bill.closing) or refund.copies:
+                yield order.violation(Rule.REFUNDED_FOR_NOTHING, refund.refund_id)
+        elif not _matches(order, refund, request):
+            yield order.violation(Rule.REFUND_CONTRADICTED, f"{refund} for {request}")
+
+
+def _matches(order: _Order, refund: BillRefund, request: Refund) -> bool:
+    if refund.restock != (request.restock and bool(refund.copies)):
+        return False
+    if request.key == WHOLE:
+        return not order.record.items_left
+    prices = {item.title: item.unit_price_cents for item in order.record.order.items}
+    amount_cents = request.amount_cents or sum(prices[title] * count for title, count in request.copies.items())
+    # Only the part that the dashboard has not refunded meanwhile is repaid by hand.
+    is_rest = refund.state is RefundState.REPAID and refund.amount_cents < amount_cents
+    return refund.copies == request.copies and (refund.amount_cents == amount_cents or is_rest)
+
+
+def _settled(order: _Order) -> Iterator[Violation]:
+    """At the end, every payment page has expired, every refund has ended, and the owner has repaid what was owed."""
+    bill = order.bill
+    is_page_due = order.purchase.means is PaymentMethod.STRIPE and bill.state is BillState.DUE
+    if next_step(bill) is not None or bill.owed_cents or is_page_due:
+        yield order.violation(LiveRule.UNSETTLED, f"{bill.state}, {next_step(bill)}")
+    if order.account.is_disputed and not any(notice.key.startswith("du_") for notice in bill.notices):
+        yield order.violation(LiveRule.DISPUTE_MISSED)
+
+
+def _rejections_are_justified(history: History) -> Iterator[Violation]:
+    for exchange in {exchange.key: exchange for exchange in history.exchanges if exchange.end == REJECTED}.values():
+        may_sell_out = not history.purchases[exchange.key].items.keys() <= set(PLENTIFUL)
+        if not may_sell_out or set(exchange.reason_codes) != {"out_of_stock"}:
+            yield Violation(Rule.WRONGLY_REJECTED, exchange.order_id, ", ".join(exchange.reason_codes))
+
+
+def _each_refund_reached_stripe_once(outcome: Outcome) -> Iterator[Violation]:
+    for refund, times in Counter(outcome.refunds).items():
+        if refund.refund_id and times > 1:
+            yield Violation(LiveRule.REFUNDED_TWICE, refund.order_id, f"Stripe has {refund.refund_id} {times} times")
+
+
+def _stock_adds_up(history: History, outcome: Outcome, orders: list[_Order]) -> Iterator[Violation]:
+    kept: Counter[str] = Counter()
+    for order in orders:
+        if not order.bill.closing:
+            kept.update(order.purchase.items)
+        for refund in order.bill.refunds:
+            if refund.restock:
+                kept.subtract(refund.copies)
+    for title, initial in history.initial_stock.items():
+        left = outcome.stock.get(title, 0)
+        if kept[title] > initial or left < 0:
+            yield Violation(Rule.OVERSOLD, title, f"{kept[title]} of {initial}")
+        if initial != left + kept[title]:
+            yield Violation(Rule.STOCK, title, f"{initial} at first, {kept[title]} kept, {left} left")
+
+
+def _outbox_is_complete(order: _Order) -> Iterator[Violation]:
+    bill, is_manual = order.bill, order.purchase.means is not PaymentMethod.STRIPE
+    returned = sum(r.amount_cents > 0 and r.state in (RefundState.SUCCEEDED, RefundState.REPAID) for r in bill.refunds)
+    # The least and the most of each kind. A refund can be announced, fail, and be announced again once it is repaid.
+    expected = {
+        MailKind.INSTRUCTIONS: (is_manual,) * 2,
+        MailKind.RECEIPT: (bill.is_paid,) * 2,
+        MailKind.NEW_ORDER: (is_manual or bill.is_paid,) * 2,
+        MailKind.SHIPPED: (order.record.is_sent,) * 2,
+        MailKind.LAPSED: (bill.closing not in (None, Closing.WITHDRAWN),) * 2,
+        MailKind.REFUNDED: (returned, 2 * len(bill.refunds)),
+        MailKind.ATTENTION: (bool(bill.notices), len(bill.notices) + len(bill.refunds)),
+    }
+    found = Counter(mail.kind for mail in order.record.mails)
+    for kind, (least, most) in expected.items():
+        if found[kind] < least:
+            yield order.violation(LiveRule.MAIL_LOST, f"the outbox has {found[kind]} × {kind}")
+        elif found[kind] > most:
+            yield order.violation(LiveRule.MAIL_UNEXPECTED, f"the outbox has {found[kind]} × {kind}")
+
+
+def _mail_arrived(outcome: Outcome, orders: list[_Order]) -> Iterator[Violation]:
+    """A message may arrive again, but only with its Message-ID. Any other id is in no outbox."""
+    arrived = {letter.message_id for letter in outcome.letters}
+    recipients = {}
+    for order in orders:
+        for number, mail in enumerate(order.record.mails):
+            key = message_id(order.order_id, number)
+            recipients[key] = (OWNER_EMAIL if mail.kind.is_for_owner else order.purchase.contact,)
+            is_skipped = mail.state is MailState.SKIPPED and mail.kind in _MAY_BE_SKIPPED
+            if not is_skipped and (mail.state is not MailState.SENT or key not in arrived):
+                yield order.violation(LiveRule.MAIL_LOST, f"{mail.kind} is {mail.state}")
+    for letter in outcome.letters:
+        if recipients.get(letter.message_id) != letter.recipients:
+            yield Violation(LiveRule.MAIL_UNEXPECTED, letter.message_id, f"to {', '.join(letter.recipients)}")

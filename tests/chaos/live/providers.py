@@ -1,0 +1,58 @@
+"""The faults of Stripe and of the mail server, and the passing of Stripe's time."""
+
+import random
+import threading
+from collections import Counter
+
+from tests.chaos.actor import Actor
+from tests.support.fake_stripe import FakeStripe
+from tests.support.mail_server import MailServer
+
+# The share of Stripe's requests, and of the messages, that meet a fault.
+STRIPE_FAULT_RATE = 0.08
+MAIL_FAULT_RATE = 0.05
+CALM_S = (2.0, 8.0)
+OUTAGE_S = (0.5, 3.0)
+# This is longer than a payment page lives.
+JUMP_S = 3 * 3600
+
+
+class Providers(Actor):
+    """Makes Stripe and the mail server unreliable until `closing` is set, and then heals them."""
+
+    def __init__(self, seed: int, closing: threading.Event, stripe: FakeStripe, mail: MailServer) -> None:
+        super().__init__("providers", closing)
+        self._seed, self._random, self._stripe, self._mail = seed, random.Random(seed), stripe, mail
+        self._outages: Counter[str] = Counter()
+
+    def faults(self) -> Counter[str]:
+        return (
+            Counter({f"Stripe: {fault.value}": count for fault, count in self._stripe.faults_injected.items()})
+            + Counter({f"mail: {fault}": count for fault, count in self._mail.faults.items()})
+            + self._outages
+        )
+
+    def expire_pages(self) -> None:
+        """Stripe's clock jumps ahead and back. If it stayed ahead, all events would look recent for ever."""
+        self._stripe.advance(JUMP_S)
+        self._stripe.advance(-JUMP_S)
+
+    def _work(self) -> None:
+        stripe, mail = self._stripe, self._mail
+        stripe.inject_randomly(STRIPE_FAULT_RATE, seed=self._seed)
+        mail.fail_randomly(MAIL_FAULT_RATE, seed=self._seed)
+        while not self._closing.wait(self._random.uniform(*CALM_S)):
+            stripe.refund_status = self._random.choice(("succeeded", "succeeded", "pending"))
+            if self._random.random() < 0.6:
+                self.expire_pages()
+            if outage := self._random.choice(("Stripe: outage", "Stripe: key revoked", "mail: outage", "", "")):
+                self._outages[outage] += 1
+                stripe.is_down, stripe.is_key_revoked = outage == "Stripe: outage", outage == "Stripe: key revoked"
+                if outage == "mail: outage":
+                    mail.stop()
+                self._closing.wait(self._random.uniform(*OUTAGE_S))
+                stripe.is_down = stripe.is_key_revoked = False
+                mail.start()
+        stripe.heal()
+        stripe.refund_status = "succeeded"
+        mail.fail_randomly(0)
