@@ -1,0 +1,405 @@
+"""Failures that other shops have reported, replayed on one live bookstore with the fake Stripe.
+
+Each docstring names the report on GitHub. "woo-stripe" is woocommerce/woocommerce-gateway-stripe.
+"""
+
+import io
+import os
+import secrets
+import signal
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+
+from bookstore.launcher.system import PAYMENT
+from bookstore.shop import catalogue, orders, packing, refunds, settings
+from bookstore.shop.connection import Shop
+from bookstore.shop.customers import CustomerData
+from bookstore.shop.errors import InvalidInputError, UnavailableError
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import order_body
+from tests.support.fake_stripe import FakeStripe, Fault, NotPayable
+from tests.support.shop import executor_leader, leader, stock
+from tests.support.waiting import eventually
+from utils.domain.bill import Bill, BillState, RefundState
+
+pytestmark = pytest.mark.system
+
+HOUR_S, DAY_S = 3_600, 86_400
+SETTINGS = """
+name = "Quay Books"
+email = "orders@quay-books.example"
+address = "2 Quay Street\\nWhitby YO21 1AA\\nUnited Kingdom"
+url = "https://quay-books.example"
+currency = "{currency}"
+
+[texts]
+terms = "We ship after your payment."
+
+[[delivery]]
+name = "Standard"
+countries = ["{country}"]
+price = "0"
+
+[payment.stripe]
+minutes = {minutes}
+"""
+
+
+class LiveShop:
+    """What customers do through REST, and what the owner does through the library."""
+
+    def __init__(self, system: RunningSystem, http: httpx.Client, library: Shop) -> None:
+        self.system, self.http, self.library = system, http, library
+
+    def configure(self, *, currency: str = "GBP", country: str = "GB", minutes: int = 35) -> None:
+        text = SETTINGS.format(currency=currency, country=country, minutes=minutes)
+        preview = settings.preview_settings(self.library, settings.read_file(io.BytesIO(text.encode())))
+        settings.apply_settings(self.library, preview, keep_prices=True)
+
+        def is_applied() -> bool:
+            shown = self.http.get("/shop").json()
+            return shown["live"] and (shown["currency"], shown["delivery"][0]["countries"]) == (currency, [country])
+
+        eventually(is_applied, "the storefront has the settings")
+
+    def new_book(self, *, copies: int = 1, price: str = "12.50") -> str:
+        title = f"Tide Tables {secrets.token_hex(4)}"
+        catalogue.add_book(self.library, title, price=price, copies=str(copies))
+        basket = {"items": [{"name": title, "quantity": 1}], "country": "GB"}
+        eventually(lambda: self.http.post("/quote", json=basket).is_success, "the book is on sale")
+        return title
+
+    def copies(self, title: str) -> int:
+        return stock(self.system)[catalogue.get_book(self.library, title, include_removed=True).key]
+
+    def submit(self, *titles: str, key: str = "", route: str = "/v2/checkout") -> dict[str, Any]:
+        """Sends the request again while the shop asks for that, as the storefront does."""
+        body = order_body(*((title, 1) for title in titles), paymentMethod="stripe")
+        del body["creditCard"]
+        return self._response("POST", route, json=body, headers={"Idempotency-Key": key or secrets.token_hex(8)})
+
+    def status(self, order_id: str) -> dict[str, Any]:
+        return self._response("GET", f"/v2/orders/{order_id}")
+
+    def withdraw(self, order_id: str) -> dict[str, Any]:
+        return self._response("POST", f"/v2/orders/{order_id}/cancel")
+
+    def outcome(self, order_id: str) -> dict[str, Any]:
+        def rejected_or_payable() -> dict[str, Any] | None:
+            order = self.status(order_id)
+            return order if order["status"] == "Order Rejected" or order.get("bill", {}).get("url") else None
+
+        return eventually(rejected_or_payable, lambda: f"a link or a rejection: {self.status(order_id)}")
+
+    def order(self, *titles: str) -> tuple[str, str]:
+        """Returns the order's id and the link to its payment page."""
+        order = self.outcome(self.submit(*titles)["orderId"])
+        assert order["status"] == "Order Approved", order
+        return order["orderId"], order["bill"]["url"]
+
+    def bill(self, order_id: str) -> Bill:
+        """Unlike a customer's visit, this does not prompt a read of the payment page."""
+
+        def read() -> Bill | None:
+            try:
+                return orders.bill_of(orders.get_order(self.library, order_id))
+            except UnavailableError:
+                return None
+
+        return eventually(read, "the queue returns the bill")
+
+    def wait_for(self, order_id: str, state: BillState) -> Bill:
+        eventually(lambda: self.bill(order_id).state is state, lambda: f"{state}: {self.bill(order_id)}", 60)
+        return self.bill(order_id)
+
+    def refund(self, order_id: str) -> None:
+        refunds.refund_order(self.library, order_id, operator="ada", reason="Returned unopened.")
+
+    def pack(self, folder: Path) -> set[str]:
+        """Returns the ids of the orders that were packed."""
+        packing_list = packing.pack(self.library, folder, operator="ada").packing_list
+        packed = orders.iter_orders(self.library, packing_list=packing_list) if packing_list else ()
+        return {record.order_id for record in packed}
+
+    def _response(self, method: str, path: str, **options: Any) -> dict[str, Any]:
+        def attempt() -> httpx.Response | None:
+            response = self.http.request(method, path, **options)
+            return None if response.status_code in (409, 503, 504) else response
+
+        response = eventually(attempt, f"{method} {path} gets a definite response")
+        assert response.is_success, response.text
+        return response.json()
+
+
+@pytest.fixture(scope="module")
+def account() -> Iterator[FakeStripe]:
+    with FakeStripe(is_live=True) as fake:
+        yield fake
+
+
+@pytest.fixture
+def stripe(account: FakeStripe) -> Iterator[FakeStripe]:
+    yield account
+    account.heal()
+    account.refund_status = "succeeded"
+
+
+@pytest.fixture(scope="module")
+def shop(tmp_path_factory: pytest.TempPathFactory, account: FakeStripe) -> Iterator[LiveShop]:
+    environment = {"BILL_READ_INTERVAL_S": "0.2", "PROVIDER_EVENTS_INTERVAL_S": "0.5"}
+    with (
+        RunningSystem(tmp_path_factory.mktemp("live"), environment | account.environment) as system,
+        httpx.Client(base_url=system.orchestrator_url, timeout=120, trust_env=False) as http,
+        Shop(
+            database_nodes=[system.address(node) for node in system.state.nodes("db_node")],
+            queue_nodes=[system.address(node) for node in system.state.nodes("order_queue")],
+            customers=CustomerData((system.data_directory / "secrets" / "order_id_key").read_text()),
+        ) as library,
+    ):
+        live = LiveShop(system, http, library)
+        live.configure()
+        yield live
+
+
+def paid_order(shop: LiveShop, stripe: FakeStripe, title: str) -> str:
+    order_id, url = shop.order(title)
+    stripe.pay(url)
+    shop.wait_for(order_id, BillState.PAID)
+    return order_id
+
+
+def wait_for_requests(stripe: FakeStripe, endpoint: str, naming: str = "") -> None:
+    """Waits until a new request was handled to the end, which the arrival of the one after it proves."""
+
+    def requests() -> int:
+        return sum(naming in call.path for call in stripe.calls_to(endpoint))
+
+    before = requests()
+    eventually(lambda: requests() >= before + 2, f"two more requests to {endpoint}")
+
+
+def test_of_two_buyers_of_the_last_copy_only_one_can_pay(shop: LiveShop, stripe: FakeStripe) -> None:
+    """medusajs/medusa#4946: a customer was charged after the stock was gone."""
+    title = shop.new_book()
+    with ThreadPoolExecutor() as pool:
+        submitted = list(pool.map(shop.submit, [title, title]))
+    winner, loser = sorted((shop.outcome(order["orderId"]) for order in submitted), key=lambda order: order["status"])
+    assert (winner["bill"]["state"], loser["status"]) == ("due", "Order Rejected")
+    assert ("bill" in loser, stripe.sessions(loser["orderId"]), shop.copies(title)) == (False, [], 0)
+
+
+def test_a_payment_is_found_although_the_shop_was_down_and_the_customer_never_returns(
+    shop: LiveShop, stripe: FakeStripe
+) -> None:
+    """medusajs/medusa#12790: a customer paid, but got no order."""
+    order_id, url = shop.order(title := shop.new_book())
+    system = shop.system
+    pids = [system.pid(name) for name in (PAYMENT, leader(system, "order_queue"), executor_leader(system)[0])]
+    try:
+        for pid in pids:
+            os.kill(pid, signal.SIGSTOP)
+        stripe.pay(url)
+    finally:
+        for pid in pids:
+            os.kill(pid, signal.SIGKILL)
+    assert shop.wait_for(order_id, BillState.PAID).received_cents == 1_250
+    assert (stripe.ledger()[order_id].payments, shop.copies(title)) == ([1_250], 0)
+
+
+def test_an_order_stands_although_its_book_and_its_delivery_change_during_the_payment(
+    shop: LiveShop, stripe: FakeStripe, tmp_path: Path
+) -> None:
+    """saleor/saleor#10925: shipping became invalid during the payment, and the money was kept without an order."""
+    order_id, url = shop.order(title := shop.new_book())
+    catalogue.edit_book(shop.library, title, price="99.00")
+    catalogue.remove_book(shop.library, title)
+    shop.configure(country="IE")
+    try:
+        stripe.pay(url)
+        shop.wait_for(order_id, BillState.PAID)
+        assert shop.status(order_id)["bill"]["paidCents"] == stripe.ledger()[order_id].net == 1_250
+        assert order_id in shop.pack(tmp_path)
+    finally:
+        shop.configure()
+
+
+def test_a_payment_in_the_last_second_that_is_read_late_keeps_its_copy(shop: LiveShop, stripe: FakeStripe) -> None:
+    """pretix/pretix#74: a customer paid after the quota had run out."""
+    # Stripe's clock is a day behind, so the deadline that it reports has long passed on the shop's clock.
+    behind_s = stripe.now() - int(time.time()) + DAY_S
+    stripe.advance(-behind_s)
+    order_id, url = shop.order(title := shop.new_book())
+    stripe.is_down = True
+    wait_for_requests(stripe, "sessions.retrieve", shop.bill(order_id).session_id)
+    stripe.advance(stripe.session(url)["expires_at"] - stripe.now() - 60)
+    stripe.pay(url)
+    stripe.advance(behind_s)
+    wait_for_requests(stripe, "sessions.retrieve", shop.bill(order_id).session_id)
+    assert (shop.bill(order_id).state, shop.copies(title)) == (BillState.DUE, 0)
+    stripe.heal()
+    shop.wait_for(order_id, BillState.PAID)
+    assert shop.copies(title) == 0
+
+
+def test_a_payment_abandoned_in_authentication_returns_its_copy_once(shop: LiveShop, stripe: FakeStripe) -> None:
+    """pretix/pretix#2629: an abandoned payment never expired."""
+    order_id, url = shop.order(title := shop.new_book(copies=3))
+    stripe.begin_authentication(url, outlives_page=True)
+    stripe.advance(HOUR_S)
+    wait_for_requests(stripe, "sessions.retrieve", shop.bill(order_id).session_id)
+    assert (shop.bill(order_id).state, shop.copies(title)) == (BillState.DUE, 2)
+    stripe.finish_authentication(url, succeeds=False)
+    shop.wait_for(order_id, BillState.LAPSED)
+    # The owner's cancellation comes too late, and must not return the copy again.
+    shop.refund(order_id)
+    bill = shop.status(order_id)["bill"]
+    assert (bill["state"], bill["cause"], "url" in bill, shop.copies(title)) == ("lapsed", "expired", False, 3)
+
+
+def test_repeated_clicks_and_a_killed_leader_give_one_link_and_one_charge(shop: LiveShop, stripe: FakeStripe) -> None:
+    """Attendize/Attendize#982: fast clicks charged a customer four times."""
+    title, key = shop.new_book(copies=5), secrets.token_hex(8)
+    with stripe.hold("sessions.create") as arrived, ThreadPoolExecutor() as pool:
+        (order_id,) = {order["orderId"] for order in pool.map(lambda _: shop.submit(title, key=key), range(4))}
+        eventually(arrived.is_set, "the leader asks for a page")
+        os.kill(shop.system.pid(executor_leader(shop.system)[0]), signal.SIGKILL)
+        url = shop.outcome(order_id)["bill"]["url"]
+    eventually(lambda: len(stripe.sessions(order_id)) >= 2, "Stripe also creates the page of the killed leader")
+    assert shop.submit(title, key=key, route="/checkout")["bill"]["url"] == url
+    stripe.pay(url)
+    shop.wait_for(order_id, BillState.PAID)
+    assert (stripe.ledger()[order_id].payments, shop.copies(title)) == ([1_250], 4)
+
+
+def test_the_return_the_poll_and_the_event_pay_a_bill_once(shop: LiveShop, stripe: FakeStripe, tmp_path: Path) -> None:
+    """woo-stripe#2331: the customer's return and the webhook both completed the order."""
+    order_id, url = shop.order(title := shop.new_book(copies=3))
+    # The return address proves nothing.
+    assert shop.status(order_id)["bill"]["state"] == "due"
+    stripe.pay(url)
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(shop.status, [order_id] * 6))
+    paid = shop.wait_for(order_id, BillState.PAID)
+    assert order_id in shop.pack(tmp_path)
+    wait_for_requests(stripe, "events.list")
+    assert (shop.status(order_id)["bill"]["paidCents"], shop.bill(order_id), shop.copies(title)) == (1_250, paid, 2)
+    assert order_id not in shop.pack(tmp_path)
+
+
+def test_neither_an_unpaid_order_nor_one_refunded_in_the_dashboard_is_packed(
+    shop: LiveShop, stripe: FakeStripe, tmp_path: Path
+) -> None:
+    """woo-stripe#1378 and woo-stripe#335: the hold on a card expired or was released, and the order went on."""
+    title = shop.new_book(copies=4)
+    unpaid, _ = shop.order(title)
+    good, refunded, partly_refunded = (paid_order(shop, stripe, title) for _ in range(3))
+    stripe.refund_in_dashboard(partly_refunded, 100)
+    stripe.refund_in_dashboard(refunded)
+    shop.wait_for(refunded, BillState.REFUNDED)
+    eventually(lambda: shop.bill(partly_refunded).refunded_cents == 100, "the shop learns of the partial refund")
+    assert shop.pack(tmp_path) & {unpaid, good, refunded, partly_refunded} == {good}
+
+
+def test_a_refund_that_succeeds_and_then_fails_is_owed(shop: LiveShop, stripe: FakeStripe) -> None:
+    """woo-stripe#4405: a failed refund was shown as done."""
+    order_id = paid_order(shop, stripe, shop.new_book())
+    shop.refund(order_id)
+    stripe.fail_refund(shop.wait_for(order_id, BillState.REFUNDED).refunds[0].provider_id)
+    assert shop.wait_for(order_id, BillState.REFUND_OWED).owed_cents == 1_250
+    wait_for_requests(stripe, "events.list")
+    bill = shop.status(order_id)["bill"]
+    assert (bill["state"], bill["refundedCents"], len(stripe.refunds(order_id))) == ("refundOwed", 0, 1)
+
+
+def test_a_refund_that_is_pending_beyond_the_life_of_its_key_is_made_once(shop: LiveShop, stripe: FakeStripe) -> None:
+    """craftcms/commerce-stripe#134: a pending refund was shown as failed."""
+    order_id = paid_order(shop, stripe, title := shop.new_book())
+    stripe.refund_status = "pending"
+    # The response is lost, and Stripe stays unreachable until the idempotency key has expired.
+    stripe.inject(Fault.DROP_AFTER, "refunds.create")
+    with stripe.hold("refunds.create") as arrived:
+        shop.refund(order_id)
+        eventually(arrived.is_set, "the refund reaches Stripe")
+        stripe.is_down = True
+    (refund,) = eventually(lambda: stripe.refunds(order_id), "Stripe has the refund")
+    stripe.advance(2 * DAY_S)
+    stripe.heal()
+    eventually(lambda: shop.copies(title) == 1, "the copy returns while the refund is pending")
+    assert shop.bill(order_id).refunds[0].state is RefundState.PENDING
+    assert shop.status(order_id)["bill"]["state"] == "refunding"
+    stripe.settle_refund(refund["id"])
+    shop.wait_for(order_id, BillState.REFUNDED)
+    assert stripe.ledger()[order_id].refunds == [1_250]
+
+
+def test_the_events_of_other_sites_on_the_account_are_ignored(shop: LiveShop, stripe: FakeStripe) -> None:
+    """woo-stripe#4951: another site's event crashed the handler."""
+    order_id = paid_order(shop, stripe, shop.new_book())
+    line = {"quantity": 1, "price_data": {"currency": "usd", "unit_amount": 900, "product_data": {"name": "Tea"}}}
+    request = {"mode": "payment", "line_items": [line], "success_url": "https://tea.example/"}
+    # The last site is another bookstore, whose ids look like ours.
+    for metadata in ({}, {"order_id": "1041"}, {"order_id": "f" * 32, "currency": "USD"}):
+        page = stripe.create_session(request | {"metadata": metadata, "payment_intent_data": {"metadata": metadata}})
+        stripe.pay(page["id"])
+        stripe.refund_in_dashboard(page["id"], 100)
+        stripe.dispute(page["id"])
+    wait_for_requests(stripe, "events.list")
+    dispute = stripe.dispute(order_id)
+    eventually(lambda: shop.bill(order_id).notices, "the shop still learns of its own events")
+    bill = shop.bill(order_id)
+    assert ([notice.key for notice in bill.notices], bill.refunds) == ([dispute], ())
+
+
+def test_a_buyer_who_goes_back_and_changes_the_basket_gets_the_last_copy(shop: LiveShop, stripe: FakeStripe) -> None:
+    """woocommerce/woocommerce#67354: buyers were blocked by their own hold on the stock."""
+    last, other = shop.new_book(), shop.new_book()
+    first_id, first_url = shop.order(last)
+    eventually(lambda: shop.withdraw(first_id)["bill"]["state"] == "lapsed", "the first order lapses")
+    second_id, second_url = shop.order(last, other)
+    with pytest.raises(NotPayable):
+        stripe.pay(first_url)
+    stripe.pay(second_url)
+    assert shop.wait_for(second_id, BillState.PAID).received_cents == 2_500
+    assert (shop.copies(last), shop.copies(other)) == (0, 0)
+
+
+def test_yen_kronur_and_pounds_reach_stripe_in_its_units(shop: LiveShop, stripe: FakeStripe) -> None:
+    """Paymenter/Paymenter#1258: yen were charged 100 times over."""
+    try:
+        for currency, price, part, payment, refund in (
+            ("JPY", "1250", "200", 1_250, 200),
+            ("ISK", "1250", "200", 125_000, 20_000),
+            ("GBP", "12.50", "2.00", 1_250, 200),
+        ):
+            shop.configure(currency=currency)
+            order_id = paid_order(shop, stripe, shop.new_book(price=price))
+            refunds.refund_part(shop.library, order_id, operator="ada", reason="A torn page.", amount=part)
+            assert shop.wait_for(order_id, BillState.PAID).refunded_cents == 200
+            entry = stripe.ledger()[order_id]
+            assert (entry.currency, entry.payments, entry.refunds) == (currency.lower(), [payment], [refund])
+    finally:
+        shop.configure()
+
+
+def test_no_setting_clock_or_late_retry_gives_an_expiry_out_of_bounds(shop: LiveShop, stripe: FakeStripe) -> None:
+    """alexmorrisnz/moodle-paygw_stripe#72: an expiry out of bounds broke every checkout."""
+    for minutes in (10, 2_000):
+        with pytest.raises(InvalidInputError, match="minutes"):
+            shop.configure(minutes=minutes)
+    title = shop.new_book(copies=2)
+    for skew_s in (-3 * HOUR_S, 3 * HOUR_S):
+        stripe.inject(Fault.ERROR_BEFORE, "sessions.create")
+        with stripe.hold("sessions.create") as arrived:
+            order_id = shop.submit(title)["orderId"]
+            eventually(arrived.is_set, "the first attempt reaches Stripe")
+            stripe.advance(skew_s)
+            # A response from before the jump, if still on its way, would tell the shop the old time.
+            wait_for_requests(stripe, "events.list")
+        page = stripe.session(shop.outcome(order_id)["bill"]["url"])
+        assert 30 * 60 <= page["expires_at"] - page["created"] <= 35 * 60
