@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from utils.domain.bill import Bill, BillRefund, Closing, Notice, RefundState
+from utils.domain.bill import OWED, Bill, BillRefund, Closing, Notice, RefundState
 from utils.domain.money import format_cents
 from utils.domain.order import PaymentMethod, QueuedOrder
 
@@ -160,8 +160,8 @@ def apply(order: QueuedOrder, bill: Bill, event: BillEvent, at_ms: int) -> Bill:
         case Restocked(""):
             return replace(bill, restocked=True) if bill.closing else bill
         case Restocked(refund_id):
-            refunds = (replace(r, restocked=True) if r.refund_id == refund_id else r for r in bill.refunds)
-            return replace(bill, refunds=tuple(refunds))
+            refund = _refund_with(bill, refund_id)
+            return bill if refund is None else _with(bill, replace(refund, restocked=True))
         case Repaid(refund_ids):
             return _repaid(bill, refund_ids)
         case Noticed(key, text):
@@ -263,39 +263,58 @@ def _part(order: QueuedOrder, bill: Bill, request: Refund, left: dict[str, int])
 
 
 def _refund_reported(order: QueuedOrder, bill: Bill, report: RefundReported, at_ms: int) -> Bill:
-    refund_id = report.refund_id or refund_id_of(order.order_id, f"\0{report.provider_id}")
-    known = next((refund for refund in bill.refunds if refund.refund_id == refund_id), None)
-    amount = _amount(order, report.amount_cents if known is None else known.amount_cents)
-    if known is None:
-        if not bill.received_cents:
-            raise BillRefusedError("its payment is not recorded yet")
-        refund = BillRefund(refund_id, report.amount_cents, operator="Stripe dashboard", requested_at_ms=at_ms)
-        bill = replace(bill, refunds=(*bill.refunds, refund))
-        bill = _noticed(bill, refund_id, f"{amount} was refunded in Stripe's dashboard.")
-        return _refund_reported(order, bill, report, at_ms)
-    if known.provider_id and report.provider_id not in ("", known.provider_id):
-        # The provider has a second refund with this id, which is counted like one that the shop did not request.
-        return _refund_reported(order, bill, replace(report, refund_id=""), at_ms)
-    if known.state is RefundState.REPAID and not known.provider_id and report.state is RefundState.SUCCEEDED:
-        return _noticed(bill, f"{refund_id} twice", f"Stripe refunded {amount} that was already repaid by hand.")
+    known = _refund_with(bill, report.refund_id)
+    if known is None or _is_another(known, report):
+        refund_id = refund_id_of(order.order_id, f"\0{report.provider_id}")
+        if _refund_with(bill, refund_id) is None:
+            bill = _with_unrequested(order, bill, report, refund_id, at_ms)
+        known = _refund_with(bill, refund_id)
+        assert known is not None
     if _PROGRESS.index(report.state) <= _PROGRESS.index(known.state):
         return bill
-    changed = replace(known, state=report.state, provider_id=report.provider_id, detail=report.detail)
-    bill = replace(bill, refunds=tuple(changed if refund is known else refund for refund in bill.refunds))
+    bill = _with(bill, replace(known, state=report.state, provider_id=report.provider_id, detail=report.detail))
     if report.state is RefundState.FAILED:
-        return _noticed(bill, f"{refund_id} failed", f"The refund of {amount} failed: {report.detail}")
+        text = f"The refund of {_amount(order, known.amount_cents)} failed: {report.detail}"
+        return _noticed(bill, f"{known.refund_id} failed", text)
     return bill
 
 
+def _is_another(known: BillRefund, report: RefundReported) -> bool:
+    """Whether the provider has made a refund with this id, although another one or a repayment has taken its place."""
+    is_taken = known.provider_id != "" or known.state is RefundState.REPAID
+    return is_taken and report.provider_id not in ("", known.provider_id)
+
+
+def _with_unrequested(order: QueuedOrder, bill: Bill, report: RefundReported, refund_id: str, at_ms: int) -> Bill:
+    """Adds a refund that the shop did not expect, so that the bill's amounts equal the provider's."""
+    if not bill.received_cents:
+        raise BillRefusedError("its payment is not recorded yet")
+    amount = _amount(order, report.amount_cents)
+    text = f"Stripe refunded {amount} that the shop had already returned or given up on."
+    if not report.refund_id:
+        text = f"{amount} was refunded in Stripe's dashboard."
+        # An owner who refunds exactly what is owed has repaid it. This holds whether or not they have confirmed that.
+        for owed in bill.refunds:
+            if owed.state in (*OWED, RefundState.REPAID) and owed.amount_cents == report.amount_cents:
+                bill = _with(bill, replace(owed, state=RefundState.REPAID, amount_cents=0))
+                break
+    refund = BillRefund(refund_id, report.amount_cents, operator="Stripe dashboard", requested_at_ms=at_ms)
+    return _noticed(replace(bill, refunds=(*bill.refunds, refund)), refund_id, text)
+
+
+def _refund_with(bill: Bill, refund_id: str) -> BillRefund | None:
+    return next((refund for refund in bill.refunds if refund.refund_id == refund_id), None)
+
+
+def _with(bill: Bill, changed: BillRefund) -> Bill:
+    return replace(bill, refunds=tuple(changed if r.refund_id == changed.refund_id else r for r in bill.refunds))
+
+
 def _repaid(bill: Bill, refund_ids: tuple[str, ...]) -> Bill:
-    for number, refund in enumerate(bill.refunds):
-        if (
-            refund.refund_id in refund_ids
-            and refund.state in (RefundState.OWED, RefundState.FAILED)
-            and bill.owed_cents
-        ):
-            repaid = replace(refund, state=RefundState.REPAID, amount_cents=min(refund.amount_cents, bill.owed_cents))
-            bill = replace(bill, refunds=(*bill.refunds[:number], repaid, *bill.refunds[number + 1 :]))
+    for refund in bill.refunds:
+        if refund.refund_id in refund_ids and refund.state in OWED and bill.owed_cents:
+            amount_cents = min(refund.amount_cents, bill.owed_cents)
+            bill = _with(bill, replace(refund, state=RefundState.REPAID, amount_cents=amount_cents))
     return bill
 
 

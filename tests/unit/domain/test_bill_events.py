@@ -142,3 +142,19 @@ def test_a_refund_in_the_dashboard_is_counted_and_settles_what_is_owed() -> None
     bill = after(OPENED, PAID, Refund(), reported(RefundState.OWED, whole, ""), dashboard, Repaid((whole,)))
     assert (bill.state, bill.refunded_cents, bill.owed_cents) == (BillState.REFUNDED, 2_999, 0)
     assert [notice.text for notice in bill.notices] == ["29.99 GBP was refunded in Stripe's dashboard."]
+
+
+def test_an_owed_refund_that_is_repaid_in_the_dashboard_counts_once() -> None:
+    failed = (OPENED, PAID, ONE_COPY, Restocked(ONE), reported(RefundState.FAILED))
+    dashboard = reported(RefundState.SUCCEEDED, "", "re_9")
+    for events in ((dashboard, Repaid((ONE,))), (Repaid((ONE,)), dashboard)):
+        bill = after(*failed, *events)
+        assert (bill.state, bill.refunded_cents, bill.refunded_copies("Book A")) == (BillState.PAID, 1_250, 1)
+
+
+def test_a_refund_that_stripe_makes_after_it_was_repaid_is_counted_and_shown() -> None:
+    bill = after(
+        OPENED, PAID, ONE_COPY, reported(RefundState.OWED, ONE, ""), Repaid((ONE,)), reported(RefundState.SUCCEEDED)
+    )
+    assert bill.refunded_cents == 2_500
+    assert bill.notices[0].text == "Stripe refunded 12.50 GBP that the shop had already returned or given up on."
