@@ -98,7 +98,6 @@ def _templates() -> Environment:
     # The storefront's index.html is the layout template. The same file is served statically, so its Jinja blocks are
     # written as HTML comments.
     layout = re.sub(r"<!-- (block \w+|endblock) -->", r"{% \1 %}", _STOREFRONT.read_text(encoding="utf-8"))
-    layout = layout.replace(">Bookstore<", ">{{ shop.name }}<")
     templates = Environment(
         loader=ChoiceLoader([DictLoader({"layout.html": layout}), FileSystemLoader(_TEMPLATES)]),
         autoescape=True,

@@ -3,6 +3,7 @@
 // A line has a `bookId`, a `quantity`, and the `title` that the book had when it was added. Earlier versions of this
 // page stored no id. Such a line is identified by its title until `identify` gives it an id.
 
+import { settings } from "./settings.js";
 import { read, write } from "./storage.js";
 
 const STORAGE_KEY = "bookstore.basket";
@@ -44,9 +45,10 @@ export class Basket extends EventTarget {
     return this.lines.reduce((sum, line) => sum + line.quantity, 0);
   }
 
-  // A first visit starts with a sample basket. This method removes the sample books that the shop does not sell.
+  // Unless the shop is live, a first visit starts with a sample basket. This method removes the sample books that the
+  // shop does not sell.
   removeUnsold(isSold) {
-    if (read(STORAGE_KEY) === null && !FIRST_VISIT.every(isSold)) {
+    if (read(STORAGE_KEY) === null && !this.lines.every(isSold)) {
       this.#change((basket) => (basket.lines = basket.lines.filter(isSold)));
     }
   }
@@ -98,6 +100,21 @@ export class Basket extends EventTarget {
     });
   }
 
+  // Puts back the lines of an order that was cancelled unpaid, without doubling a book that was added again. Only the
+  // first call for an order has an effect, in whichever tab. Returns true if it was this call.
+  putBack(orderId, lines) {
+    const isFirst = !stored().putBack.includes(orderId);
+    if (isFirst) {
+      this.#change((basket) => {
+        basket.putBack = [...basket.putBack, orderId].slice(-BOUGHT_MAX);
+        for (const line of lines) {
+          setQuantity(basket, line, Math.max(line.quantity, lineOf(basket, line)?.quantity ?? 0));
+        }
+      });
+    }
+    return isFirst;
+  }
+
   // Reads the stored basket first, because another tab may have changed it.
   #change(change) {
     const basket = stored();
@@ -135,10 +152,12 @@ function setQuantity(basket, book, quantity) {
 // Earlier versions of this page stored only the lines.
 function stored() {
   const kept = read(STORAGE_KEY);
-  const { lines, bought } = Array.isArray(kept) ? { lines: kept } : (kept ?? {});
+  const { lines, bought, putBack } = Array.isArray(kept) ? { lines: kept } : (kept ?? {});
   const isLine = (line) => typeof line?.title === "string" && Number.isInteger(line.quantity) && line.quantity > 0;
+  const sample = settings && !settings.live ? FIRST_VISIT : [];
   return {
-    lines: Array.isArray(lines) && lines.every(isLine) ? lines : FIRST_VISIT.map((line) => ({ ...line })),
+    lines: Array.isArray(lines) && lines.every(isLine) ? lines : sample.map((line) => ({ ...line })),
     bought: Array.isArray(bought) ? bought : [],
+    putBack: Array.isArray(putBack) ? putBack : [],
   };
 }

@@ -1,10 +1,9 @@
-// Shows the basket and its totals.
+// Shows the basket's lines.
 
 import { keyOf, QUANTITY_MAX } from "./basket.js";
 import { write } from "./cards.js";
-import { bookPath, copies, edition, money, nameOf } from "./text.js";
+import { bookPath, edition, money, nameOf } from "./text.js";
 
-export const SHIPPING_CENTS = { Standard: 0, Express: 499, "Next-Day": 999 };
 const LABELS = { ".quantity": "Copies of", ".less": "One copy fewer of", ".more-copies": "One more copy of", ".remove": "Remove" };
 
 const list = document.getElementById("basket");
@@ -14,26 +13,12 @@ export class BasketView {
   #basket;
   #books;
   #rowsMade = 0;
-  #totalCents;
 
   constructor(basket, books) {
     this.#basket = basket;
     this.#books = books;
     basket.addEventListener("change", () => this.show());
     books.addEventListener("change", () => this.show());
-    for (const element of document.querySelectorAll("[data-shipping]")) {
-      element.textContent = money(SHIPPING_CENTS[element.dataset.shipping]);
-    }
-    for (const choice of document.getElementsByName("shipping-method")) {
-      choice.addEventListener("change", () => this.#showTotals());
-    }
-    // On back navigation, the browser restores the selected radio button after the scripts have run.
-    addEventListener("pageshow", () => this.#showTotals());
-  }
-
-  // The total that the page shows, or undefined until the shop has sent its prices.
-  get totalCents() {
-    return this.#totalCents;
   }
 
   // Reuses the existing rows, so that a focused row keeps the focus.
@@ -56,7 +41,6 @@ export class BasketView {
     }
     document.getElementById("basket-empty").hidden = this.#basket.lines.length > 0;
     document.getElementById("basket-count").textContent = this.#basket.copies;
-    this.#showTotals();
   }
 
   #row(line) {
@@ -107,19 +91,6 @@ export class BasketView {
     note.classList.toggle("warning", Boolean(problem));
     // form_errors.js uses this JSON pointer to show a server error at the right field.
     input.dataset.pointer = `/items/${position}`;
-  }
-
-  #showTotals() {
-    const lines = this.#basket.lines;
-    const known = lines.length > 0 && lines.every((line) => this.#books.ofLine(line) !== undefined);
-    const books = lines.reduce((sum, line) => sum + (this.#books.ofLine(line)?.priceCents ?? 0) * line.quantity, 0);
-    const shipping = SHIPPING_CENTS[document.querySelector("[name=shipping-method]:checked").value];
-    const show = (id, text) => write(document.getElementById(id), text);
-    this.#totalCents = known ? books + shipping : undefined;
-    show("total-books", known ? money(books) : "–");
-    show("total-shipping", shipping ? money(shipping) : "free");
-    show("total", known ? money(books + shipping) : "–");
-    show("bar-summary", copies(this.#basket.copies) + (known ? ` · ${money(books + shipping)}` : ""));
   }
 }
 

@@ -2,6 +2,7 @@
 
 import { Card, showOffer, write } from "./cards.js";
 import { showCover } from "./covers.js";
+import { settingsLoaded } from "./settings.js";
 import { recommendBooks } from "./shop.js";
 
 const SIMILAR_MAX = 4;
@@ -24,7 +25,8 @@ export class BookPage {
     showCover($("book-cover"), this.#book);
     for (const offer of this.#offers) {
       const { bookId, title } = offer.dataset;
-      offer.querySelector(".add-button").addEventListener("click", () => basket.add({ bookId, title }));
+      // The settings decide what a new basket starts with.
+      offer.querySelector(".add-button").addEventListener("click", () => settingsLoaded.then(() => basket.add({ bookId, title })));
     }
     books.keepFresh(() => [...this.#offerIds(), ...this.#similar.map((card) => card.book.bookId)]);
     books.addEventListener("change", () => {
@@ -32,7 +34,7 @@ export class BookPage {
       this.#showSimilar();
     });
     basket.addEventListener("change", () => this.#showCopiesInBasket());
-    this.#showCopiesInBasket();
+    settingsLoaded.then(() => this.#showCopiesInBasket());
   }
 
   #offerIds() {

@@ -1,12 +1,14 @@
 // Holds the books that the page shows, by id, with current prices and stock. Only the first parts of the catalogue are
 // loaded. Other books are loaded when a component needs them, for example for the basket or the search results.
 
+import { checkCurrency, refreshSettings } from "./settings.js";
 import { bookByOriginalTitle, booksById, listBooks } from "./shop.js";
 
 const REFRESH_INTERVAL_MS = 3_000;
 const PART = 200;
 
-// Dispatches "change" when books have been loaded, and "unavailable" when a refresh has failed.
+// Dispatches "change" when books have been loaded, and "unavailable" when a refresh has failed. Books are
+// never loaded before the settings, which say what their prices mean.
 export class Books extends EventTarget {
   // The value is null for an id that is not for sale.
   #books = new Map();
@@ -59,7 +61,9 @@ export class Books extends EventTarget {
       const [loaded] = await Promise.all([
         Promise.all(Array.from({ length: parts }, (_, part) => listBooks(part * PART, PART))),
         this.#identifyLines(),
+        refreshSettings(),
       ]);
+      await checkCurrency(loaded.at(-1)?.currency);
       const listed = loaded.flatMap((part) => part.books);
       books = new Map(listed.map((book) => [book.bookId, book]));
       await fetchInto(books, this.#needed().filter((bookId) => !books.has(bookId)));
@@ -119,7 +123,9 @@ export class Books extends EventTarget {
 }
 
 async function fetchInto(books, bookIds) {
-  const found = new Map((await booksById(bookIds)).map((book) => [book.bookId, book]));
+  const response = await booksById(bookIds);
+  await checkCurrency(response.currency);
+  const found = new Map(response.books.map((book) => [book.bookId, book]));
   for (const bookId of bookIds) {
     books.set(bookId, found.get(bookId) ?? null);
   }

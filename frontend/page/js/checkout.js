@@ -1,50 +1,50 @@
-// The checkout form. One click places at most one order, which never costs more than the displayed total.
+// Places orders. One click places at most one order, which never costs more than the displayed total.
 
 import { describeDevice } from "./device.js";
 import { clearErrors, clearErrorsOnInput, showError } from "./form_errors.js";
 import { approvedParts, button, element, NOT_CHARGED, orderLine, reasonItem, WAITING } from "./messages.js";
 import { follow, removeOrder, keepShown, keptOrders, shownOrder, stateOf, submit } from "./order.js";
+import { isDefaultShop, refreshSettings, settings } from "./settings.js";
 import { ShopError } from "./shop.js";
-import { expiryAhead, money, withoutSeparators, withSlash } from "./text.js";
+import { money } from "./text.js";
 
 // After an order completes, the basket and the recommendations may change the page's height for this long.
 const AT_REST_AFTER_MS = 2_000;
 
 const $ = (id) => document.getElementById(id);
-const chosen = (name) => document.querySelector(`[name=${name}]:checked`).value;
+// Consumer law in the EU and the UK requires the button to say that the order obliges the customer to pay.
+const orderLabel = () => (settings.live ? "Order with obligation to pay" : "Place order");
 
 export class Checkout {
   #basket;
-  #totalCents;
+  #form;
+  #totals;
   #earlierOrders;
   #onComplete;
   #inFlight = false;
 
-  // `totalCents()` returns the displayed total. `onComplete(order, state)` is called when an order completes.
-  constructor(basket, totalCents, earlierOrders, onComplete) {
+  // `onComplete(order, state)` is called when an order completes.
+  constructor(basket, form, totals, earlierOrders, onComplete) {
     this.#basket = basket;
-    this.#totalCents = totalCents;
+    this.#form = form;
+    this.#totals = totals;
     this.#earlierOrders = earlierOrders;
     this.#onComplete = onComplete;
-    $("card-expiry").value = expiryAhead(new Date());
-    // A phone's numeric keypad has no slash.
-    $("card-expiry").addEventListener("change", ({ target }) => (target.value = withSlash(target.value)));
     $("checkout-form").addEventListener("submit", (event) => {
       event.preventDefault();
       this.#press();
     });
-    for (const choice of document.getElementsByName("payment-method")) {
-      choice.addEventListener("change", () => this.#showPaymentFields());
-    }
     clearErrorsOnInput();
-    // On back navigation, the browser restores the selected radio button after the scripts have run.
-    addEventListener("pageshow", () => this.#showPaymentFields());
+    totals.addEventListener("change", () => this.#enableButton());
+    showBusy(false);
+    this.#enableButton();
   }
 
   // Resumes polling the orders that were still pending when the page was closed or reloaded.
   async resume() {
     const kept = keptOrders();
-    const shown = shownOrder();
+    // An order that has a bill is shown with the earlier orders.
+    const shown = kept.some(({ key, billState }) => billState && key === shownOrder()?.key) ? null : shownOrder();
     const latest = shown ?? kept.filter(({ ended }) => !ended).at(-1);
     for (const order of kept) {
       if (order.key !== latest?.key) {
@@ -57,8 +57,9 @@ export class Checkout {
   }
 
   // `again` is true if the customer confirmed ordering books that are already in a pending order. `agreedCents` is a
-  // new total that the customer confirmed, and may differ from the displayed total.
-  async #press({ again = false, agreedCents = null } = {}) {
+  // new total that the customer confirmed, and may differ from the displayed total. `replaced` is the unpaid order that
+  // the customer wants to cancel in favour of this one.
+  async #press({ again = false, agreedCents = null, replaced = null } = {}) {
     clearErrors();
     if (this.#inFlight) {
       return;
@@ -68,17 +69,25 @@ export class Checkout {
     } else if (!$("terms").checked) {
       showError({ message: "Accept the terms and conditions to order.", field: "/termsAndConditionsAccepted" });
       $("terms").focus();
+    } else if (this.#totals.totalCents === undefined && !isDefaultShop()) {
+      showProblem("We cannot show your total yet", "Nothing was ordered.", this.#totals.obstacles);
     } else {
-      await this.#order(agreedCents ?? this.#totalCents(), again);
+      await this.#order(agreedCents ?? this.#totals.totalCents, again, replaced);
     }
   }
 
-  async #order(shownTotalCents, again) {
+  async #order(shownTotalCents, again, replaced) {
     await this.#whileBusy(async () => {
       // Read the form before any await, because the customer agreed to the values that were shown at the click.
       const body = this.#body(shownTotalCents);
+      const details = { lines: this.#basket.lines, isCollected: this.#form.isCollected, method: body.paymentMethod };
       const pending = await this.#settleEarlier();
       if (pending === "bought") {
+        return;
+      }
+      if (pending && settings.live) {
+        // The customer has ordered in another tab. Both tabs lead to the same bill.
+        await this.#follow(pending);
         return;
       }
       if (pending && !again) {
@@ -86,24 +95,58 @@ export class Checkout {
         showProblem("You have already ordered these books", "That order is still being processed.", [], pending.orderId, yes);
         return;
       }
+      if (replaced && !(await this.#cancel(replaced))) {
+        return;
+      }
+      const unpaid = unpaidOrders().find(({ items }) => items.some((item) => this.#basket.contains(item)));
+      if (unpaid) {
+        const sentence = "It has some of these books. Pay for that order first, or replace it with this one.";
+        showProblem("You already have an unpaid order", sentence, [], null, this.#replaceButton(unpaid));
+        return;
+      }
       // Another tab may have changed the basket in the meantime.
       if (JSON.stringify(body.items) !== JSON.stringify(this.#basket.items)) {
-        showProblem("Your basket has changed", "Nothing was ordered. Please review it and press “Place order” again.");
+        showProblem("Your basket has changed", `Nothing was ordered. Please review it and press “${orderLabel()}” again.`);
         return;
       }
       try {
-        const order = await submit(body);
+        const order = await submit(body, details);
         await this.#follow(order);
       } catch (error) {
+        // The shop may have refused the order because its settings have changed.
+        refreshSettings(true).catch(() => {});
+        if (error.code === "too_many_unpaid" && unpaidOrders().length) {
+          showProblem(...explain(error), null, this.#replaceButton(unpaidOrders().at(-1)));
+          return;
+        }
         if (error.code !== "total_raised") {
           throw error;
         }
         const total = money(error.totalCents);
-        const yes = button(`Order for ${total}`, () => this.#press({ again, agreedCents: error.totalCents }));
+        const yes = button(settings.live ? `Order and pay ${total}` : `Order for ${total}`, () => this.#press({ again, agreedCents: error.totalCents }));
         const sentence = `Your total has changed from ${money(shownTotalCents)} to ${total}. Nothing was ordered.`;
         showProblem("The price has gone up", sentence, [], null, yes);
       }
     });
+  }
+
+  #replaceButton(unpaid) {
+    return button("Replace my unpaid order, with obligation to pay", () => this.#press({ replaced: unpaid }));
+  }
+
+  // Cancels an unpaid order, so that its copies are free for the new one. Resolves with true if its bill has lapsed.
+  async #cancel(order) {
+    const state = await stateOf(order);
+    // The basket is the new order, so the old order's books must not return to it.
+    this.#basket.putBack(order.orderId, []);
+    const billState = state ? await this.#earlierOrders.showBill(order, state).cancel() : "lapsed";
+    if (billState === "lapsed") {
+      this.#earlierOrders.dismiss(order);
+    } else {
+      const heading = billState === "paid" ? "Your earlier order is already paid" : "Your earlier order is not cancelled yet";
+      showProblem(heading, "Nothing new was ordered. Please check that order and your basket, and try again.");
+    }
+    return billState === "lapsed";
   }
 
   // Checks the outcome of every earlier order before a new order is sent. Resolves with "bought" if an earlier order
@@ -140,7 +183,13 @@ export class Checkout {
     } finally {
       this.#inFlight = false;
       showBusy(false);
+      this.#enableButton();
     }
+  }
+
+  // The customer must see the total before ordering.
+  #enableButton() {
+    $("submit-button").disabled = this.#inFlight || this.#totals.isLoading;
   }
 
   // Resolves when the order completes, or has taken so long that the form should be enabled again. `isPressed` is true
@@ -192,6 +241,16 @@ export class Checkout {
     if (!state) {
       throw new ShopError("withdrawn", "The order did not arrive.");
     }
+    if (state.bill) {
+      keepShown(null);
+      $("progress").replaceChildren();
+      const bill = this.#earlierOrders.showBill(order, state);
+      if (isPressed) {
+        this.#earlierOrders.focus(order);
+        bill.goToPayment();
+      }
+      return;
+    }
     // Remove the order's books from the basket before deleting the stored order. Otherwise another tab could order the
     // same books again.
     if (state.status === "Order Approved") {
@@ -211,51 +270,29 @@ export class Checkout {
   }
 
   #body(shownTotalCents) {
-    const paymentMethod = chosen("payment-method");
-    const payment =
-      paymentMethod === "card"
-        ? {
-            creditCard: {
-              number: withoutSeparators($("card-number").value),
-              expirationDate: withSlash($("card-expiry").value),
-              cvv: $("card-cvv").value.trim(),
-            },
-          }
-        : { bankAccount: { iban: withoutSeparators($("iban").value) } };
     return {
-      user: { name: $("name").value.trim(), contact: $("contact").value.trim() },
+      ...this.#form.fields,
       items: this.#basket.items,
-      billingAddress: {
-        street: $("street").value.trim(),
-        city: $("city").value.trim(),
-        state: $("state").value.trim(),
-        zip: $("zip").value.trim(),
-        country: $("country").value.trim(),
-      },
-      paymentMethod,
-      ...payment,
-      shippingMethod: chosen("shipping-method"),
       shownTotalCents,
-      termsAndConditionsAccepted: $("terms").checked,
+      shownCurrency: settings.currency,
       ...describeDevice(),
     };
   }
+}
 
-  #showPaymentFields() {
-    const byCard = chosen("payment-method") === "card";
-    $("card-fields").hidden = !byCard;
-    $("bank-fields").hidden = byCard;
-  }
+// Returns this browser's unpaid orders that the customer can cancel. Only the shop can cancel the others.
+function unpaidOrders() {
+  return keptOrders().filter(({ method, billState }) => method === "stripe" && ["due", "closing"].includes(billState));
 }
 
 // Returns the arguments of showProblem for an order that was not accepted.
 function explain(error) {
-  const again = "Press “Place order” again: it will not be placed twice.";
+  const again = `Press “${orderLabel()}” again: it will not be placed twice.`;
   if (error.code === "order_rejected") {
     return ["Order Rejected", NOT_CHARGED, error.reasons.length ? error.reasons : [{ message: error.message, field: "" }]];
   }
   if (["withdrawn", "idempotency_key_reused"].includes(error.code)) {
-    return ["We did not receive your order", "Nothing was ordered. Please press “Place order” again."];
+    return ["We did not receive your order", `Nothing was ordered. Please press “${orderLabel()}” again.`];
   }
   if (error.isFinal) {
     return ["We could not process your order", error.reasons.length ? "Please correct it and try again." : error.message, error.reasons];
@@ -265,6 +302,12 @@ function explain(error) {
   }
   if (error.code === "order_unconfirmed") {
     return ["Your order is not confirmed yet", `We do not know whether it was accepted. ${again}`, [], error.orderId];
+  }
+  if (error.code === "too_many_unpaid") {
+    return ["We cannot reserve these books", "Nothing was ordered.", error.reasons.length ? error.reasons : [{ message: error.message, field: "/items" }]];
+  }
+  if ([409, 429].includes(error.status) || error.reasons?.length) {
+    return ["We could not take your order", error.reasons.length ? "Nothing was ordered." : error.message, error.reasons];
   }
   if (error.status === 503) {
     return ["The shop is temporarily unavailable", "Nothing was ordered. Please try again in a moment."];
@@ -279,7 +322,7 @@ function showBusy(busy) {
   const button = $("submit-button");
   button.disabled = busy;
   button.classList.toggle("loading", busy);
-  $("submit-label").textContent = busy ? "Placing your order…" : "Place order";
+  $("submit-label").textContent = busy ? "Placing your order…" : orderLabel();
   button.querySelector(".spinner")?.remove();
   if (busy) {
     button.prepend(element("span", "spinner loading"));

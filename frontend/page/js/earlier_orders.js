@@ -1,12 +1,14 @@
-// Shows the status of this browser's earlier orders, and of the order in an #order= link.
+// Shows this browser's earlier orders, its orders that have a bill, and the order in a link.
 
+import { BillView } from "./bill_view.js";
 import { approvedParts, button, element, NOT_CHARGED, orderLine, WAITING } from "./messages.js";
-import { follow, removeOrder, keepAsCompleted } from "./order.js";
-import { copies } from "./text.js";
+import { follow, removeOrder, keepAsCompleted, keptOrders } from "./order.js";
+import { copies, when } from "./text.js";
 
 // Matches any id, so that a truncated link shows "order not found".
 const LINK = /^#order=(.+)$/;
-const WHEN = new Intl.DateTimeFormat("en-IE", { dateStyle: "medium", timeStyle: "short" });
+// The causes of a lapse after which the customer probably still wants the books.
+const STILL_WANTED = ["withdrawn", "expired", "notOpened"];
 
 const section = document.getElementById("earlier-orders");
 // On a small screen the checkout is below the catalogue. Move earlier orders to the top, so that they are seen first.
@@ -15,24 +17,42 @@ if (matchMedia("(max-width: 64rem)").matches) {
 }
 
 export class EarlierOrders {
+  #basket;
   #onComplete;
+  // The view of each bill, by its box.
+  #bills = new WeakMap();
 
-  // `onComplete(order, state)` is called when an order placed from this browser completes.
-  constructor(onComplete) {
+  // `onComplete(order, state)` is called when an order placed from this browser completes, and when its bill changes.
+  constructor(basket, onComplete) {
+    this.#basket = basket;
     this.#onComplete = onComplete;
     addEventListener("hashchange", () => this.showLinked());
+    // Another tab may have placed an order, also while this page was in the back-forward cache.
+    for (const type of ["storage", "pageshow"]) {
+      addEventListener(type, () => keptOrders().filter((order) => order.billState).forEach((order) => this.#followOnce(order)));
+    }
   }
 
-  // Shows the order in the URL's fragment. The link reveals the order's outcome, but nothing about the customer.
+  // Shows the order in the URL's fragment, or in its query, where Stripe and the shop's emails put it. The link reveals
+  // the order's outcome, but nothing about the customer.
   showLinked() {
-    const orderId = location.hash.match(LINK)?.[1];
+    const orderId = linkedOrderId();
     if (orderId) {
-      this.follow({ orderId });
+      this.#followOnce(keptOrders().find((order) => order.orderId === orderId && order.billState) ?? { orderId });
+    }
+  }
+
+  #followOnce(order) {
+    if (!document.getElementById(boxId(order))) {
+      this.follow(order);
     }
   }
 
   async follow(order) {
     const box = this.#box(order);
+    if (this.#bills.has(box)) {
+      return;
+    }
     const line = element("p", "", "Checking…");
     box.replaceChildren(...heading(order), line);
     const state = await follow(order, (waiting) => {
@@ -42,6 +62,10 @@ export class EarlierOrders {
     }).catch((error) => {
       line.textContent = error.message;
     });
+    // An order gets its id when its lost response is recovered, and its box is then found by that id.
+    if (box.id !== boxId(order)) {
+      box.remove();
+    }
     if (state !== undefined) {
       this.showOutcome(order, state);
     }
@@ -49,30 +73,70 @@ export class EarlierOrders {
 
   // Shows an order's outcome until the customer presses OK.
   showOutcome(order, state) {
+    if (state?.bill) {
+      this.showBill(order, state);
+      return;
+    }
     const isOwn = Boolean(order.key);
     const box = this.#box(order);
-    const noted = button("OK", () => {
-      removeOrder(order);
-      box.remove();
-      section.hidden = !section.childElementCount;
-      if (location.hash === `#order=${order.orderId}`) {
-        history.replaceState(null, "", location.pathname + location.search);
-      }
-      document.getElementById("checkout").focus();
-    });
-    noted.setAttribute("aria-label", "OK, dismiss this order");
-    box.replaceChildren(...(isOwn ? heading(order).slice(0, 1) : []), ...outcomeParts(order, state), noted);
+    box.replaceChildren(...(isOwn ? heading(order).slice(0, 1) : []), ...outcomeParts(order, state), this.#dismissButton(order));
     if (isOwn && state) {
       this.#onComplete(order, state);
       keepAsCompleted(order);
     }
   }
 
+  // Shows the bill of an approved order, unless it is shown already, and returns its view.
+  showBill({ orderId, ...known }, state) {
+    const order = { ...keptOrders().find((kept) => kept.orderId === orderId), orderId, ...known };
+    const box = this.#box(order);
+    if (!this.#bills.has(box)) {
+      Object.assign(box, { role: "status", tabIndex: -1 }).dataset.cy = "bill";
+      let billState;
+      const onState = (current) => {
+        if (!order.key || current.bill.state === billState) {
+          return false;
+        }
+        billState = current.bill.state;
+        this.#onComplete(order, current);
+        keepAsCompleted(order, billState);
+        return billState === "lapsed" && STILL_WANTED.includes(current.bill.cause) && this.#basket.putBack(orderId, order.lines);
+      };
+      this.#bills.set(box, new BillView(box, order, state, onState, this.#dismissButton(order)));
+    }
+    return this.#bills.get(box);
+  }
+
+  // Moves the focus, and so the view, to an order.
+  focus(order) {
+    this.#box(order).focus();
+  }
+
+  dismiss(order) {
+    removeOrder(order);
+    document.getElementById(boxId(order))?.remove();
+    section.hidden = !section.childElementCount;
+    if (linkedOrderId() === order.orderId) {
+      const url = new URL(location);
+      url.hash = "";
+      url.searchParams.delete("order");
+      history.replaceState(null, "", url);
+    }
+  }
+
+  #dismissButton(order) {
+    const noted = button("OK", () => {
+      this.dismiss(order);
+      document.getElementById("checkout").focus();
+    });
+    noted.setAttribute("aria-label", "OK, dismiss this order");
+    return noted;
+  }
+
   #box(order) {
-    const id = `earlier-${order.orderId ?? order.key}`;
-    const box = document.getElementById(id) ?? element("div", "earlier-order");
+    const box = document.getElementById(boxId(order)) ?? element("div", "earlier-order");
     if (!box.isConnected) {
-      box.id = id;
+      box.id = boxId(order);
       section.append(box);
     }
     section.hidden = false;
@@ -80,10 +144,18 @@ export class EarlierOrders {
   }
 }
 
+function boxId(order) {
+  return `earlier-${order.orderId ?? order.key}`;
+}
+
+function linkedOrderId() {
+  return location.hash.match(LINK)?.[1] ?? new URLSearchParams(location.search).get("order");
+}
+
 function heading({ orderId, items, placedAt }) {
   const count = items?.reduce((sum, item) => sum + item.quantity, 0);
   return [
-    ...(items ? [element("p", "hint", `Your order of ${copies(count)}, ${WHEN.format(placedAt)}`)] : []),
+    ...(items ? [element("p", "hint", `Your order of ${copies(count)}, ${when(placedAt)}`)] : []),
     ...(orderId ? [orderLine(orderId)] : []),
   ];
 }
@@ -95,7 +167,7 @@ function outcomeParts(order, state) {
       : [element("strong", "", "Order not found"), element("p", "", "Please check the link.")];
   }
   if (state.status === "Order Approved") {
-    const sent = state.sentAt ? [element("p", "", `Sent on ${WHEN.format(new Date(state.sentAt))}`)] : [];
+    const sent = state.sentAt ? [element("p", "", `Sent on ${when(state.sentAt)}`)] : [];
     return [...approvedParts(state), ...sent];
   }
   // Verification's rejection reasons may quote customer data, so a shared link hides them. An order with an amount

@@ -3,21 +3,23 @@
 
 const form = document.getElementById("checkout-form");
 const value = (id) => document.getElementById(id).value.trim();
-const chosen = (name) => form.querySelector(`[name=${name}]:checked`);
+const label = (name) => form.querySelector(`[name=${name}]:checked`)?.closest("label");
+const place = (prefix) => [value(`${prefix}street`), `${value(`${prefix}zip`)} ${value(`${prefix}city`)}`.trim()];
 
 const SUMMARIES = {
   customer: () => [value("name"), value("contact")],
-  address: () => [value("street"), `${value("zip")} ${value("city")}`.trim()],
-  payment: () => [chosen("payment-method").value === "card" ? ending("Card", "card-number") : ending("Bank transfer", "iban")],
-  delivery: () => Array.from(chosen("shipping-method").closest("label").querySelectorAll("span"), (part) => part.textContent),
+  address: () => (document.getElementById("ship-name") ? [value("ship-name"), ...place("ship-")] : place("")),
+  payment: () => [ending(label("payment-method"))],
+  delivery: () => Array.from(label("shipping-method")?.querySelectorAll("span") ?? [], (part) => part.textContent),
 };
 
-function ending(method, id) {
-  const digits = value(id).replace(/\s/g, "").slice(-4);
-  return digits ? `${method}, •••• ${digits}` : method;
+function ending(choice) {
+  const id = { card: "card-number", bankTransfer: "iban" }[choice?.control.value];
+  const digits = id ? value(id).replace(/\s/g, "").slice(-4) : "";
+  return choice?.textContent.trim().concat(digits && `, •••• ${digits}`);
 }
 
-function summarise() {
+export function summarise() {
   for (const line of form.querySelectorAll("[data-summary]")) {
     line.textContent = SUMMARIES[line.dataset.summary]().filter(Boolean).join(", ") || "Not filled in";
   }
@@ -32,10 +34,6 @@ function reveal({ target }) {
   }
 }
 
-summarise();
-// On back navigation, the browser restores the field values after the scripts have run.
-addEventListener("pageshow", summarise);
-form.addEventListener("input", summarise);
 form.addEventListener("focusin", reveal);
 // A collapsed section has no height, so a scroll event in it means that the browser is trying to reveal its content.
 form.addEventListener("scroll", reveal, { capture: true });

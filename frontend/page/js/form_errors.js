@@ -23,8 +23,10 @@ export function showError({ message, field }) {
 // Clears a field's error as soon as the customer edits the field.
 export function clearErrorsOnInput() {
   document.addEventListener("input", ({ target }) => {
-    if (target.hasAttribute?.("aria-invalid")) {
-      clear(target);
+    // The error of a group of radio buttons is at its first button.
+    const input = target.closest?.(".choices")?.querySelector("input") ?? target;
+    if (input.hasAttribute?.("aria-invalid")) {
+      clear(input);
     }
   });
 }

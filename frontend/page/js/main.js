@@ -6,10 +6,14 @@ import { BookPage } from "./book_page.js";
 import { Books } from "./books.js";
 import { Catalogue } from "./catalogue.js";
 import { Checkout } from "./checkout.js";
+import { CheckoutForm } from "./checkout_form.js";
 import { EarlierOrders } from "./earlier_orders.js";
 import { Recommendations } from "./recommendations.js";
 import { linkToSearch, Search } from "./search.js";
+import { settingsLoaded, withSettings } from "./settings.js";
 import { configurationHint } from "./shop.js";
+import { showShopDetails } from "./shop_details.js";
+import { Totals } from "./totals.js";
 
 const notice = Object.assign(document.createElement("p"), { className: "notice", hidden: true });
 notice.setAttribute("role", "alert");
@@ -25,17 +29,34 @@ if (document.getElementById("catalogue")) {
 if (document.getElementById("book")) {
   new BookPage(basket, books);
 }
+const showHint = async () => {
+  notice.textContent = await configurationHint();
+  notice.hidden = !notice.textContent;
+};
+books.addEventListener("unavailable", showHint, { once: true });
+// This also loads the settings, and retries until the shop responds.
+books.start();
+await settingsLoaded;
+
+withSettings(showShopDetails);
 const basketView = new BasketView(basket, books);
+const form = new CheckoutForm();
+const totals = new Totals(basket, books, form);
 const recommendations = new Recommendations(basket, books);
 // After an order completes, remove its books from the basket if it was approved, and reload the stock.
 const onComplete = (order, state) => {
   if (state.status === "Order Approved") {
     basket.takeOut(order.orderId, order.items);
   }
+  // The customer can change an order only while its card payment is outstanding.
+  const { bill } = state;
+  if (bill && (bill.method === "stripe" ? bill.state === "paid" && order.billState !== "paid" : !order.billState)) {
+    form.forgetDraft();
+  }
   books.refresh();
 };
-const earlierOrders = new EarlierOrders(onComplete);
-const checkout = new Checkout(basket, () => basketView.totalCents, earlierOrders, (order, state) => {
+const earlierOrders = new EarlierOrders(basket, onComplete);
+const checkout = new Checkout(basket, form, totals, earlierOrders, (order, state) => {
   onComplete(order, state);
   recommendations.showSuggested(state.suggestedBooks);
 });
@@ -47,12 +68,6 @@ books.addEventListener("change", () => {
   recommendations.refresh();
 });
 basketView.show();
-const showHint = async () => {
-  notice.textContent = await configurationHint();
-  notice.hidden = !notice.textContent;
-};
-books.addEventListener("unavailable", showHint, { once: true });
-books.start();
 checkout.resume();
 earlierOrders.showLinked();
 

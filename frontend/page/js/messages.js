@@ -1,6 +1,7 @@
 // The status messages that a customer sees about an order.
 
 import { showError } from "./form_errors.js";
+import { settings } from "./settings.js";
 import { money } from "./text.js";
 
 export const WAITING = {
@@ -26,21 +27,32 @@ export function button(text, onClick) {
   return created;
 }
 
-// Returns a link that shows the order in any browser. The id is in the URL fragment, which is never sent to a server.
-export function orderLine(orderId) {
-  const link = element("a", "", element("code", "", orderId));
-  link.href = `#order=${orderId}`;
-  link.title = "Keep this link: it shows your order in any browser.";
-  return element("p", "", "Order ", link);
+export function link(content, href, className = "") {
+  return Object.assign(element("a", className, content), { href });
 }
 
+// Returns a link that shows the order in any browser. The id is in the URL fragment, which is never sent to a server.
+export function orderLine(orderId, name = orderId) {
+  const own = link(element("code", "", name), `#order=${orderId}`);
+  own.title = "Keep this link: it shows your order in any browser.";
+  return element("p", "", "Order ", own);
+}
+
+// Describes an approved order that has no bill, because its payment was simulated.
 export function approvedParts(state) {
+  if (settings.live) {
+    const sentence = `It was placed before the shop opened, and will not be sent. ${NOT_CHARGED}`;
+    return [element("strong", "", "This order is not valid"), orderLine(state.orderId), element("p", "", sentence)];
+  }
   const parts = [element("strong", "", "Order completed successfully!"), orderLine(state.orderId)];
+  if (state.orderNumber) {
+    parts.push(element("p", "", "Order number ", element("code", "", state.orderNumber)));
+  }
   if (state.confirmationCode) {
     parts.push(element("p", "", "Confirmation code ", element("code", "", state.confirmationCode)));
   }
   if (state.amountCents !== undefined) {
-    parts.push(element("p", "", `${money(state.amountCents)} paid. Thank you!`));
+    parts.push(element("p", "", `${money(state.amountCents, state.currency, state.currencyDecimals)} paid. Thank you!`));
   }
   return parts;
 }
@@ -51,11 +63,10 @@ export function reasonItem(reason) {
   if (!field) {
     return element("li", "", reason.message);
   }
-  const link = element("a", "", reason.message);
-  link.href = `#${field.id}`;
-  link.addEventListener("click", (event) => {
+  const toField = link(reason.message, `#${field.id}`);
+  toField.addEventListener("click", (event) => {
     event.preventDefault();
     field.focus();
   });
-  return element("li", "", link);
+  return element("li", "", toField);
 }

@@ -1,8 +1,8 @@
 // Stores this browser's orders until the customer has seen their outcomes.
 //
 // An order is stored with its idempotency key before it is sent. If the response is lost, the page looks the order up
-// by that key. Only its items are stored, never customer or card data. Each order has its own storage
-// entry, so that tabs do not overwrite each other's orders.
+// by that key. Only its books and whether they are collected are stored, never customer or card data. Each order has its
+// own storage entry, so that tabs do not overwrite each other's orders.
 
 import { getOutcome, getOrder, placeOrder, ShopError } from "./shop.js";
 import { keysBeginningWith, read, remove, write } from "./storage.js";
@@ -27,10 +27,11 @@ function keep(order) {
   write(PREFIX + order.key, order);
 }
 
-// Marks the order as completed (the stored field is `ended`), unless another tab has already dismissed it.
-export function keepAsCompleted(order) {
+// Marks the order as completed (the stored field is `ended`), unless another tab has already dismissed it. `billState`
+// is the last known state of its bill, if it has one.
+export function keepAsCompleted(order, billState) {
   if (read(PREFIX + order.key)) {
-    keep({ ...order, ended: true });
+    keep({ ...order, ended: true, billState });
   }
 }
 
@@ -49,8 +50,9 @@ export function keepShown(order) {
 
 // Sends an order, and resolves once it is accepted. Every call uses a new idempotency key, so the caller must first
 // check the outcome of earlier orders, or the customer may buy the same books twice.
-export async function submit(body) {
-  const order = { key: randomKey(), items: body.items, placedAt: Date.now() };
+// `details` are stored with the order.
+export async function submit(body, details) {
+  const order = { key: randomKey(), items: body.items, placedAt: Date.now(), ...details };
   keep(order);
   keepShown(order);
   try {
@@ -116,6 +118,21 @@ export async function follow(order, onWaiting) {
     }
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
   }
+}
+
+// Waits `ms` milliseconds, and then until the tab is visible. Resolves early, with true, when the customer returns to
+// the tab or `waker` dispatches "wake".
+export async function pause(ms, waker) {
+  const done = new AbortController();
+  const isWoken = await new Promise((resolve) => {
+    setTimeout(resolve, ms, false);
+    for (const [target, type] of [[document, "visibilitychange"], [waker, "wake"]]) {
+      target.addEventListener(type, () => resolve(true), { signal: done.signal });
+    }
+  });
+  done.abort();
+  await visible();
+  return isWoken;
 }
 
 async function visible() {

@@ -2,6 +2,7 @@
 // the typing pauses, this module also queries the server, which searches by meaning. The page's address
 // contains the search as `?q=`.
 
+import { settings, settingsLoaded, withSettings } from "./settings.js";
 import { searchBooks } from "./shop.js";
 import { read, write } from "./storage.js";
 
@@ -60,6 +61,7 @@ export class Search extends EventTarget {
     // The customer may have started typing before this script was loaded.
     input.value ||= searchInAddress();
     this.#search();
+    settingsLoaded.then(() => withSettings(() => this.#showTitle()));
   }
 
   get text() {
@@ -83,6 +85,10 @@ export class Search extends EventTarget {
     this.#showInAddress();
   }
 
+  #showTitle() {
+    document.title = [this.text, settings?.name ?? TITLE].filter(Boolean).join(" – ");
+  }
+
   #showInAddress() {
     if (this.text !== searchInAddress()) {
       history[this.#isTyping ? "replaceState" : "pushState"](null, "", searchPath(this.text));
@@ -93,7 +99,7 @@ export class Search extends EventTarget {
     this.#request?.abort();
     this.#request = null;
     const text = this.text;
-    document.title = text ? `${text} – ${TITLE}` : TITLE;
+    this.#showTitle();
     // Keep showing the previous results until the new response arrives.
     this.#update(text ? "searching" : "idle", text ? this.#found : []);
     if (!text) {

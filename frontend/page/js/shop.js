@@ -32,19 +32,28 @@ export class ShopError extends Error {
   }
 }
 
-// Resolves with `count` books starting at `offset`, and with the total number of books.
-export async function listBooks(offset, count) {
-  const { books, total = books.length } = await request(`/books?${new URLSearchParams({ offset, limit: count })}`);
-  return { books, total };
+export function getSettings() {
+  return request("/shop");
 }
 
-// Resolves with the books that have these ids and are for sale.
+// Resolves with the delivery options and their totals for `body.items` and `body.country`. It orders nothing.
+export function getQuote(body, signal) {
+  return request("/quote", { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body), signal });
+}
+
+// Resolves with `count` books starting at `offset`, with the total number of books, and with the currency.
+export async function listBooks(offset, count) {
+  const { books, total = books.length, currency } = await request(`/books?${new URLSearchParams({ offset, limit: count })}`);
+  return { books, total, currency };
+}
+
+// Resolves with the books that have these ids and are for sale, and with the currency of their prices.
 export async function booksById(bookIds) {
-  const books = [];
+  const parts = [];
   for (let from = 0; from < bookIds.length; from += IDS_MAX) {
-    books.push(...(await request(`/books?${idQuery(bookIds.slice(from))}`)).books);
+    parts.push(await request(`/books?${idQuery(bookIds.slice(from))}`));
   }
-  return books;
+  return { books: parts.flatMap((part) => part.books), currency: parts.at(-1)?.currency };
 }
 
 // Resolves with the book that was first sold under this title, or with null if that book is not for sale.
@@ -91,6 +100,11 @@ export function getOrder(orderId, waitS = 0) {
   return request(`/v2/orders/${encodeURIComponent(orderId)}`, waitS ? { headers: { Prefer: `wait=${waitS}` } } : {});
 }
 
+// Cancels an unpaid order, and resolves with its state. The bill is paid if the payment came first.
+export function cancelOrder(orderId) {
+  return request(`/v2/orders/${encodeURIComponent(orderId)}/cancel`, { method: "POST" });
+}
+
 function idQuery(bookIds) {
   return new URLSearchParams(bookIds.slice(0, IDS_MAX).map((bookId) => ["id", bookId]));
 }
@@ -101,7 +115,9 @@ async function request(path, { signal, ...options } = {}) {
   try {
     origin ||= await (finding ??= findOrigin().finally(() => (finding = null)));
     const signals = [AbortSignal.timeout(TIMEOUT_MS), ...(signal ? [signal] : [])];
-    response = await fetch(origin + path, { ...options, signal: AbortSignal.any(signals), cache: "no-store" });
+    // A reverse proxy needs to forward only /books, /v2 and /readyz, so the other routes also exist under /v2.
+    const prefix = origin === location.origin && !/^\/(books|v2)\b/.test(path) ? "/v2" : "";
+    response = await fetch(origin + prefix + path, { ...options, signal: AbortSignal.any(signals), cache: "no-store" });
     body = await response.json();
   } catch (error) {
     throw new ShopError("unreachable", `No response from the shop: ${error.message}`);

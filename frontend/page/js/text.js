@@ -1,9 +1,30 @@
 // Formats and parses text, without touching the DOM.
 
-const EUROS = new Intl.NumberFormat("en-IE", { style: "currency", currency: "EUR" });
+import { isDefaultShop, settings } from "./settings.js";
 
-export function money(cents) {
-  return EUROS.format(cents / 100);
+const COUNTRIES = new Intl.DisplayNames("en", { type: "region" });
+// Creating a format is slow, and a list of books has hundreds of prices.
+const moneyFormats = new Map();
+
+// `cents` are minor units. The server says how many decimals they have, because Intl departs from ISO 4217.
+export function money(cents, currency = settings.currency, decimals = settings.currencyDecimals) {
+  const key = [settings.locale, currency, decimals].join();
+  if (!moneyFormats.has(key)) {
+    const options = { style: "currency", currency, minimumFractionDigits: decimals, maximumFractionDigits: decimals };
+    moneyFormats.set(key, new Intl.NumberFormat(settings.locale, options));
+  }
+  return moneyFormats.get(key).format(cents / 10 ** decimals);
+}
+
+// Formats a time, given in ISO 8601 or in milliseconds. It is in the shop's time zone, as in the shop's emails.
+export function when(time) {
+  const zone = settings.timeZone ? { timeZone: settings.timeZone, timeZoneName: "short" } : {};
+  const parts = { day: "numeric", month: "short", year: "numeric", hour: "numeric", minute: "2-digit" };
+  return new Date(time).toLocaleString(isDefaultShop() ? "en-IE" : settings.locale, { ...parts, ...zone });
+}
+
+export function countryName(code) {
+  return COUNTRIES.of(code);
 }
 
 export function bookPath(bookId) {

@@ -14,9 +14,14 @@ from urllib.parse import parse_qs, urlsplit
 
 from flask import Flask
 
+from orchestrator.model.charges import charges_for, items_cents, options_serving
 from orchestrator.model.problems import BookNotFound
 from orchestrator.pages import Pages
+from orchestrator.responses import shop_response
 from utils.catalogue import CatalogueBook, load_catalogue
+from utils.countries import country_code
+from utils.domain.order import PricedItem
+from utils.domain.settings import ShopSettings
 
 # A fixed number of books, so that adding sample books does not affect these tests.
 BOOKS = load_catalogue()[:40]
@@ -88,6 +93,9 @@ class FakeOrchestrator:
     outcome_unavailable: bool = False
     # Orders stay pending until this is set.
     may_complete: threading.Event = field(default_factory=threading.Event)
+    settings: ShopSettings = field(default_factory=ShopSettings)
+    # The response to a cancellation, which also becomes the order's state.
+    cancelled: dict[str, Any] = field(default_factory=dict)
     port: int = 0
     catalogue: Sequence[CatalogueBook] = BOOKS
 
@@ -95,7 +103,7 @@ class FakeOrchestrator:
         """Listens on a free port the first time, and on the same port after a restart."""
         fake = self
         pages = Flask(__name__)
-        pages.register_blueprint(Pages(self, "").blueprint())
+        pages.register_blueprint(Pages(self, "", lambda: self.settings).blueprint())
 
         class Handler(_Handler):
             orchestrator = fake
@@ -121,7 +129,20 @@ class FakeOrchestrator:
             part = [book for book in self.catalogue if book.key in query["originalTitle"]]
         else:
             part = self.catalogue[offset : offset + limit]
-        return {"staleMs": 20, "total": len(self.catalogue), "books": [self._entry(book) for book in part]}
+        books = [self._entry(book) for book in part]
+        return {"staleMs": 20, "total": len(self.catalogue), "currency": self.settings.currency, "books": books}
+
+    def quote(self, body: dict[str, Any]) -> dict[str, Any]:
+        prices = {book.book_id: book.price_cents for book in self.catalogue}
+        items = [PricedItem(item["bookId"], item["quantity"], prices[item["bookId"]]) for item in body["items"]]
+        country = country_code(body["country"]) or ""
+        options = []
+        for option in options_serving(self.settings.delivery, country):
+            charges = charges_for(items, option, country, self.settings)
+            amounts = {"shippingCents": charges.shipping_cents, "totalCents": charges.total_cents}
+            tax = {"taxCents": charges.tax_cents, "taxPercent": charges.tax_percent or "0"}
+            options.append({"name": option.name, "collect": option.collect, **amounts, **tax})
+        return {"currency": self.settings.currency, "itemsCents": items_cents(items), "options": options}
 
     def book(self, book_id: str) -> dict[str, Any]:
         for book in self.catalogue:
@@ -190,7 +211,9 @@ class _Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         url = urlsplit(self.path)
         query = parse_qs(url.query)
-        if url.path == "/books":
+        if url.path == "/shop":
+            self._respond(200, shop_response(self.orchestrator.settings, sends_email=False))
+        elif url.path == "/books":
             self._respond(200, self.orchestrator.books(query))
         elif url.path == "/books/search":
             self._respond(*self.orchestrator.search(query["q"][0]))
@@ -212,8 +235,15 @@ class _Handler(BaseHTTPRequestHandler):
         if self.path == "/v2/checkout/outcome":
             self._respond(*self.orchestrator.outcome(self.headers["Idempotency-Key"]))
             return
-        assert self.path == "/v2/checkout"
+        if self.path == f"/v2/orders/{ORDER_ID}/cancel":
+            self.orchestrator.order_states = [self.orchestrator.cancelled]
+            self._respond(200, self.orchestrator.cancelled)
+            return
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        if self.path == "/quote":
+            self._respond(200, self.orchestrator.quote(body))
+            return
+        assert self.path == "/v2/checkout"
         self.orchestrator.posted.append(Posted(self.headers["Idempotency-Key"], body))
         if self.orchestrator.hang_up:
             self.orchestrator.hang_up -= 1

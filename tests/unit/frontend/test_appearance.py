@@ -31,7 +31,7 @@ def test_total_never_covers_the_field_that_has_the_focus(
             fields += 1
             field, total = page.evaluate(places)
             assert field["bottom"] <= total["top"]
-    assert fields == 12
+    assert fields == 13
     page.context.close()
 
 

@@ -1,0 +1,63 @@
+// The billing address and the optional delivery address. The ids of the delivery address's fields start with "ship-".
+
+import { element } from "./messages.js";
+import { settings } from "./settings.js";
+import { countryName } from "./text.js";
+
+const PARTS = ["street", "city", "state", "zip", "country"];
+
+const $ = (id) => document.getElementById(id);
+const shippingFields = $("shipping-template").content.firstElementChild.cloneNode(true);
+
+// Shows the delivery address if the customer wants one, and limits the destination to the countries that are served.
+export function showAddresses() {
+  const isElsewhere = $("ship-elsewhere").checked;
+  if (isElsewhere !== shippingFields.isConnected) {
+    $("shipping-address").replaceChildren(...(isElsewhere ? [shippingFields] : []));
+  }
+  // A customer who sends a gift may live anywhere.
+  offerCountries($("country"), isElsewhere ? [] : servedCountries());
+  if (isElsewhere) {
+    offerCountries($("ship-country"), servedCountries());
+  }
+}
+
+// Returns the field with the country that the parcel goes to.
+export function destination() {
+  return $("ship-country") ?? $("country");
+}
+
+// Returns the addresses of a checkout request.
+export function addresses() {
+  const read = (prefix, parts) => Object.fromEntries(parts.map((part) => [part, $(prefix + part).value.trim()]));
+  const shipping = shippingFields.isConnected ? { shippingAddress: read("ship-", ["name", ...PARTS]) } : {};
+  return { billingAddress: read("", PARTS), ...shipping };
+}
+
+// Returns the codes, the shop's own country first. The list is empty if an option serves every country.
+function servedCountries() {
+  const sent = settings.delivery.filter((option) => !option.collect);
+  const codes = sent.every((option) => option.countries.length) ? sent.flatMap((option) => option.countries) : [];
+  const isHome = (code) => code === settings.homeCountry;
+  return [...new Set(codes)].sort((one, other) => isHome(other) - isHome(one) || countryName(one).localeCompare(countryName(other)));
+}
+
+// Replaces the field with a list of these countries, or with a text field if there are none. Keeps the country.
+function offerCountries(field, codes) {
+  if ((field.dataset.codes ?? "") === codes.join()) {
+    return;
+  }
+  const country = field.matches("select") && field.value ? countryName(field.value) : field.value.trim();
+  const other = element(codes.length ? "select" : "input");
+  for (const { name, value } of field.attributes) {
+    other.setAttribute(name, value);
+  }
+  other.dataset.codes = codes.join();
+  if (codes.length) {
+    other.append(new Option("Choose…", ""), ...codes.map((code) => new Option(countryName(code), code)));
+    other.value = codes.find((code) => [code, countryName(code)].some((text) => text.toLowerCase() === country.toLowerCase())) ?? "";
+  } else {
+    other.value = country;
+  }
+  field.replaceWith(other);
+}

@@ -1,0 +1,104 @@
+// Describes an order that has a bill. "Order Approved" means only that its books are reserved: the bill tells the rest.
+
+import { element, NOT_CHARGED, orderLine } from "./messages.js";
+import { settings } from "./settings.js";
+import { money, when } from "./text.js";
+
+const CAUSES = {
+  expired: ["The time to pay has run out", "We received no payment in time, so your order is cancelled."],
+  cancelled: ["Order cancelled", "The shop has cancelled your order."],
+  withdrawn: ["Order cancelled", "You cancelled this order."],
+  notOpened: ["We could not take your payment", "We could not open the payment page, so your order is cancelled. This was our fault, and we are sorry."],
+};
+
+const paragraph = (...parts) => element("p", "", ...parts);
+
+// `order` is what this browser remembers of the order. It has only an id if the order was placed elsewhere.
+export function billParts(order, state) {
+  const amount = (cents) => money(cents, state.currency, state.currencyDecimals);
+  const [heading, ...parts] = describe(order, state, amount).filter(Boolean);
+  const body = parts.map((part) => (typeof part === "string" ? paragraph(part) : part));
+  return [element("strong", "", heading), orderLine(state.orderId, state.orderNumber), ...body];
+}
+
+function describe(order, state, amount) {
+  const { bill } = state;
+  const refunded = bill.refundedCents > 0 && `We have refunded ${amount(bill.refundedCents)}.`;
+  const received = `You paid ${amount(bill.paidCents)}.`;
+  const cancelled = bill.cause && "Your order is cancelled.";
+  switch (bill.state) {
+    case "due":
+      return due(order, bill, amount);
+    case "paid":
+      return [
+        "Thank you! Your order is paid",
+        `${amount(bill.paidCents)} paid${state.taxCents ? `, including ${amount(state.taxCents)} tax` : ""}.`,
+        refunded,
+        handover(order, state),
+        settings.sendsEmail && !state.sentAt && !refunded && "If you gave an email address, we send your receipt there.",
+      ];
+    case "closing":
+      return ["We are cancelling your order", "Please do not pay for it. This page shows the outcome as soon as we have it."];
+    case "lapsed":
+      return [...(CAUSES[bill.cause] ?? ["Order cancelled"]), NOT_CHARGED];
+    case "refunding":
+      return ["Your refund is in progress", cancelled, received, refunded, "A refund can take several days to reach you."];
+    case "refunded":
+      return ["Order refunded", cancelled, refunded];
+    case "refundOwed":
+      return ["We owe you a refund", cancelled, received, refunded, `We still have to return money to you. ${contactUs()}`];
+    default:
+      return ["Your order", contactUs()];
+  }
+}
+
+function due(order, bill, amount) {
+  const [total, deadline] = [amount(bill.amountCents), when(bill.dueAt)];
+  if (bill.paidCents > 0) {
+    const received = `We have received ${amount(bill.paidCents)}, but the total is ${total}. ${contactUs()}`;
+    return ["Your payment does not match the total", received, bill.method === "prepayment" && account(bill)];
+  }
+  const mailed = settings.sendsEmail && "If you gave an email address, we also send these details there.";
+  if (bill.method === "prepayment") {
+    const next = `Your books are reserved. We ${order.isCollected ? "get them ready" : "process your order"} when the money arrives.`;
+    return ["Please transfer the money", next, account(bill, [["Amount", total]], [["Pay by", deadline]]), mailed];
+  }
+  if (bill.method === "onCollection") {
+    const where = [settings.name, settings.address].filter(Boolean).join("\n");
+    return ["Your books are reserved", "You pay when you collect them.", facts([["To pay", total], ["Where", where], ["Collect by", deadline]]), mailed];
+  }
+  if (!bill.url) {
+    return ["Your order is awaiting payment", `Your books are reserved, and ${total} is due. We are opening the payment page…`];
+  }
+  return [
+    "Your order is awaiting payment",
+    `Your books are reserved. Please pay ${total} by ${deadline}.`,
+    element("p", "hint", "If you have just paid, this page confirms it in a moment."),
+  ];
+}
+
+function account({ accountHolder, iban, bic, account: details, reference }, before = [], after = []) {
+  const grouped = iban?.replace(/\s/g, "").replace(/.{4}(?=.)/g, "$& ");
+  const rows = [["Account holder", accountHolder], ["IBAN", grouped], ["BIC", bic], ["Account", details], ["Reference", reference]];
+  return facts([...before, ...rows, ...after]);
+}
+
+function facts(rows) {
+  const filled = rows.filter(([, value]) => value);
+  return element("dl", "facts", ...filled.flatMap(([name, value]) => [element("dt", "", name), element("dd", "", value)]));
+}
+
+// The server does not reveal the delivery option, so only the browser that ordered knows it for sure.
+function handover(order, { bill, sentAt }) {
+  const isCollected = bill.method === "onCollection" || order.isCollected;
+  if (!sentAt) {
+    return order.isCollected && bill.method !== "onCollection" && settings.address && `Collect your books at ${settings.address.split("\n").join(", ")}.`;
+  }
+  const isSent = order.key || !settings.delivery.some((option) => option.collect);
+  return `${isCollected ? "Ready for collection since" : isSent ? "Sent on" : "Packed on"} ${when(sentAt)}.`;
+}
+
+function contactUs() {
+  const ways = [settings.email, settings.phone].filter(Boolean).join(" or ");
+  return `Please contact us${ways && ` at ${ways}`}.`;
+}

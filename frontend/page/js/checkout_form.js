@@ -1,0 +1,151 @@
+// The checkout form's fields, which depend on the shop's settings and on each other.
+
+import { addresses, destination, showAddresses } from "./addresses.js";
+import { chosen, offer, radios } from "./choices.js";
+import { addDemoFields, demoPayment, showDemoPayment } from "./demo.js";
+import { summarise } from "./folds.js";
+import { element } from "./messages.js";
+import { isDefaultShop, settings, withSettings } from "./settings.js";
+import { read, write } from "./storage.js";
+
+// The draft is in sessionStorage, so it ends with the tab. It lets the customer return from the payment page.
+const DRAFT_KEY = "bookstore.draft";
+const DRAFTED = "#customer-fold input, #address-fold :is(input:not([type]), select)";
+const METHODS = {
+  card: "Card",
+  bankTransfer: "Bank transfer",
+  stripe: "Card",
+  prepayment: "Bank transfer in advance",
+  onCollection: "Pay on collection",
+};
+
+const $ = (id) => document.getElementById(id);
+
+// Dispatches "change" when the delivery option or the destination may have changed.
+export class CheckoutForm extends EventTarget {
+  constructor() {
+    super();
+    if (settings.live) {
+      $("checkout-form").classList.add("live");
+      // The delivery option decides whether an address is needed, and which payment methods are possible.
+      $("address-fold").before($("delivery-fold"));
+      document.querySelectorAll(".fold").forEach((fold) => (fold.open = true));
+    } else {
+      addDemoFields();
+    }
+    withSettings(() => this.#showOffers());
+    if (settings.live || performance.getEntriesByType("navigation")[0]?.type === "back_forward") {
+      this.#restoreDraft();
+    }
+    $("checkout-form").addEventListener("input", () => {
+      this.#update();
+      this.#saveDraft();
+    });
+    // On back navigation, the browser may restore field values after the scripts have run.
+    addEventListener("pageshow", () => this.#update());
+  }
+
+  get shippingMethod() {
+    return chosen("shipping-method");
+  }
+
+  get isCollected() {
+    return settings.delivery.some((option) => option.collect && option.name === this.shippingMethod);
+  }
+
+  // The destination as a code or as the customer typed it. Until there is one, prices are for the shop's own country.
+  get country() {
+    return destination().value.trim() || (settings.homeCountry ?? "");
+  }
+
+  get hasCountry() {
+    return Boolean(destination().value.trim());
+  }
+
+  // The JSON pointer of the destination's field.
+  get countryPointer() {
+    return destination().dataset.pointer;
+  }
+
+  // Returns the form's part of a checkout request.
+  get fields() {
+    const paymentMethod = chosen("payment-method");
+    return {
+      user: { name: $("name").value.trim(), contact: $("contact").value.trim() },
+      ...(this.isCollected ? {} : addresses()),
+      paymentMethod,
+      ...(settings.live ? {} : demoPayment(paymentMethod)),
+      shippingMethod: this.shippingMethod,
+      termsAndConditionsAccepted: $("terms").checked,
+    };
+  }
+
+  // The next customer at this tab must not find the previous one's address.
+  forgetDraft() {
+    write(DRAFT_KEY, null, "sessionStorage");
+  }
+
+  #showOffers() {
+    const label = (name) => (isDefaultShop() && name === "Next-Day" ? "Next day" : name);
+    const names = [...new Set(settings.delivery.map((option) => option.name))];
+    offer($("shipping-methods"), "shipping-method", names.map((name) => [name, element("span", "", label(name)), element("span", "price")]));
+    offer($("payment-methods"), "payment-method", settings.paymentMethods.map((method) => [method, METHODS[method]]));
+    $("payment-methods").classList.toggle("stacked", settings.live);
+    $("contact-hint").textContent = settings.sendsEmail ? "If you give an email address, we send your receipt there." : "";
+    this.#update();
+  }
+
+  #update() {
+    showAddresses();
+    $("address-fold").hidden = this.isCollected;
+    const methods = radios("payment-method");
+    for (const radio of methods) {
+      radio.disabled = radio.value === "onCollection" && !this.isCollected;
+      radio.checked &&= !radio.disabled;
+    }
+    if (!chosen("payment-method")) {
+      (methods.find((radio) => !radio.disabled) ?? {}).checked = true;
+    }
+    if (settings.live) {
+      $("payment-hint").textContent = paymentHint(chosen("payment-method"));
+    } else {
+      showDemoPayment(chosen("payment-method"));
+    }
+    this.dispatchEvent(new Event("change"));
+    summarise();
+  }
+
+  #saveDraft() {
+    const values = Object.fromEntries(Array.from(document.querySelectorAll(DRAFTED), ({ id, value }) => [id, value]));
+    const choices = Object.fromEntries(["shipping-method", "payment-method"].map((name) => [name, chosen(name)]));
+    write(DRAFT_KEY, { live: settings.live, isElsewhere: $("ship-elsewhere").checked, values, choices }, "sessionStorage");
+  }
+
+  #restoreDraft() {
+    const draft = read(DRAFT_KEY, "sessionStorage");
+    // A draft from before the shop went live contains test data.
+    if (draft?.live !== settings.live) {
+      return;
+    }
+    $("ship-elsewhere").checked = draft.isElsewhere;
+    showAddresses();
+    for (const field of document.querySelectorAll(DRAFTED)) {
+      field.value = draft.values[field.id] ?? "";
+    }
+    for (const [name, value] of Object.entries(draft.choices)) {
+      (radios(name).find((radio) => radio.value === value) ?? {}).checked = true;
+    }
+    this.#update();
+  }
+}
+
+function paymentHint(method) {
+  const count = settings.paymentDays[method];
+  const days = count === 1 ? "1 day" : `${count} days`;
+  return {
+    stripe: "After you order, you pay on Stripe’s secure page.",
+    prepayment: `After you order, we show you our bank details. Please pay within ${days}.`,
+    onCollection: `Please collect and pay for your books within ${days}.`,
+    "": "Choose collection as the delivery option to pay in the shop.",
+  }[method];
+}

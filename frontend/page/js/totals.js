@@ -1,0 +1,141 @@
+// Shows the delivery prices and the totals, which the server computes (POST /quote).
+
+import { write } from "./cards.js";
+import { radios } from "./choices.js";
+import { summarise } from "./folds.js";
+import { checkCurrency, isDefaultShop, settings } from "./settings.js";
+import { getQuote } from "./shop.js";
+import { copies, countryName, money } from "./text.js";
+
+const $ = (id) => document.getElementById(id);
+
+// Dispatches "change" when the displayed total may have changed.
+export class Totals extends EventTarget {
+  #basket;
+  #books;
+  #form;
+  // Everything that the requested quote depends on, as JSON.
+  #inputs = "";
+  #request = null;
+  #quote = null;
+  #error = null;
+
+  constructor(basket, books, form) {
+    super();
+    this.#basket = basket;
+    this.#books = books;
+    this.#form = form;
+    for (const source of [basket, form]) {
+      source.addEventListener("change", () => this.#refresh());
+    }
+    // The shop has responded, so a failed request is worth retrying.
+    books.addEventListener("change", () => this.#refresh({ retry: true }));
+    this.#refresh();
+  }
+
+  // The total that the page shows, or undefined if it shows none.
+  get totalCents() {
+    return this.#option?.totalCents;
+  }
+
+  // Whether the total is on its way.
+  get isLoading() {
+    return !this.#quote && !this.#error && Boolean(this.#request);
+  }
+
+  // Returns the reasons why the page shows no total, in the form of the server's reasons.
+  get obstacles() {
+    if (this.#quote) {
+      const field = this.#form.countryPointer;
+      const unserved = { message: "This delivery option is not available for your country.", field: "/shippingMethod" };
+      return [this.#form.hasCountry ? unserved : { message: "Tell us the country to deliver to.", field }];
+    }
+    if (this.#error?.isFinal) {
+      return [{ message: this.#error.message, field: "" }];
+    }
+    const gone = this.#basket.lines.findIndex((line) => this.#books.ofLine(line) === null);
+    return gone < 0 ? [] : [{ message: "This book is no longer available.", field: `/items/${gone}` }];
+  }
+
+  get #option() {
+    return this.#quote?.options.find((option) => option.name === this.#form.shippingMethod);
+  }
+
+  #refresh({ retry = false } = {}) {
+    const lines = this.#basket.lines.map((line) => ({ book: this.#books.ofLine(line), quantity: line.quantity }));
+    const isKnown = lines.length > 0 && lines.every(({ book }) => book !== undefined);
+    const sold = isKnown ? lines.filter(({ book }) => book) : [];
+    const itemsCents = sold.reduce((sum, { book, quantity }) => sum + book.priceCents * quantity, 0);
+    const body = { items: sold.map(({ book, quantity }) => ({ bookId: book.bookId, quantity })), country: this.#form.country };
+    const inputs = JSON.stringify([body, isKnown, itemsCents, isDefaultShop(), settings.delivery, settings.tax]);
+    const isNew = inputs !== this.#inputs;
+    if (isNew) {
+      this.#inputs = inputs;
+      this.#request?.abort();
+      this.#request = this.#error = null;
+      this.#quote = isDefaultShop() ? flatQuote(isKnown ? itemsCents : undefined) : null;
+    }
+    if (!this.#quote && sold.length && (isNew || (retry && !this.#request))) {
+      this.#load(body);
+    }
+    this.#show();
+  }
+
+  async #load(body) {
+    const request = (this.#request = new AbortController());
+    let [quote, error] = [null, null];
+    try {
+      const response = await getQuote(body, request.signal);
+      await checkCurrency(response.currency);
+      quote = response;
+    } catch (failure) {
+      error = failure;
+    }
+    // A response for an earlier basket or country must never replace a later one.
+    if (!request.signal.aborted) {
+      [this.#request, this.#quote, this.#error] = [null, quote, error];
+      this.#show();
+    }
+  }
+
+  #show() {
+    const amount = (cents) => (cents === undefined ? "–" : money(cents));
+    const fee = (cents) => (cents === 0 ? "free" : amount(cents));
+    for (const radio of radios("shipping-method")) {
+      const offered = this.#quote?.options.find((option) => option.name === radio.value);
+      const missing = this.#quote && this.#form.country ? "not available" : "";
+      write(radio.parentElement.querySelector(".price"), offered ? fee(offered.shippingCents) : missing);
+    }
+    const { shippingCents, totalCents, taxCents, taxPercent } = this.#option ?? {};
+    write($("total-books"), amount(this.#quote?.itemsCents));
+    write($("total-shipping"), fee(shippingCents));
+    write($("total"), amount(totalCents));
+    const tax = taxCents ? `Includes ${money(taxCents)} tax (${Number(taxPercent).toLocaleString(settings.locale)}%).` : "Prices include tax.";
+    write($("total-note"), isDefaultShop() ? "" : this.#error ? "The total is not available at the moment." : tax);
+    write($("delivery-hint"), this.#hint());
+    write($("bar-summary"), copies(this.#basket.copies) + (totalCents === undefined ? "" : ` · ${money(totalCents)}`));
+    summarise();
+    this.dispatchEvent(new Event("change"));
+  }
+
+  #hint() {
+    if (this.#form.isCollected) {
+      return settings.address && `Collect your books at ${settings.address.split("\n").join(", ")}.`;
+    }
+    if (this.#form.hasCountry || settings.delivery.every((option) => !option.countries.length)) {
+      return "";
+    }
+    const home = this.#option && settings.homeCountry;
+    return home ? `Prices are for delivery to ${countryName(home)}. Other countries may differ.` : "Prices depend on the country in your address.";
+  }
+}
+
+// The shop without settings adds one fixed price to the books, so its total needs no request.
+function flatQuote(itemsCents) {
+  const options = settings.delivery.map(({ name, priceCents }) => ({
+    name,
+    shippingCents: priceCents,
+    totalCents: itemsCents === undefined ? undefined : itemsCents + priceCents,
+  }));
+  return { itemsCents, options };
+}

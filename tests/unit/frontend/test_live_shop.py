@@ -1,0 +1,254 @@
+"""Tests the storefront of a shop with settings and real payment methods, against a fake orchestrator."""
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from axe_playwright_python.sync_playwright import Axe
+from msgspec.structs import replace
+from playwright.sync_api import Browser, Page, Route, expect
+
+from tests.page.visit import defects_of
+from tests.support.chromium import hook, needs_chromium, new_page, press
+from tests.unit.frontend.fake_orchestrator import ORDER_ID, PENDING, FakeOrchestrator, refusal
+from tests.unit.frontend.visit import opened
+from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe, Tax, Texts
+
+pytestmark = [pytest.mark.slow, needs_chromium]
+
+SETTINGS = ShopSettings(
+    name="Quill <b>& Ink</b>",
+    email="orders@quill.example",
+    address="4 Mill Lane\nLudlow SY8 1AA\nUnited Kingdom",
+    currency="GBP",
+    locale="en-GB",
+    time_zone="Europe/London",
+    texts=Texts(terms="We ship <i>quickly</i>.\n\nEnglish law applies.", returns="Within 14 days."),
+    tax=Tax("0", {"DE": "7"}),
+    delivery=(
+        DeliveryOption("Post", ("GB",), 290, 50),
+        DeliveryOption("Post", ("DE", "FR"), 750, 200),
+        DeliveryOption("Courier", ("GB",), 900),
+        DeliveryOption("Collection", collect=True),
+    ),
+    stripe=Stripe(),
+    prepayment=Prepayment("Quill Ltd", "GB82WEST12345698765432"),
+    on_collection=OnCollection(),
+)
+PAY_URL = "https://pay.example/session"
+DEMONSTRATION = re.compile(r"Bookstore|Lovelace|4111|IBAN|cc-number|demo|simulat|€", re.IGNORECASE)
+
+
+def billed(state: str, method: str = "stripe", **bill: object) -> dict[str, Any]:
+    amounts = {"amountCents": 1490, "paidCents": 0, "refundedCents": 0}
+    return {
+        **PENDING,
+        "status": "Order Approved",
+        "orderNumber": "001-041",
+        "currency": "GBP",
+        "currencyDecimals": 2,
+        "bill": {"state": state, "method": method, "dueAt": "2027-07-01T11:30:00+00:00", **amounts, **bill},
+    }
+
+
+DUE = billed("due", url=PAY_URL)
+PAID = billed("paid", paidCents=1490)
+WITHDRAWN = billed("lapsed", cause="withdrawn")
+
+
+@pytest.fixture(autouse=True)
+def live(shop: FakeOrchestrator) -> None:
+    shop.settings = SETTINGS
+    shop.order_states = [DUE]
+    shop.may_complete.set()
+
+
+@pytest.fixture
+def page(browser: Browser, url: str) -> Iterator[Page]:
+    """The storefront with one book in the basket, and the form filled in."""
+    page = opened(browser, url)
+    defects = defects_of(page)
+    page.context.route(PAY_URL, lambda route: route.fulfill(body="The payment page"))
+    add(page)
+    for label, value in {"Name": "Mary Webb", "Email or phone": "mary@example.org", "Street": "1 High St"}.items():
+        page.get_by_label(label, exact=True).fill(value)
+    page.get_by_label("Country").select_option(label="United Kingdom")
+    hook(page, "terms-accepted").check()
+    yield page
+    page.context.close()
+    assert defects == []
+
+
+def add(page: Page, title: str = "Book A") -> None:
+    page.get_by_role("searchbox").fill(title)
+    page.get_by_role("button", name=f"Add {title} to the basket").click()
+
+
+def order_and_come_back(page: Page) -> None:
+    press(page)
+    page.wait_for_url(PAY_URL)
+    page.go_back()
+    expect(page.get_by_role("link", name="Pay now")).to_have_attribute("href", PAY_URL)
+
+
+def test_live_shop_shows_its_own_details_and_never_the_demonstration(browser: Browser, url: str) -> None:
+    page = new_page(browser)
+    page.route("**/shop", lambda route: route.abort())
+    page.goto(url)
+    expect(page.locator("#catalogue-status")).to_contain_text("temporarily unavailable")
+    expect(page.locator(".book")).to_have_count(0)
+    expect(hook(page, "submit-button")).to_be_hidden()
+    assert not DEMONSTRATION.search(page.content())
+    page.unroute("**/shop")
+    page.goto(f"{url}book/book-a")
+    page.get_by_role("button", name="Add to basket").click()
+    expect(page.locator("#total")).to_have_text("£14.90")
+    expect(hook(page, "submit-button")).to_have_text("Order with obligation to pay")
+    expect(page.locator(".brand")).to_have_text(SETTINGS.name)
+    expect(page.locator("footer")).to_contain_text("Ludlow SY8 1AA")
+    assert not DEMONSTRATION.search(page.content())
+    assert {field.input_value() for field in page.locator(".fold :is(input:not([type]), select)").all()} == {""}
+    assert Axe().run(page).response["violations"] == []
+    page.locator(".pay").get_by_role("button", name="Terms and conditions").click()
+    expect(page.get_by_role("dialog").locator("p")).to_have_text(["We ship <i>quickly</i>.", "English law applies."])
+    page.context.close()
+
+
+def test_open_page_follows_a_change_of_currency(page: Page, shop: FakeOrchestrator) -> None:
+    shop.settings = replace(SETTINGS, currency="JPY")
+    page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
+    expect(page.locator("#total")).to_have_text("JP¥1,490")
+    expect(page.get_by_label("Name", exact=True)).to_have_value("Mary Webb")
+
+
+def test_gift_is_priced_for_its_destination_and_a_late_quote_is_ignored(page: Page, shop: FakeOrchestrator) -> None:
+    page.get_by_label("Ship to a different address").check()
+    expect(page.locator("#country")).to_have_value("United Kingdom")
+    page.locator("#country").fill("Canada")
+    page.get_by_label("Recipient’s name").fill("Jan Roth")
+    country = page.locator("#ship-country")
+    expect(country.locator("option")).to_have_text(["Choose…", "United Kingdom", "France", "Germany"])
+    expect(page.locator("#total")).to_have_text("£14.90")
+    held: list[Route] = []
+    page.route("**/quote", lambda route: held.append(route), times=1)  # noqa: PLW0108 - Playwright needs a function
+    with page.expect_request("**/quote"):
+        country.select_option("FR")
+    expect(hook(page, "submit-button")).to_be_disabled()
+    country.select_option("DE")
+    expect(page.locator("#total-note")).to_have_text("Includes £1.28 tax (7%).")
+    held[0].continue_()
+    page.get_by_label("Courier").check()
+    press(page)
+    expect(hook(page, "alert-error")).to_contain_text("This delivery option is not available for your country.")
+    page.get_by_role("radio", name="Post").check()
+    expect(page.locator("#total-note")).to_have_text("Includes £1.28 tax (7%).")
+    reason = ("field_invalid", "The street is missing.", "/shippingAddress/street")
+    shop.checkout_responses = [(400, refusal("request_invalid", "No.", reason))]
+    press(page)
+    expect(page.locator("#ship-street")).to_have_accessible_description("The street is missing.")
+    (body,) = (posted.body for posted in shop.posted)
+    assert (body["shownTotalCents"], body["shownCurrency"], body["billingAddress"]["country"]) == (
+        1950,
+        "GBP",
+        "Canada",
+    )
+    assert (body["shippingAddress"]["name"], body["shippingAddress"]["country"]) == ("Jan Roth", "DE")
+
+
+def test_collection_needs_no_address_and_says_where_and_when(page: Page, shop: FakeOrchestrator) -> None:
+    shop.order_states = [billed("due", "onCollection", amountCents=1200)]
+    expect(page.get_by_label("Pay on collection")).to_be_disabled()
+    page.get_by_role("radio", name="Collection free").check()
+    page.get_by_label("Pay on collection").check()
+    expect(page.get_by_label("Street")).to_be_hidden()
+    press(page)
+    facts = ["£12.00", re.compile("4 Mill Lane"), "1 Jul 2027, 12:30 BST"]
+    expect(hook(page, "bill").locator("dd")).to_have_text(facts)
+    body = shop.posted[0].body
+    assert (body["paymentMethod"], body["shownTotalCents"]) == ("onCollection", 1200)
+    assert not body.keys() & {"billingAddress", "creditCard", "bankAccount"}
+
+
+def test_back_button_and_other_tabs_lead_to_one_bill_until_it_is_paid(
+    page: Page, url: str, shop: FakeOrchestrator
+) -> None:
+    other = page.context.new_page()
+    other.goto(url)
+    expect(other.locator("#basket-count")).to_have_text("1")
+    order_and_come_back(page)
+    expect(other.get_by_role("link", name="Pay now")).to_have_attribute("href", PAY_URL)
+    expect(hook(other, "submit-button")).to_be_hidden()
+    expect(hook(page, "bill")).to_contain_text("Please pay £14.90 by 1 Jul 2027, 12:30 BST.")
+    page.goto(f"{url}?order={ORDER_ID}")
+    expect(hook(page, "bill")).to_contain_text("awaiting payment")
+    shop.order_states = [PAID]
+    expect(hook(page, "bill")).to_contain_text("£14.90 paid.")
+    assert len(shop.posted) == 1
+    page.reload()
+    expect(hook(page, "bill")).to_contain_text("001-041")
+    expect(page.get_by_label("Name", exact=True)).to_have_value("")
+
+
+@pytest.mark.parametrize(
+    ("outcome", "text", "copies"),
+    [(WITHDRAWN, "Its books are back in your basket.", "1"), (PAID, "Your payment had already arrived", "0")],
+    ids=["lapsed", "paid"],
+)
+def test_changing_an_order_restores_the_basket_only_if_its_bill_lapsed(
+    page: Page, url: str, shop: FakeOrchestrator, *, outcome: dict[str, Any], text: str, copies: str
+) -> None:
+    shop.cancelled = outcome
+    press(page)
+    page.wait_for_url(PAY_URL)
+    page.goto(f"{url}?order={ORDER_ID}")
+    page.get_by_role("button", name="Change my order").click()
+    expect(hook(page, "bill")).to_contain_text(text)
+    expect(page.locator("#basket-count")).to_have_text(copies)
+    expect(page.get_by_label("Street")).to_have_value("1 High St")
+    expect(page.get_by_label("Country")).to_have_value("GB")
+
+
+def test_own_unpaid_order_can_be_replaced_by_a_new_basket(page: Page, shop: FakeOrchestrator) -> None:
+    shop.cancelled = WITHDRAWN
+    order_and_come_back(page)
+    add(page)
+    add(page, "Book B")
+    hook(page, "terms-accepted").check()
+    press(page)
+    expect(hook(page, "alert-error")).to_contain_text("You already have an unpaid order")
+    assert len(shop.posted) == 1
+    shop.checkout_responses = [(429, refusal("too_many_unpaid", "Too many copies are unpaid."))]
+    page.get_by_role("button", name="Replace my unpaid order").click()
+    expect(page.locator("#items-error")).to_have_text("Too many copies are unpaid.")
+    expect(hook(page, "bill")).to_have_count(0)
+    assert shop.order_states == [WITHDRAWN]
+    assert shop.posted[1].body["items"] == [{"bookId": "book-a", "quantity": 1}, {"bookId": "book-b", "quantity": 1}]
+
+
+def test_every_bill_state_has_true_words_on_any_device(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
+    account = {"accountHolder": "Quill Ltd", "iban": "GB82WEST12345698765432", "reference": "001-041"}
+    cases = [
+        (billed("due", url="javascript:alert(1)"), "awaiting payment"),
+        (billed("due", "prepayment", **account), "Amount£14.90Account holderQuill LtdIBANGB82 WEST 1234 5698 7654 32"),
+        (billed("due", "prepayment", paidCents=1000), "We have received £10.00, but the total is £14.90."),
+        (billed("closing", cause="cancelled"), "We are cancelling your order"),
+        (billed("lapsed", cause="expired"), "We received no payment in time"),
+        (billed("lapsed", cause="notOpened"), "This was our fault"),
+        (billed("paid", paidCents=1490, refundedCents=500), "£14.90 paid.We have refunded £5.00."),
+        (billed("refunding", paidCents=1490), "Your refund is in progress"),
+        (billed("refunded", paidCents=1490, refundedCents=1490), "We have refunded £14.90."),
+        (billed("refundOwed", paidCents=1490), "We owe you a refund"),
+        ({**PAID, "currency": "IQD", "currencyDecimals": 3}, "IQD 1.490 paid."),
+    ]
+    page = opened(browser, url)
+    bill = hook(page, "bill")
+    for state, text in cases:
+        shop.order_states = [state]
+        page.evaluate(f"location.hash = 'order={ORDER_ID}'")
+        expect(bill).to_contain_text(text)
+        expect(bill.get_by_role("link")).to_have_text(["001-041"])
+        if state["bill"]["state"] == "due":
+            expect(bill).not_to_contain_text(re.compile(r"(?<!just )paid|bought|completed"))
+        bill.evaluate("(box) => { box.remove(); history.replaceState(null, '', '/'); }")
+    page.context.close()
