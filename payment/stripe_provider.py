@@ -85,7 +85,8 @@ class StripeProvider(Provider):
         # A payment that was in authentication when the page expired might still succeed. The copies are held until it
         # ends, so the order can stand.
         match session.payment_intent:
-            case None | PaymentIntent(status="canceled"):
+            # After a declined card nothing is in flight, and an expired page takes no other card.
+            case None | PaymentIntent(status="canceled" | "requires_payment_method"):
                 return Expired(session.id)
             case PaymentIntent(status="succeeded"):
                 return session.payment(billed.order.currency, is_live=self._is_live)

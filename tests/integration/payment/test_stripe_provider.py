@@ -149,6 +149,13 @@ async def test_a_declined_card_leaves_the_bill_due_until_the_page_expires(provid
     assert await provider.read(billed) == Expired(billed.bill.session_id)
 
 
+async def test_a_page_expires_even_if_stripe_does_not_cancel_its_declined_payment(provider, stripe) -> None:
+    billed = await opened(provider)
+    stripe.begin_authentication(billed.bill.url, outlives_page=True)
+    stripe.decline(billed.bill.url)
+    assert await provider.close(billed) == Expired(billed.bill.session_id)
+
+
 @pytest.mark.parametrize("succeeds", [True, False])
 async def test_an_expired_page_waits_for_an_authentication_that_outlives_it(provider, stripe, succeeds) -> None:
     billed = await opened(provider)
