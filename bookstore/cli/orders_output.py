@@ -147,7 +147,10 @@ def _show_bill(record: OrderRecord, bill: Bill, time_zone: str) -> None:
 
 def _show_refund(record: OrderRecord, refund: BillRefund, time_zone: str) -> None:
     state = ", ".join(filter(None, (_REFUND_STATES[refund.state], refund.provider_id, refund.detail)))
-    say(f"  refund of {money(record, refund.amount_cents)}: {state}")
+    if refund.state is RefundState.REPAID and not refund.amount_cents:
+        print("  refund: replaced by one in the provider's dashboard")
+    else:
+        say(f"  refund of {money(record, refund.amount_cents)}: {state}")
     by = f" by {refund.operator}" if refund.operator else ""
     say(f"    requested{by} at {local_time(refund.requested_at_ms, time_zone)}: {refund.reason}".removesuffix(": "))
     items = [item for item in orders.items_of(record.order) if item.title in refund.copies]

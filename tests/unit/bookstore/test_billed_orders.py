@@ -115,6 +115,17 @@ def test_a_whole_refund_reports_where_the_money_is(
     assert ("is refunded" in printed, "refunded" in queue.output("list")) == (is_back, is_back)
 
 
+def test_a_refund_in_the_dashboard_settles_a_failed_one(queue: LocalQueue) -> None:
+    number, queue.stripe_refunds = queue.paid_order(), RefundState.FAILED
+    queue.run("refund", number, "--reason", "Torn.", "--amount", "3")
+    queue.happens(number, events.RefundReported(RefundState.SUCCEEDED, provider_id="re_2", amount_cents=300))
+    assert [line for line in queue.output("show", number).splitlines() if line.startswith("  refund")] == [
+        "  refund: replaced by one in the provider's dashboard",
+        "  refund of £3.00: done, re_2",
+    ]
+    assert exported(queue)[number]["net"] == "24.90"
+
+
 def test_refunding_an_unpaid_order_cancels_it(queue: LocalQueue) -> None:
     assert queue.output("refund", queue.order(), "--reason", "Damaged.").endswith("so nothing is refunded.\n")
 
