@@ -3,6 +3,7 @@
 import copy
 import fnmatch
 import functools
+import itertools
 import operator
 import re
 import secrets
@@ -310,13 +311,16 @@ class Account:
             raise Refusal("You may pass either `type` or up to 20 `types`.", param="types")
         if "ending_before" in request:
             raise _not_simulated("ending_before")
-        found = list(reversed(self._objects[kind].values()))
+        items = reversed(self._objects[kind].values())
         if "starting_after" in request:
-            found = found[found.index(self._get(kind, request["starting_after"])) + 1 :]
+            cursor = self._get(kind, request["starting_after"])
+            # This consumes the iterator up to the cursor, inclusive.
+            next(item for item in items if item is cursor)
         for name in {"payment_intent", "charge"} & request.keys():
             self._get(name, request[name])
         oldest = self.now() - 30 * DAY_S if kind == "event" else 0
-        found = [item for item in found if item["created"] >= oldest and _matches(item, request)]
+        matching = (item for item in items if item["created"] >= oldest and _matches(item, request))
+        found = list(itertools.islice(matching, limit + 1))
         return {"object": "list", "data": found[:limit], "has_more": len(found) > limit}
 
     @_atomic
