@@ -27,11 +27,17 @@ class RunningSystem:
         data_directory: Path,
         settings: Mapping[str, str] | None = None,
         own_settings: SettingsByProcess | None = None,
+        *,
+        is_empty: bool = False,
     ) -> None:
-        """`settings` are environment variables for all processes. `own_settings` adds variables by process name."""
+        """`settings` are environment variables for all processes. `own_settings` adds variables by process name.
+
+        With `is_empty`, a new shop has no sample books.
+        """
         self.data_directory = data_directory
         self._settings = dict(settings or {})
         self._own_settings = own_settings or {}
+        self._options = ["--empty"] if is_empty else []
         self._supervisor: subprocess.Popen[bytes] | None = None
 
     def __enter__(self) -> Self:
@@ -51,7 +57,7 @@ class RunningSystem:
         command = [sys.executable, "-m", "bookstore", "--data-dir", str(self.data_directory)]
         with output.open("ab") as log:
             self._supervisor = subprocess.Popen(
-                [*command, "up", "--free-ports", "--process-settings", str(own_settings)],
+                [*command, "up", "--free-ports", *self._options, "--process-settings", str(own_settings)],
                 stdout=log,
                 stderr=log,
                 env={**os.environ, **self._settings},
