@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from utils.domain.money import format_cents
+from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.settings import ShopSettings
 from utils.money_text import display_amount
 
@@ -28,7 +28,7 @@ _CONDITIONS: Final = (
 )
 
 
-def product(book: Entry, origin: str, currency: str) -> dict[str, Any]:
+def product(book: Entry, origin: str, currency: str = CURRENCY_CODE) -> dict[str, Any]:
     """Returns the book's JSON-LD. Unknown attributes are left out."""
     url = f"{origin}/book/{book['bookId']}"
     offer = {

@@ -12,7 +12,7 @@ from orchestrator.model.catalogue import Catalogue
 from utils.catalogue import CatalogueBook
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import DETAILS_CHANGED
-from utils.domain.settings import ShopSettings
+from utils.domain.settings import DEMONSTRATION, ShopSettings
 from utils.formats import FormatTooNewError
 from utils.observe.logging import get_logger
 from utils.rpc.errors import ServiceError
@@ -39,9 +39,9 @@ class Loaded(msgspec.Struct, frozen=True):
     # The version of the database key DETAILS_CHANGED.
     details_version: int
     # None if the stored settings cannot be decoded.
-    settings: ShopSettings | None
+    settings: ShopSettings | None = DEMONSTRATION
     # The version of the settings' header key, or 0 in a shop without settings.
-    settings_version: int
+    settings_version: int = 0
 
 
 class CatalogueFollower:

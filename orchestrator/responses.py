@@ -14,7 +14,7 @@ from utils.domain.money import decimals
 from utils.domain.order import Book, PaymentMethod, QueuedOrder, Reason
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState, Refund
-from utils.domain.settings import ShopSettings
+from utils.domain.settings import DEMONSTRATION, ShopSettings
 from utils.observe import tracing
 
 # The `status` field of a response for each order state.
@@ -53,7 +53,7 @@ def reasons_response(record: OrderRecord, settings: ShopSettings | None) -> tupl
     return tuple(dict.fromkeys(_FRAUD if reason.code.startswith("fraud_") else reason for reason in record.reasons))
 
 
-def order_response(record: OrderRecord, settings: ShopSettings | None) -> dict[str, Any]:
+def order_response(record: OrderRecord, settings: ShopSettings | None = DEMONSTRATION) -> dict[str, Any]:
     """Returns a body that conforms to the OpenAPI schema `Order`, and also to `EndedOrder` for a completed order."""
     internals = shows_internals(settings, record)
     order = record.order

@@ -52,7 +52,8 @@ def _about_bill(before: Bill, after: Bill, *, is_new: bool, is_hosted: bool) -> 
     earlier = {refund.refund_id: refund.state for refund in before.refunds}
     changed = [refund for refund in after.refunds if refund.state is not earlier.get(refund.refund_id)]
     for refund in changed:
-        if refund.state in RETURNED and refund.amount_cents:
+        # A refund without an amount either removes copies, or was replaced by one in the provider's dashboard.
+        if refund.state in RETURNED and (refund.amount_cents or refund.refund_id not in earlier):
             yield Mail(MailKind.REFUNDED, refund_id=refund.refund_id)
     is_unexpectedly_owed = is_hosted and any(refund.state is RefundState.OWED for refund in changed)
     if is_unexpectedly_owed or len(after.notices) > len(before.notices):

@@ -3,12 +3,17 @@
 The indexes are derived from the records, so they are not part of a snapshot.
 """
 
+import itertools
 from collections.abc import Iterator
+from typing import Final
 
 from utils.domain.bill_steps import Step, next_step
 from utils.domain.mail import MailState
 from utils.domain.order import QueuedOrder, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderState
+
+# Each poll scans this many orders of the outbox at most, because a long outage of the mail server can fill it.
+_MAILS_SCANNED_MAX: Final = 2_000
 
 
 class OpenWork:
@@ -38,8 +43,9 @@ class OpenWork:
             self._unpaid[order_id] = order
 
     def mails(self) -> Iterator[tuple[str, int]]:
-        """Yields the order id and number of each message that can be sent now."""
-        return ((order_id, number) for order_id, numbers in self._mails.items() for number in numbers)
+        """Yields the order id and number of the oldest messages that can be sent now."""
+        oldest = itertools.islice(self._mails.items(), _MAILS_SCANNED_MAX)
+        return ((order_id, number) for order_id, numbers in oldest for number in numbers)
 
     @property
     def orders_with_mail(self) -> int:

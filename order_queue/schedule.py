@@ -5,7 +5,8 @@ twice. The leases and pauses only avoid needless repeats.
 """
 
 import asyncio
-import itertools
+import heapq
+import math
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass
 from typing import Final, Generic, TypeVar
@@ -40,12 +41,15 @@ class Schedule(Generic[_Job]):
         self._entries: dict[_Job, _Entry] = {}
 
     async def take(self, jobs: Callable[[], Iterable[_Job]], count: int, deadline: float) -> list[_Job]:
-        """Leases up to `count` due jobs. If there are none, waits until `deadline` on the event loop's clock."""
+        """Leases up to `count` due jobs. If there are none, waits until `deadline` on the event loop's clock.
+
+        New jobs come first, and then those that have been due the longest, so slow jobs cannot starve the others.
+        """
         while True:
             now = _now()
             self._entries = {job: entry for job, entry in self._entries.items() if entry.due_at > now - _STALE_S}
-            due = (job for job in jobs() if (entry := self._entries.get(job)) is None or entry.due_at <= now)
-            if (taken := list(itertools.islice(due, count))) or now >= deadline:
+            first = heapq.nsmallest(count, jobs(), key=self._due_at)
+            if (taken := [job for job in first if self._due_at(job) <= now]) or now >= deadline:
                 for job in taken:
                     entry = self._entries.setdefault(job, _Entry())
                     entry.due_at, entry.idle_since = now + self._lease_s, None
@@ -80,6 +84,9 @@ class Schedule(Generic[_Job]):
     def clear(self) -> None:
         self._entries.clear()
         self._wakeups.wake(self._topic)
+
+    def _due_at(self, job: _Job) -> float:
+        return entry.due_at if (entry := self._entries.get(job)) else -math.inf
 
 
 def _now() -> float:

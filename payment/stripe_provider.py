@@ -77,7 +77,13 @@ class StripeProvider(Provider):
 
     async def read(self, billed: BilledOrder) -> Report | None:
         request = self._sessions.retrieve_async(billed.bill.session_id, {"expand": ["payment_intent"]})
-        session = await self._get(billed, request, Session)
+        try:
+            session = await self._get(billed, request, Session)
+        except UnknownId:
+            if self._is_live and billed.bill.is_sandbox:
+                # The owner has moved from the sandbox to the live key. The old page cannot take real money.
+                return Expired(billed.bill.session_id)
+            raise
         if session.payment_status == "paid":
             return session.payment(billed.order.currency, is_live=self._is_live)
         if session.status != "expired":
@@ -102,7 +108,12 @@ class StripeProvider(Provider):
         if (units := to_units(refund.amount_cents, billed.order.currency)) is None:
             return owed(refund, f"Stripe cannot refund this exact amount in {billed.order.currency}.")
         # Idempotency keys expire after a day, so the list is what prevents a second refund in the long run.
-        if report := _report_of(refund, await self._refunds_of(billed)):
+        try:
+            existing = await self._refunds_of(billed)
+        except UnknownId:
+            # Retrying would hold up the refund's copies for ever.
+            return owed(refund, "Stripe does not know the payment. It was made with another account or in the sandbox.")
+        if report := _report_of(refund, existing):
             return report
         try:
             return await self._create_refund(billed, refund, units, key=refund.refund_id)

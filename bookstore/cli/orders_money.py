@@ -58,8 +58,11 @@ def _seconds(text: str) -> float:
 
 
 def _paid(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    earlier_cents = orders.get_order(shop, given.order_id).bill.received_cents
     record = bills.record_payment(shop, given.order_id, given.amount, operator=operator, wait_s=given.wait)
     bill, number = bills.require_bill(record), order_number(record.position)
+    if earlier_cents not in (0, bill.received_cents) and not bill.is_paid:
+        print(f"This replaces the {money(record, earlier_cents)} recorded earlier: --amount is the total received.")
     received, total = money(record, bill.received_cents), money(record, bill.amount_cents)
     if bill.is_paid:
         refunds_note = " It has refunds: `orders show` lists them." if bill.refunds else ""
@@ -122,6 +125,8 @@ def _refund_part(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     if part.is_repeat:
         print("This refund was requested before, and is not made twice.")
         print("To refund the same again on purpose, add --key with a new word, such as --key second.")
+    if leftovers := orders.unshipped_leftovers(part.record):
+        print(f"Note: {leftovers}.")
     bill = bills.require_bill(part.record)
     _report(part.record, bill, [refund for refund in bill.refunds if refund.refund_id == part.refund_id], given.wait)
 

@@ -132,6 +132,8 @@ def _show_bill(record: OrderRecord, bill: Bill, time_zone: str) -> None:
         facts.append(_CLOSINGS[bill.closing])
     if bill.received_cents:
         facts.append(f"{money(record, bill.received_cents)} received at {local_time(bill.received_at_ms, time_zone)}")
+    if warning := orders.sandbox_warning(record):
+        facts.append(warning)
     if bill.refunded_cents:
         facts.append(f"{money(record, bill.refunded_cents)} refunded")
     if bill.owed_cents:

@@ -178,11 +178,32 @@ def problems(record: OrderRecord) -> list[str]:
         found.append(f"a refund of {money(record, bill.owed_cents)} is owed")
     if bill.state is BillState.DUE and bill.received_cents:
         found.append(f"{money(record, bill.received_cents)} was received instead of {money(record, bill.amount_cents)}")
+    if leftovers := unshipped_leftovers(record):
+        found.append(leftovers)
     undeliverable = [mail.kind for mail in mails_of(record) if mail.state is MailState.UNDELIVERABLE]
     # Nobody can dismiss a failed email, so it stops being a problem when the order is settled.
     if undeliverable and order_record_from_proto(record).needs_personal_data:
         found.append(f"email was undeliverable: {', '.join(undeliverable)}")
     return found
+
+
+def unshipped_leftovers(record: OrderRecord) -> str:
+    """Describes the money or copies that partial refunds have left in an order that will never be shipped, or ""."""
+    if not record.bill.is_paid or (order := order_record_from_proto(record)).is_sent or order.is_sold:
+        return ""
+    assert order.bill is not None
+    command = f"`orders refund {order_number(record.position)}`"
+    if cents := order.bill.refundable_cents:
+        return f"nothing is left to ship, but {money(record, cents)} is not refunded: {command} refunds it"
+    if order.items_left:
+        return f"all money is refunded, but the copies are not back in stock: {command} returns them"
+    return ""
+
+
+def sandbox_warning(record: OrderRecord) -> str:
+    """Returns "" unless the order was paid with a test card in Stripe's sandbox."""
+    bill = bill_of(record)
+    return "paid in Stripe's sandbox, with no real money" if bill and bill.is_sandbox and bill.received_cents else ""
 
 
 def local_time(unix_ms: int, time_zone: str = "") -> str:
@@ -214,7 +235,7 @@ def summary(record: OrderRecord, time_zone: str = "") -> dict[str, str]:
         "copies": str(sum(item.quantity for item in order.items)) if has_order else "",
         "shipping": amount(order.shipping_cents),
         "total": amount(order.amount_cents),
-        "payment": f"{order.instrument.brand} {order.instrument.last_four}".strip(),
+        "payment": sandbox_warning(record) or f"{order.instrument.brand} {order.instrument.last_four}".strip(),
         "confirmation code": record.confirmation_code,
         "refunded": local_time(record.refund.requested_at_ms, time_zone),
         "refund code": record.refund.refund_code,

@@ -21,7 +21,7 @@ from msgspec.structs import replace
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
-from bookstore.shop.orders import FULFILMENT_TIMEOUT_S, OrderOutcome, bill_of, iter_orders, money
+from bookstore.shop.orders import FULFILMENT_TIMEOUT_S, OrderOutcome, bill_of, iter_orders, money, sandbox_warning
 from bookstore.shop.slips import Parcel, render_slips
 from utils.domain import spelling
 from utils.domain.bill import Bill, BillState
@@ -83,6 +83,8 @@ def pack(
             except RefusedError as error:
                 # The order was refunded or held after we fetched the unshipped orders.
                 notes.append(str(error))
+            if warning := sandbox_warning(record):
+                notes.append(f"Order {order_id} was {warning}.")
         result = reprint(shop, folder, name, settings)
         result = PackingResult(name, result.page, [*notes, *result.notes])
         deliver(result)

@@ -36,13 +36,12 @@ from utils.domain.order import (
     QueuedOrder,
     Reason,
 )
-from utils.domain.settings import DeliveryOption, ShopSettings
+from utils.domain.settings import DEMONSTRATION, DeliveryOption, ShopSettings
 
 _NUMBER_LENGTH_MAX: Final = 64
 _PREFERENCES_MAX: Final = 20
 _CENTS_MAX: Final = 2**63 - 1
 
-_NO_SETTINGS: Final = ShopSettings()
 _NO_ADDRESS: Final = Address("", "", "", "", "")
 # Maps each accepted spelling, normalized by `spelling.key`, to its method.
 _PAYMENT_METHODS: Final = {
@@ -77,18 +76,16 @@ class CheckoutRequest(msgspec.Struct, frozen=True):
     terms_accepted: bool
     # The total that the customer saw, or None if the client did not send it.
     shown_total_cents: int | None
-    # The currency that the customer saw, or empty.
-    shown_currency: str
-    option: DeliveryOption
-    # The ISO 3166 code of the parcel's destination. Empty for collection, and in a shop without settings.
-    country: str
+    shipping_method: str
     discount_code: str
     device_language: str
     delivery: Delivery
-
-    @property
-    def shipping_method(self) -> str:
-        return self.option.name
+    # The currency that the customer saw, or empty.
+    shown_currency: str = ""
+    # The option that `shipping_method` names for this destination.
+    option: DeliveryOption = DEMONSTRATION.delivery[0]
+    # The ISO 3166 code of the parcel's destination. Empty for collection, and in a shop without settings.
+    country: str = ""
 
 
 class QuoteRequest(msgspec.Struct, frozen=True):
@@ -206,7 +203,7 @@ def field_invalid(path: str, what: str, kind: type[RequestInvalid] = RequestInva
     return kind(message, reasons=(Reason("field_invalid", message, path),))
 
 
-def parse_checkout(body: Mapping[str, Any], settings: ShopSettings = _NO_SETTINGS) -> CheckoutRequest:
+def parse_checkout(body: Mapping[str, Any], settings: ShopSettings = DEMONSTRATION) -> CheckoutRequest:
     """Parses a body from `decode_object`. Raises RequestInvalid, whose reason names the field.
 
     The error is a NotOffered if other settings might allow the value.
@@ -241,6 +238,7 @@ def parse_checkout(body: Mapping[str, Any], settings: ShopSettings = _NO_SETTING
             None if body.get("shownTotalCents") is None else checkout.whole_number("shownTotalCents", 0, _CENTS_MAX)
         ),
         shown_currency=checkout.line("shownCurrency").upper(),
+        shipping_method=option.name,
         option=option,
         country=country or "",
         discount_code=checkout.line("discountCode"),
@@ -304,7 +302,7 @@ def _destination(country: str, settings: ShopSettings) -> str | None:
 
     A shop without settings ships anywhere, and leaves the country to verification. Its `url` may come from SHOP_URL.
     """
-    return "" if msgspec.structs.replace(settings, url="") == _NO_SETTINGS else country_code(country) or None
+    return "" if msgspec.structs.replace(settings, url="") == DEMONSTRATION else country_code(country) or None
 
 
 def _options_named(request: _Object, settings: ShopSettings) -> list[DeliveryOption]:

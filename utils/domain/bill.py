@@ -133,6 +133,11 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
         return max(0, self.received_cents - sum(refund.amount_cents for refund in self.refunds))
 
     @property
+    def is_sandbox(self) -> bool:
+        """Whether the payment page is in Stripe's sandbox, where test cards pay without real money."""
+        return self.session_id.startswith("cs_test_")
+
+    @property
     def holds_unpaid_copies(self) -> bool:
         return not self.is_paid and not self.restocked
 

@@ -181,7 +181,8 @@ def _received(order: QueuedOrder, bill: Bill, event: Received, at_ms: int) -> Bi
     if event.amount_cents == bill.received_cents or (is_hosted and bill.received_cents):
         return bill
     if bill.is_paid:
-        raise BillRefusedError(f"it is already paid with {_amount(order, bill.received_cents)}")
+        paid = _amount(order, bill.received_cents)
+        raise BillRefusedError(f"it is already paid with {paid}, so return any further money to the customer")
     if bill.closing and event.amount_cents < bill.received_cents:
         raise BillRefusedError(f"it is cancelled, and {_amount(order, bill.received_cents)} is already being refunded")
     pays = event.amount_cents == bill.amount_cents and bill.collecting and bill.closing in (None, Closing.WITHDRAWN)
@@ -294,10 +295,11 @@ def _with_unrequested(order: QueuedOrder, bill: Bill, report: RefundReported, re
     if not report.refund_id:
         text = f"{amount} was refunded in Stripe's dashboard."
         # An owner who refunds exactly what is owed has repaid it. This holds whether or not they have confirmed that.
-        for owed in bill.refunds:
-            if owed.state in (*OWED, RefundState.REPAID) and owed.amount_cents == report.amount_cents:
-                bill = _with(bill, replace(owed, state=RefundState.REPAID, amount_cents=0))
-                break
+        owed = [refund for refund in bill.refunds if refund.state in OWED]
+        repaid = [refund for refund in bill.refunds if refund.state is RefundState.REPAID]
+        groups = (owed, *([refund] for refund in (*owed, *repaid)), repaid)
+        for refund in next((one for one in groups if sum(r.amount_cents for r in one) == report.amount_cents), ()):
+            bill = _with(bill, replace(refund, state=RefundState.REPAID, amount_cents=0))
     refund = BillRefund(refund_id, report.amount_cents, operator="Stripe dashboard", requested_at_ms=at_ms)
     return _noticed(replace(bill, refunds=(*bill.refunds, refund)), refund_id, text)
 

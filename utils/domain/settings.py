@@ -1,5 +1,7 @@
 """The shop's settings. The defaults describe the demonstration shop. Amounts include tax."""
 
+from typing import Final
+
 import msgspec
 
 from utils.domain.money import CURRENCY_CODE, SHIPPING_CENTS
@@ -90,3 +92,6 @@ class ShopSettings(msgspec.Struct, frozen=True):
     @property
     def is_live(self) -> bool:
         return not self.payment_methods[0].is_simulated
+
+
+DEMONSTRATION: Final = ShopSettings()

@@ -17,14 +17,14 @@ from utils.domain.money import CURRENCY_CODE, decimals
 class Currency(msgspec.Struct, frozen=True):
     """`name` is the currency's plural name for messages. `pattern` matches the currency's symbols, code and names."""
 
-    code: str
     name: str
     pattern: re.Pattern[str]
-    # Matches the currency before or after an amount.
-    affix: re.Pattern[str]
-    decimals: int
+    code: str = CURRENCY_CODE
+    # Matches the currency before or after an amount. The default matches nothing.
+    affix: re.Pattern[str] = re.compile("(?!)")
+    decimals: int = 2
     # True if everyday prices look like 1.250, as they do in Kuwait.
-    shows_three_decimals: bool
+    shows_three_decimals: bool = False
 
 
 # Everyday spellings that Babel lacks.
@@ -79,9 +79,9 @@ def _currency(code: str) -> Currency:
         spellings.add(get_currency_symbol(code, Locale.parse(f"und_{code[:2]}")))
     pattern = "|".join(map(_whole, sorted(spellings, key=len, reverse=True)))
     return Currency(
-        code,
         plural,
         re.compile(pattern, re.IGNORECASE),
+        code,
         re.compile(rf"^\s*(?:{pattern})|(?:{pattern})\s*$", re.IGNORECASE),
         decimals(code),
         decimals(code) == get_currency_precision(code) == 3,
@@ -92,3 +92,7 @@ def _whole(spelling: str) -> str:
     """Returns a pattern that does not match within a word, or within another currency's symbol such as US$."""
     before = f"(?<!{_LETTER})" if spelling[0].isalpha() else "" if spelling == "€" else "(?<!(?-i:[A-Z]))"
     return before + re.escape(spelling) + (f"(?!{_LETTER})" if spelling[-1].isalpha() else "")
+
+
+# The released name for the currency of a shop without settings.
+SHOP_CURRENCY: Final = _currency(CURRENCY_CODE)

@@ -202,10 +202,20 @@ async def test_a_malformed_response_changes_no_bill(provider, stripe, changes) -
 async def test_an_unknown_id_raises_an_alarm_and_settles_nothing(provider) -> None:
     billed = new_order()
     billed = replace(billed, bill=replace(billed.bill, session_id="cs_test_other", payment_id="pi_other"))
-    for step in (provider.read, provider.close, lambda order: provider.refund(order, PART)):
+    for step in (provider.read, provider.close):
         with capture_logs() as lines, pytest.raises(Unavailable, match="No such"):
             await step(billed)
         assert len(alarms(lines)) == 1
+    report = await provider.refund(billed, PART)
+    assert (report.state, report.detail[:33]) == (RefundState.OWED, "Stripe does not know the payment.")
+
+
+async def test_a_sandbox_page_lapses_once_the_key_is_live(provider, monkeypatch) -> None:
+    monkeypatch.setattr(provider, "_is_live", True)
+    billed = new_order()
+    assert await provider.close(replace(billed, bill=replace(billed.bill, session_id="cs_test_1"))) == Expired(
+        "cs_test_1"
+    )
 
 
 async def test_a_rejected_key_raises_an_alarm_and_is_never_shown(provider, stripe, monkeypatch, caplog) -> None:

@@ -79,7 +79,7 @@ class LocalQueue:
     async def aclose(self) -> None:
         pass
 
-    def order(self, method: str = "prepayment", delivery: Delivery = ADA, **fields: Any) -> str:
+    def order(self, method: str = "prepayment", delivery: Delivery = ADA, page: str = "cs_1", **fields: Any) -> str:
         """Places an approved order for £27.90, and returns its number."""
         index, payment = len(self._ids) + 1, PaymentMethod(method)
         order = replace(
@@ -102,7 +102,7 @@ class LocalQueue:
         assert record is not None
         self._ids[number := order_number(record.position)] = order.order_id
         if payment is PaymentMethod.STRIPE:
-            self.happens(number, events.Opened("cs_1", "https://pay.example", 10**14))
+            self.happens(number, events.Opened(page, "https://pay.example", 10**14))
         return number
 
     def paid_order(self, method: str = "stripe", delivery: Delivery = ADA, **fields: Any) -> str:

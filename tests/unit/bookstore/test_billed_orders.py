@@ -320,3 +320,24 @@ def test_erasure_says_how_to_close_each_open_bill(queue: LocalQueue) -> None:
     assert "has a refund that is owed: nothing was erased. Return the money" in second
     assert third.endswith(": erased")
     assert queue.record(unpaid).delivery
+
+
+def test_money_or_copies_that_partial_refunds_leave_behind_are_shown(queue: LocalQueue) -> None:
+    no_books, no_money = queue.paid_order(), queue.paid_order()
+    books = ("--book", "Emma", "--copies", "2", "--book", "1984", "--copies", "1")
+    assert "nothing is left to ship, but £2.90 is not refunded" in queue.output(
+        "refund", no_books, "--reason", "Gone.", *books
+    )
+    assert "copies are not back in stock" in queue.output("refund", no_money, "--reason", "Gone.", "--amount", "27.90")
+    assert listed(queue, "--attention") == [no_books, no_money]
+    for number in (no_books, no_money):
+        queue.output("refund", number, "--reason", "The rest.")
+    assert listed(queue, "--attention") == []
+
+
+def test_a_sandbox_payment_is_not_taken_for_real_money(queue: LocalQueue) -> None:
+    number, warning = queue.order("stripe", page="cs_test_1"), "paid in Stripe's sandbox, with no real money"
+    queue.happens(number, events.Received(2_790, "cs_test_1", "pi_1"))
+    assert warning in queue.output("show", number)
+    assert warning in "".join(queue.run("pack"))
+    assert exported(queue)[number]["payment"] == warning

@@ -158,3 +158,11 @@ def test_a_refund_that_stripe_makes_after_it_was_repaid_is_counted_and_shown() -
     )
     assert bill.refunded_cents == 2_500
     assert bill.notices[0].text == "Stripe refunded 12.50 GBP that the shop had already returned or given up on."
+
+
+def test_one_refund_in_the_dashboard_can_repay_several() -> None:
+    other = refund_id_of(CARD.order_id, "other")
+    owed = (Refund("one", amount_cents=550), Refund("other", amount_cents=700))
+    refused = (reported(RefundState.OWED, ONE, ""), reported(RefundState.OWED, other, ""))
+    bill = after(OPENED, PAID, *owed, *refused, reported(RefundState.SUCCEEDED, "", "re_9"))
+    assert (bill.state, bill.refunded_cents) == (BillState.PAID, 1_250)

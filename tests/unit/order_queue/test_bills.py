@@ -103,6 +103,16 @@ async def test_steps_are_handed_out_with_leases_backoff_and_pauses() -> None:
     assert await queue.next_step(epoch=2) == (0, "close")
 
 
+async def test_a_new_step_does_not_wait_behind_slow_ones() -> None:
+    queue = Queue(words.billed(1))
+    queue.happen(OPENED)
+    await queue.next_step()
+    await queue.report("read", failed=True)
+    queue.approve(words.billed(2))
+    await asyncio.sleep(1)
+    assert [await queue.next_step() for _ in range(2)] == [(0, "open"), (0, "read")]
+
+
 async def test_a_returning_customer_hurries_the_next_read_less_and_less() -> None:
     queue = Queue(words.billed(1))
     queue.happen(OPENED)
@@ -240,6 +250,11 @@ REFUNDED = (events.Refund(), events.RefundReported(RefundState.SUCCEEDED, WHOLE,
         (words.billed(1), (OPENED, PAID, events.Noticed("dp_1", "Disputed.")), "receipt newOrder attention"),
         (words.billed(1), (OPENED, events.Expired("cs_1"), events.Restocked()), "lapsed"),
         (words.billed(1), (OPENED, events.Withdraw(), events.Expired("cs_1"), events.Restocked()), ""),
+        (
+            words.billed(1),
+            (OPENED, PAID, events.Refund("a", copies={"Book A": 1}, amount_cents=0)),
+            "receipt newOrder refunded",
+        ),
         (TRANSFER, (events.Received(1), events.Received(2_999)), "instructions newOrder receipt"),
     ],
 )
