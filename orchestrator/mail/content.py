@@ -13,8 +13,8 @@ from zoneinfo import ZoneInfo
 import jinja2
 from babel import Locale
 from babel.dates import format_date
-from utils.addresses import address_lines
 
+from utils.addresses import address_lines
 from utils.domain.bill import RETURNED, BillRefund, BillState
 from utils.domain.delivery import Delivery
 from utils.domain.mail import Mail, MailKind, MailState
@@ -43,8 +43,6 @@ def is_true(record: OrderRecord, mail: Mail) -> bool:
             return record.is_sent and bool(record.items_left)
         case MailKind.REFUNDED if bill is not None:
             return (refund := _refund(record, mail)) is not None and refund.state in RETURNED
-        case MailKind.LAPSED:
-            return bill is not None and bill.closing is not None
         case MailKind.ATTENTION:
             return bill is not None and bool(bill.open_notices or bill.owed_cents)
     return True

@@ -113,7 +113,6 @@ def test_a_refund_notice_has_the_amount_and_nothing_private() -> None:
     [
         (record_of(STRIPE, events.NotOpened()), ("This was our fault", "not been charged")),
         (record_of(STRIPE, OPENED, events.Expired("cs_1")), ("time to pay for order 001-041 has run out",)),
-        (record_of(STRIPE, events.Withdraw()), ("as you asked",)),
         (record_of(PREPAYMENT, events.Cancel()), ("We have cancelled order 001-041. Please do not pay",)),
         (record_of(PREPAYMENT, events.Cancel(), events.Received(3_590)), ("We owe you £35.90",)),
     ],
@@ -143,7 +142,6 @@ def test_the_owner_hears_of_a_failed_refund_even_if_the_customers_data_is_erased
         (record_of(PREPAYMENT, events.Cancel()), MailKind.INSTRUCTIONS),
         (replace(record_of(CARD), sent=replace(SENT, taken_back=True)), MailKind.SHIPPED),
         (record_of(STRIPE, *PAID, ONE_EMMA, reported(RefundState.FAILED)), MailKind.REFUNDED),
-        (record_of(STRIPE, OPENED, events.Withdraw(), PAID[1]), MailKind.LAPSED),
         (record_of(STRIPE, *PAID, events.Noticed("dp_1", "A dispute."), events.Release(("dp_1",))), MailKind.ATTENTION),
         (replace(record_of(CARD), delivery=b""), MailKind.RECEIPT),
     ],

@@ -1,0 +1,114 @@
+"""The mailer between a real three-node queue and a real SMTP server."""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, closing
+from pathlib import Path
+
+import pytest
+import structlog
+from msgspec.structs import replace
+from structlog.testing import LogCapture
+
+from orchestrator.mail import mailer, smtp, start_mailer
+from orchestrator.mail.message import message_id
+from tests.integration.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, LocalQueue, local_queue
+from tests.support.mail_server import MailFault, MailServer
+from tests.support.waiting import eventually_async
+from tests.unit.mail.examples import DELIVERY, SEALER, SHOP, order_of
+from tests.unit.order_queue.harness import approved
+from tests.unit.order_queue.words import fingerprint, order_id
+from utils.domain.order import Customer, PaymentMethod
+from utils.domain.order_record import OrderState
+from utils.domain.settings import ShopSettings
+from utils.pb import order_queue_pb2 as pb
+from utils.rpc.blocking import BlockingRuntime
+from utils.rpc.convert import order_record_from_proto, queued_order_to_proto
+
+# Without an address of its own, the shop writes only to customers.
+QUIET_SHOP = replace(SHOP, email="")
+
+
+@asynccontextmanager
+async def mailing(
+    queue: LocalQueue, server: MailServer, settings: Callable[[], ShopSettings | None] = lambda: QUIET_SHOP
+) -> AsyncIterator[None]:
+    with closing(BlockingRuntime()) as runtime:
+        started = start_mailer(runtime, [queue.address(node) for node in NODE_IDS], server.url, SEALER, settings)
+        try:
+            yield
+        finally:
+            await asyncio.to_thread(started.close)
+
+
+async def sell(queue: LocalQueue, number: int, contact: str, *, notify: bool = True, delivery: bytes = b"") -> None:
+    order = replace(order_of(PaymentMethod.CARD, order_id(number)), notify=notify)
+    sealed = SEALER.seal(delivery or replace(DELIVERY, customer=Customer("Ann", contact)).encoded(), order.order_id)
+    request = pb.EnqueueRequest(order=queued_order_to_proto(order), delivery=sealed, fingerprint=fingerprint(number))
+    await queue.client.stub.Enqueue(request, timeout=TIMEOUT_S)
+    await queue.client.complete(approved(number))
+    assert order_record_from_proto(await queue.client.get(number)).state is OrderState.APPROVED
+
+
+async def outbox_becomes(queue: LocalQueue, number: int, *states: str) -> None:
+    async def is_so() -> bool:
+        return tuple(mail.state or "waiting" for mail in (await queue.client.get(number)).mails) == states
+
+    await eventually_async(is_so, f"the messages of order {number} are {states}", TIMEOUT_S)
+
+
+async def test_a_dead_mail_server_delays_no_order_and_loses_no_message(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(mailer, "PAUSE_S_MAX", mailer.PAUSE_S_FIRST)
+    capture = LogCapture()
+    monkeypatch.setattr(mailer, "log", structlog.wrap_logger(None, [capture], structlog.BoundLogger))
+    logs = capture.entries
+    with MailServer(login=("shop", "s3cret")) as server:
+        server.stop()
+        async with local_queue(tmp_path) as queue:
+            await sell(queue, 1, "before.mail.was.on@example.org", notify=False)
+            settings = None
+            async with mailing(queue, server, lambda: settings):
+                await sell(queue, 2, "ann@example.org")
+                settings = SHOP
+                await eventually_async(lambda: [it for it in logs if it["event"] == "email waits"], "a failed attempt")
+                await sell(queue, 3, "bob@example.org")
+            # The orchestrator restarts, and the queue loses its leader.
+            await queue.stop(await queue.leader())
+            server.fail_once(MailFault.ACCEPT_AND_DROP, MailFault.TEMPORARY)
+            server.start()
+            async with mailing(queue, server, lambda: SHOP):
+                await outbox_becomes(queue, 2, "sent", "sent")
+                await outbox_becomes(queue, 3, "sent", "sent")
+            await outbox_becomes(queue, 1)
+    assert len(server.messages) > 4
+    assert {(mail.message_id, *mail.recipients) for mail in server.messages} == {
+        (message_id(order_id(2), 0), "ann@example.org"),
+        (message_id(order_id(2), 1), SHOP.email),
+        (message_id(order_id(3), 0), "bob@example.org"),
+        (message_id(order_id(3), 1), SHOP.email),
+    }
+    assert not any(secret in str(logs) for secret in ("@", "s3cret", "Ann"))
+
+
+async def test_a_bad_message_holds_up_neither_the_others_nor_shutdown(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # The test would not end if anything waited for the server that hangs.
+    monkeypatch.setattr(smtp, "SEND_TIMEOUT_S", 3_600)
+    with MailServer() as server:
+        server.refusals["gone@example.org"] = "550 5.1.1 No such user"
+        server.fail_once(MailFault.HANG)
+        async with local_queue(tmp_path) as queue, mailing(queue, server):
+            await sell(queue, 1, "hangs@example.org")
+            await eventually_async(lambda: server.faults, "the server hangs")
+            for number in range(2, 2 + mailer.SENDERS):
+                await sell(queue, number, "", delivery=b"cannot be decoded")
+            await sell(queue, 10, "gone@example.org")
+            await sell(queue, 11, "+44 20 7946 0000")
+            await sell(queue, 12, "ann@example.org")
+            await outbox_becomes(queue, 10, "undeliverable", "skipped")
+            await outbox_becomes(queue, 11, "skipped", "skipped")
+            await outbox_becomes(queue, 12, "sent", "skipped")
+            await outbox_becomes(queue, 2, "waiting", "waiting")
