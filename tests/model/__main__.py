@@ -1,9 +1,11 @@
-"""Model-checks the order protocol by exploring every reachable state."""
+"""Model-checks the order protocol and the rules of bills by exploring every reachable state."""
 
 import argparse
 import sys
 import time
 
+from tests.model.bill_explorer import BILL_SCENARIOS, SHORT_BILLS, explore_bill
+from tests.model.bill_mutants import BILL_MUTANTS
 from tests.model.rules import RULES, Rule
 from tests.model.scenarios import SCENARIOS, SHORT, VIOLATIONS, explore, explore_without
 
@@ -13,9 +15,11 @@ QUIET_S = 10
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.model", description=__doc__)
-    parser.add_argument("scenarios", nargs="*", help=f"{', '.join(SCENARIOS)}, or all (default: the short ones)")
+    known = [*SCENARIOS, *BILL_SCENARIOS]
+    parser.add_argument("scenarios", nargs="*", help=f"{', '.join(known)}, or all (default: the short ones)")
     parser.add_argument("--list", action="store_true", help="list the rules that can be disabled")
     parser.add_argument("--without", type=Rule, metavar="RULE", help="print what breaks without this rule")
+    parser.add_argument("--mutant", choices=BILL_MUTANTS, help="print what breaks with this mutant of the bill rules")
     parser.add_argument("--model-only", action="store_true", help="do not run the real code beside the model")
     arguments = parser.parse_args()
     if arguments.list:
@@ -24,11 +28,22 @@ def main() -> int:
         return 0
     if arguments.without is not None:
         return _print_without(arguments.without)
-    names = list(SCENARIOS) if arguments.scenarios == ["all"] else arguments.scenarios
-    unknown = [name for name in names if name not in SCENARIOS]
+    if arguments.mutant is not None:
+        return _print_mutant(arguments.mutant)
+    names = known if arguments.scenarios == ["all"] else arguments.scenarios
+    unknown = [name for name in names if name not in known]
     if unknown:
         parser.error(f"there is no scenario {unknown[0]}")
-    return max(_explore(name, with_code=not arguments.model_only) for name in names or [it.name for it in SHORT])
+    names = names or [it.name for it in (*SHORT, *SHORT_BILLS)]
+    return max(_explore(name, with_code=not arguments.model_only) for name in names)
+
+
+def _print_mutant(name: str) -> int:
+    mutant = BILL_MUTANTS[name]
+    explored = explore_bill(BILL_SCENARIOS[mutant.scenario], mutant.rules)
+    print(f"Scenario {mutant.scenario}:")
+    print(explored.counter_example or f"Nothing breaks in {explored.states:,} states.")
+    return 0 if explored.counter_example is not None else 1
 
 
 def _print_without(rule: Rule) -> int:
@@ -47,13 +62,16 @@ def _explore(name: str, *, with_code: bool) -> int:
 
     def progress(steps: int, states: int, new: int) -> None:
         if time.monotonic() - started > QUIET_S:
-            print(f"{name:20} {steps} steps: {states:,} states, {new:,} of them new", file=sys.stderr, flush=True)
+            print(f"{name:22} {steps} steps: {states:,} states, {new:,} of them new", file=sys.stderr, flush=True)
 
-    explored = explore(SCENARIOS[name], with_code=with_code, progress=progress)
+    if name in BILL_SCENARIOS:
+        explored = explore_bill(BILL_SCENARIOS[name])
+    else:
+        explored = explore(SCENARIOS[name], with_code=with_code, progress=progress)
     elapsed_s = time.monotonic() - started
     verdict = "holds" if explored.counter_example is None else "BREAKS"
     extent = "all" if explored.is_complete else f"every trace of up to {explored.depth} steps,"
-    print(f"{name:20} {verdict}: {extent} {explored.states:,} states, {elapsed_s:.0f} s", flush=True)
+    print(f"{name:22} {verdict}: {extent} {explored.states:,} states, {elapsed_s:.0f} s", flush=True)
     if explored.counter_example is not None:
         print(explored.counter_example)
         return 1
