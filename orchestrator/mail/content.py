@@ -15,7 +15,7 @@ from babel import Locale
 from babel.dates import format_date
 
 from utils.addresses import address_lines
-from utils.domain.bill import RETURNED, BillRefund, BillState
+from utils.domain.bill import RETURNED, BillRefund, BillState, RefundState
 from utils.domain.delivery import Delivery
 from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.money import format_cents
@@ -42,7 +42,10 @@ def is_true(record: OrderRecord, mail: Mail) -> bool:
         case MailKind.SHIPPED:
             return record.is_sent and bool(record.items_left)
         case MailKind.REFUNDED if bill is not None:
-            return (refund := _refund(record, mail)) is not None and refund.state in RETURNED
+            if (refund := _refund(record, mail)) is None:
+                return False
+            # A repayment's amount drops to 0 when a refund from the dashboard takes its place.
+            return refund.state is RefundState.SUCCEEDED or (refund.state in RETURNED and refund.amount_cents > 0)
         case MailKind.ATTENTION:
             return bill is not None and bool(bill.open_notices or bill.owed_cents)
     return True

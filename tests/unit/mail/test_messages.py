@@ -4,6 +4,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
+from orchestrator.mail.content import is_true
 from orchestrator.mail.message import SkippedError
 from tests.support.mail_server import ReceivedMail
 from tests.unit.mail.examples import DAY_MS, DELIVERY, ORDER_ID, ORDERED_AT_MS, SHOP, mail_about, record_of
@@ -78,6 +79,14 @@ def test_a_simulated_payment_is_called_simulated(kind: MailKind) -> None:
     expect(mail, "was simulated")
 
 
+@pytest.mark.parametrize("kind", [MailKind.RECEIPT, MailKind.NEW_ORDER])
+def test_a_sandbox_payment_is_not_called_real(kind: MailKind) -> None:
+    record = record_of(STRIPE, *PAID)
+    expect(
+        mail_about(replace(record, bill=replace(record.bill, session_id="cs_test_1")), kind), "sandbox", "no real money"
+    )
+
+
 def test_instructions_say_how_to_pay_what_is_still_due() -> None:
     expect(
         mail_about(record_of(PREPAYMENT), MailKind.INSTRUCTIONS),
@@ -106,6 +115,24 @@ def test_a_shipping_notice_lists_only_the_books_that_were_not_refunded() -> None
 def test_a_refund_notice_has_the_amount_and_nothing_private() -> None:
     mail = mail_about(record_of(STRIPE, *PAID, ONE_EMMA, reported(RefundState.SUCCEEDED)), MailKind.REFUNDED)
     expect(mail, "refunded £12.50", "back to your card", "1 × Emma (paperback)", never=("rude", "Olga", "Persuasion"))
+
+
+def test_copies_that_are_removed_without_money_are_not_called_a_refund() -> None:
+    mail = mail_about(record_of(STRIPE, *PAID, replace(ONE_EMMA, amount_cents=0)), MailKind.REFUNDED)
+    assert mail.subject == "Change to order 001-041"
+    expect(mail, "1 × Emma (paperback)", never=("£0.00",))
+
+
+def test_a_repayment_that_a_dashboard_refund_has_replaced_is_not_announced() -> None:
+    in_dashboard = events.RefundReported(RefundState.SUCCEEDED, "", "re_2", 1_250)
+    record = record_of(STRIPE, *PAID, ONE_EMMA, reported(RefundState.FAILED), in_dashboard)
+    assert not is_true(record, Mail(MailKind.REFUNDED, refund_id=record.bill.refunds[0].refund_id))
+
+
+def test_the_owner_is_warned_that_an_owed_refund_may_have_been_made() -> None:
+    owed = replace(reported(RefundState.OWED), provider_id="", detail="Stripe may still make this refund.")
+    mail = mail_about(record_of(STRIPE, *PAID, ONE_EMMA, owed), MailKind.ATTENTION)
+    expect(mail, "Stripe may still make this refund.", "Look in Stripe's dashboard first")
 
 
 @pytest.mark.parametrize(
