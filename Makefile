@@ -1,5 +1,5 @@
 # Each target installs what it needs. It requires only Python 3.11+, make and a package registry.
-.PHONY: bench-catalogue bench-growth bench-telemetry sbom audit help setup up down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-compose last-copy sim mutants planted model linearizability golden
+.PHONY: bench-against bench-catalogue bench-growth bench-telemetry sbom audit help setup up down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-compose last-copy sim mutants planted model linearizability golden
 .DEFAULT_GOAL := help
 
 export UV_PYTHON_DOWNLOADS := never
@@ -95,6 +95,9 @@ golden: setup ## Writes the golden files of new formats (docs/formats.md)
 
 bench: setup ## Measures how fast a bookstore takes orders, and what they cost
 	@$(PYTHON) -m benchmarks.checkout
+
+bench-against: setup ## Compares the orders/s of this checkout with those of another commit (COMMIT=id, ROUNDS=n)
+	@$(PYTHON) -m benchmarks.against $(or $(COMMIT),HEAD) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 bench-catalogue: setup ## Compares shops of 2,000, 20,000 and 200,000 books with the sample shop (BOOKS="n ...")
 	@$(PYTHON) -m benchmarks.catalogue $(if $(BOOKS),--books $(BOOKS))
