@@ -57,9 +57,8 @@ def main() -> None:
         logs = [math.log(our / their) for our, their in zip(ours, theirs, strict=True)]
         mean, margin = statistics.mean(logs), 2 * statistics.stdev(logs) / math.sqrt(len(logs))
         medians = f"{statistics.median(theirs):>14.1f}{statistics.median(ours):>16.1f}"
-        print(
-            f"{column:<14}{medians}{math.exp(mean):>8.3f}  {math.exp(mean - margin):.3f} to {math.exp(mean + margin):.3f}"
-        )
+        interval = f"{math.exp(mean - margin):.3f} to {math.exp(mean + margin):.3f}"
+        print(f"{column:<14}{medians}{math.exp(mean):>8.3f}  {interval}")
 
 
 if __name__ == "__main__":

@@ -297,8 +297,7 @@ def _with_unrequested(order: QueuedOrder, bill: Bill, report: RefundReported, re
         # An owner who refunds exactly what is owed has repaid it. This holds whether or not they have confirmed that.
         owed = [refund for refund in bill.refunds if refund.state in OWED]
         repaid = [refund for refund in bill.refunds if refund.state is RefundState.REPAID]
-        has_failed = report.state is RefundState.FAILED
-        groups = () if has_failed else (owed, *([refund] for refund in (*owed, *repaid)), repaid)
+        groups = (owed, *([refund] for refund in (*owed, *repaid)), repaid)
         for refund in next((one for one in groups if sum(r.amount_cents for r in one) == report.amount_cents), ()):
             bill = _with(bill, replace(refund, state=RefundState.REPAID, amount_cents=0))
     refund = BillRefund(refund_id, report.amount_cents, operator="Stripe dashboard", requested_at_ms=at_ms)
