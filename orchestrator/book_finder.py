@@ -89,7 +89,7 @@ class BookFinder:
         return [entries[0].key if entries else given for given, entries in found]
 
     def _catalogue(self, details_version: int) -> Catalogue:
-        loaded = self._follower.wait_for(details_version, timeout_s=WAIT_S)
+        loaded = self._follower.wait_until_loaded(details_version, timeout_s=WAIT_S)
         if loaded is None:
             raise ComponentUnavailable("The catalogue is still loading. Please try again.")
         return loaded.catalogue

@@ -44,13 +44,13 @@ class CatalogueCache:
         return self.versioned_settings()[0]
 
     def versioned_settings(self) -> tuple[ShopSettings, int]:
-        if (loaded := self._follower.wait_for(0, timeout_s=book_finder.WAIT_S)) is None:
+        if (loaded := self._follower.wait_until_loaded(0, timeout_s=book_finder.WAIT_S)) is None:
             raise ComponentUnavailable("The catalogue is still loading. Please try again.")
         return _settings(loaded), loaded.settings_version
 
     def known_settings(self, wait_s: float = 0.0) -> ShopSettings | None:
         """Returns None instead of raising. A replica that cannot confirm its data may predate the settings."""
-        loaded = self._follower.wait_for(0, timeout_s=wait_s) if wait_s else self._follower.loaded
+        loaded = self._follower.wait_until_loaded(0, timeout_s=wait_s) if wait_s else self._follower.loaded
         return loaded.settings if loaded and loaded.fresh_at is not None else None
 
     def shop_url(self) -> str:
