@@ -7,7 +7,7 @@ shows that it is done. Steps are idempotent and late events are harmless, so a d
 |---|---|
 | The payment service, the provider or a participant is slow or down. | The queue repeats the step, with a backoff. |
 | The queue is slow or down. | The report is retried. The provider still has the money, or the refund. |
-| This leader crashes. | The next leader gets every step again, and reads the provider's events of 30 days. |
+| This leader crashes. | The next leader gets every step again, and reads events from the queue's mark on. |
 """
 
 import asyncio
@@ -29,6 +29,7 @@ from utils.pb import billing_pb2 as pb
 from utils.rpc.convert import order_record_from_proto, packed_clock_from_proto
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound, ServiceError, Unavailable
 from utils.rpc.mirror import event_from_proto, event_to_proto, struct_from_proto
+from utils.rpc.transport import backoff_s
 from utils.two_phase_commit.io.participant_service import Participant
 from utils.two_phase_commit.messages import Compensation
 
@@ -37,9 +38,10 @@ log = get_logger()
 # Stripe allows 25 calls per second to one endpoint, and a call takes about half a second.
 STEPS_MAX: Final = 8
 _PROVIDER_TIMEOUT_S: Final = 16.0
-_DAY_MS: Final = 86_400_000
-_EVENTS_KEPT_MS: Final = 30 * _DAY_MS
-_EVENTS_RETRY_S: Final = 60.0
+_EVENTS_KEPT_MS: Final = 30 * 86_400_000
+# Each listing overlaps the previous one, because an event can be listed late and clocks differ.
+_EVENTS_OVERLAP_MS: Final = 5 * 60_000
+_EVENTS_RETRY_S_MAX: Final = 60.0
 
 
 class Bills:
@@ -124,29 +126,51 @@ class Bills:
         return await until_answered("report on a bill", send, order_id=report.order_id)
 
     async def _follow_events(self) -> None:
-        since_ms = _now_ms() - _EVENTS_KEPT_MS
+        read_to_ms = await self._mark_events_read(0)
         while True:
             began_at_ms = _now_ms()
-            try:
-                await self._report_events(since_ms)
-            except ServiceError as error:
-                log.info("the provider's events could not be read", error=str(error))
-                await asyncio.sleep(min(_EVENTS_RETRY_S, self._events_interval_s))
-            else:
-                # The overlap covers skewed clocks, and retries an event that came before its bill was ready for it.
-                since_ms = began_at_ms - _DAY_MS
-                await asyncio.sleep(self._events_interval_s)
+            since_ms = max(min(read_to_ms, began_at_ms) - _EVENTS_OVERLAP_MS, began_at_ms - _EVENTS_KEPT_MS)
+            # A shop without events writes nothing, so older nodes can still read the log of a demonstration shop.
+            if await self._report_events(since_ms):
+                read_to_ms = await self._mark_events_read(began_at_ms)
+            await asyncio.sleep(self._events_interval_s)
 
-    async def _report_events(self, since_ms: int) -> None:
-        request = pb.ListProviderEventsRequest(since_ms=since_ms)
+    async def _mark_events_read(self, read_to_ms: int) -> int:
+        request = pb.MarkEventsReadRequest(read_to_ms=read_to_ms)
+        mark = partial(self._queue.MarkEventsRead, request, timeout=OPERATION_TIMEOUT_S)
+        response: pb.MarkEventsReadResponse = await until_answered("mark the provider's events as read", mark)
+        return response.read_to_ms
+
+    async def _report_events(self, since_ms: int) -> bool:
+        """Returns whether there was any event."""
+        request, found = pb.ListProviderEventsRequest(since_ms=since_ms), False
+        early: list[pb.ReportBillRequest] = []
         while True:
-            page = await self._provider.ListProviderEvents(request, timeout=_PROVIDER_TIMEOUT_S)
+            page = await self._page_of_events(request)
             for entry in page.entries:
-                # A refusal is normal here, because other shops may use the same account.
-                await self._report(pb.ReportBillRequest(order_id=entry.order_id, event=entry.event))
+                report, found = pb.ReportBillRequest(order_id=entry.order_id, event=entry.event), True
+                # An unknown order is normal here, because other shops may use the same account.
+                if isinstance(await self._report(report), FailedPrecondition):
+                    early.append(report)
             if not page.next:
-                return
+                break
             request.after = page.next
+        # The newest page comes first, so a refund can come before its payment.
+        for report in early:
+            if (refusal := await self._report(report)) is not None:
+                _alarm("alarm: the queue refused an event of the provider", report.order_id, refusal)
+        return found
+
+    async def _page_of_events(self, request: pb.ListProviderEventsRequest) -> pb.ListProviderEventsResponse:
+        """Retries this page alone. Starting over after each failure might never reach the oldest events."""
+        tries = 0
+        while True:
+            try:
+                return await self._provider.ListProviderEvents(request, timeout=_PROVIDER_TIMEOUT_S)  # type: ignore[no-any-return]
+            except ServiceError as error:
+                tries += 1
+                log.info("the provider's events could not be read", error=str(error), tries=tries)
+            await asyncio.sleep(backoff_s(tries, min(_EVENTS_RETRY_S_MAX, self._events_interval_s)))
 
 
 def _alarm(what: str, order_id: str, error: ServiceError) -> None:

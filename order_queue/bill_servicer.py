@@ -99,6 +99,14 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
                 self._schedule.pause((order_id, tried), self._pauses_s[tried.kind])
         return pb.ReportBillResponse()
 
+    async def MarkEventsRead(self, request: pb.MarkEventsReadRequest, context: Any) -> pb.MarkEventsReadResponse:
+        """A deposed leader may move the mark back, which only makes the next leader read some events again."""
+        if request.read_to_ms:
+            await self._propose(commands.MarkEventsRead(request.read_to_ms), context)
+        else:
+            await self._confirm_leadership(context)
+        return pb.MarkEventsReadResponse(read_to_ms=self._machine.events_read_to_ms)
+
     def _task(self, order_id: str, step: Step) -> pb.BillTask:
         record = self._machine.record(order_id)
         assert record is not None, "an order with a step is not evicted"

@@ -145,9 +145,25 @@ class SetLive(msgspec.Struct, frozen=True, tag=True):
     live: bool
 
 
+class MarkEventsRead(msgspec.Struct, frozen=True, tag=True):
+    """Records that the payment provider's events before this Unix time have been applied to their bills."""
+
+    read_to_ms: int
+
+
 # A change to a completed order.
 Change = RequestRefund | MarkSent | TakeBackSent | ErasePersonalData | ChangeBill | FinishMail
-Command = Enqueue | RecordRejection | CompleteOrders | MarkRecorded | Evict | CompleteRefund | SetLive | Change
+Command = (
+    Enqueue
+    | RecordRejection
+    | CompleteOrders
+    | MarkRecorded
+    | Evict
+    | CompleteRefund
+    | SetLive
+    | MarkEventsRead
+    | Change
+)
 
 COMMAND: Format[Command] = Format("a command of the order queue", Command, version=QUEUE_VERSION)
 # Items in this version have no label, SKU or location.
@@ -172,7 +188,9 @@ def encode(command: Command) -> bytes:
 
 def _version_for(command: Command) -> int:
     archived = command.archived if isinstance(command, Change) else None
-    if isinstance(command, ChangeBill | FinishMail | SetLive) or (archived is not None and archived.is_test):
+    if isinstance(command, ChangeBill | FinishMail | SetLive | MarkEventsRead) or (
+        archived is not None and archived.is_test
+    ):
         return QUEUE_VERSION
     order = command.order if isinstance(command, Enqueue) else archived.order if archived else None
     if order is None:

@@ -47,6 +47,7 @@ class _QueueState(msgspec.Struct, frozen=True):
     forgotten: bytes = b""
     # See `QueueMachine.test_below`.
     test_below: int = 0
+    events_read_to_ms: int = 0
 
 
 _ALL_POSITIONS: Final = 2**63 - 1
@@ -72,6 +73,8 @@ class QueueMachine:
         # An order with a simulated payment is a test order if its position is below this index. The index is infinite
         # while the shop is live, and afterwards it is the index at which the shop stopped being live.
         self.test_below = 0
+        # See `commands.MarkEventsRead`.
+        self.events_read_to_ms = 0
         self._encoder = msgspec.msgpack.Encoder()
         self._decoder = msgspec.msgpack.Decoder(OrderRecord)
 
@@ -92,8 +95,10 @@ class QueueMachine:
             case commands.CompleteRefund() as completion:
                 return self._complete_refund(index, completion)
             case commands.SetLive(live):
-                if live != self.is_live:
-                    self.test_below = _ALL_POSITIONS if live else index
+                self._set_live(index, live=live)
+                return None
+            case commands.MarkEventsRead(read_to_ms):
+                self.events_read_to_ms = read_to_ms
                 return None
             case change:
                 return self._change(index, change)
@@ -102,14 +107,16 @@ class QueueMachine:
         """Serializes the state deterministically: equal states give equal bytes."""
         pending = sorted(self._pending.values(), key=lambda record: record.position)
         completed, unrecorded = list(self._completed.values()), list(self._unrecorded)
-        return SNAPSHOT.encode(_QueueState(pending, completed, unrecorded, self._evicted.dump(), self.test_below))
+        return SNAPSHOT.encode(
+            _QueueState(pending, completed, unrecorded, self._evicted.dump(), self.test_below, self.events_read_to_ms)
+        )
 
     def restore(self, snapshot: bytes) -> None:
         """Raises FormatTooNewError, without changing the state, if a later version wrote the snapshot."""
         state = SNAPSHOT.decode(snapshot)
         self._pending = {record.order_id: record for record in state.pending}
         self._completed = {}
-        self.work, self.test_below = OpenWork(), state.test_below
+        self.work, self.test_below, self.events_read_to_ms = OpenWork(), state.test_below, state.events_read_to_ms
         requested: list[tuple[int, str]] = []
         # Convert one record at a time. Decoding all records together would take several times the memory.
         state.ended.reverse()
@@ -337,6 +344,10 @@ class QueueMachine:
         del self._unfinished_refunds[order_id]
         self._update_completed(with_mails(record, replace(record, refund=refund, story=history)))
         return commands.RefundCompleted(order_id, is_new=True, is_alarm=False)
+
+    def _set_live(self, index: int, *, live: bool) -> None:
+        if live != self.is_live:
+            self.test_below = _ALL_POSITIONS if live else index
 
     def _known(self, order_id: str) -> commands.Registered | commands.InArchive | None:
         if (existing := self.record(order_id)) is not None:

@@ -141,7 +141,13 @@ class StripeProvider(Provider):
         parameters = EventListParams(types=list(EVENT_SUBJECTS), created={"gte": since_s}, limit=PAGE_SIZE)
         if after:
             parameters["starting_after"] = after
-        page = await self._api.call(self._events.list_async(parameters), Page[Event])
+        try:
+            page = await self._api.call(self._events.list_async(parameters), Page[Event])
+        except (UnknownId, Refused):
+            if not after:
+                raise
+            # The cursor has expired, or the key now belongs to another account.
+            return await self.events(since_ms)
         entries: list[tuple[str, Report]] = []
         order_ids: dict[str, str] = {}
         cursor = page.data[-1].id if page.has_more and page.data else ""

@@ -122,6 +122,7 @@ QUEUE_COMMANDS: Final[dict[str, queue.Command]] = {
         for event in _BILL_EVENTS
     },
     "FinishMail": queue.FinishMail(_BILLED.order_id, 0, MailState.SENT),
+    "MarkEventsRead": queue.MarkEventsRead(1_767_226_000_000),
 }
 
 _ATTEMPTS = tuple(Attempt(order_id, 3, 1) for order_id in (_FIRST, _SECOND, _THIRD))

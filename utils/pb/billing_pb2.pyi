@@ -288,6 +288,46 @@ class ReportBillResponse(_message.Message):
 Global___ReportBillResponse: _TypeAlias = ReportBillResponse  # noqa: Y015
 
 @_typing.final
+class MarkEventsReadRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    READ_TO_MS_FIELD_NUMBER: _builtins.int
+    read_to_ms: _builtins.int
+    """Every event of the provider before this time, in Unix milliseconds, has been reported. 0 only reads the mark."""
+    def __init__(
+        self,
+        *,
+        read_to_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["read_to_ms", b"read_to_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___MarkEventsReadRequest: _TypeAlias = MarkEventsReadRequest  # noqa: Y015
+
+@_typing.final
+class MarkEventsReadResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    READ_TO_MS_FIELD_NUMBER: _builtins.int
+    read_to_ms: _builtins.int
+    """The latest mark, or 0 if there is none."""
+    def __init__(
+        self,
+        *,
+        read_to_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["read_to_ms", b"read_to_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___MarkEventsReadResponse: _TypeAlias = MarkEventsReadResponse  # noqa: Y015
+
+@_typing.final
 class PerformStepRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

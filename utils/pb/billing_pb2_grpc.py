@@ -61,6 +61,11 @@ class BillServiceStub:
                 request_serializer=utils_dot_pb_dot_billing__pb2.ReportBillRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_billing__pb2.ReportBillResponse.FromString,
                 _registered_method=True)
+        self.MarkEventsRead = channel.unary_unary(
+                '/bookstore.v1.BillService/MarkEventsRead',
+                request_serializer=utils_dot_pb_dot_billing__pb2.MarkEventsReadRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_billing__pb2.MarkEventsReadResponse.FromString,
+                _registered_method=True)
 
 
 class BillServiceServicer:
@@ -102,6 +107,13 @@ class BillServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def MarkEventsRead(self, request, context):
+        """Stores how far the provider's events have been read, so that the next leader of the executors continues there.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_BillServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -129,6 +141,11 @@ def add_BillServiceServicer_to_server(servicer, server):
                     servicer.ReportBill,
                     request_deserializer=utils_dot_pb_dot_billing__pb2.ReportBillRequest.FromString,
                     response_serializer=utils_dot_pb_dot_billing__pb2.ReportBillResponse.SerializeToString,
+            ),
+            'MarkEventsRead': grpc.unary_unary_rpc_method_handler(
+                    servicer.MarkEventsRead,
+                    request_deserializer=utils_dot_pb_dot_billing__pb2.MarkEventsReadRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_billing__pb2.MarkEventsReadResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -268,6 +285,33 @@ class BillService:
             '/bookstore.v1.BillService/ReportBill',
             utils_dot_pb_dot_billing__pb2.ReportBillRequest.SerializeToString,
             utils_dot_pb_dot_billing__pb2.ReportBillResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def MarkEventsRead(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.BillService/MarkEventsRead',
+            utils_dot_pb_dot_billing__pb2.MarkEventsReadRequest.SerializeToString,
+            utils_dot_pb_dot_billing__pb2.MarkEventsReadResponse.FromString,
             options,
             channel_credentials,
             insecure,

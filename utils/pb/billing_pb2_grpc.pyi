@@ -27,6 +27,8 @@ class BillServiceStub:
     """Returns the steps that are due. A step that is not reported within 20 s is handed out again."""
     ReportBill: _aio.UnaryUnaryMultiCallable[_billing_pb2.ReportBillRequest, _billing_pb2.ReportBillResponse]
     """Stores the event. If the bill still needs the same step, the queue hands it out again after a pause."""
+    MarkEventsRead: _aio.UnaryUnaryMultiCallable[_billing_pb2.MarkEventsReadRequest, _billing_pb2.MarkEventsReadResponse]
+    """Stores how far the provider's events have been read, so that the next leader of the executors continues there."""
 
 class BillServiceServicer(metaclass=_abc_1.ABCMeta):
     """Served by the leader of order_queue. Every method is idempotent. A method that names an order fails with NOT_FOUND if
@@ -71,6 +73,14 @@ class BillServiceServicer(metaclass=_abc_1.ABCMeta):
         context: _aio.ServicerContext[_billing_pb2.ReportBillRequest, _abc.Awaitable[_billing_pb2.ReportBillResponse]],
     ) -> _abc.Awaitable[_billing_pb2.ReportBillResponse]:
         """Stores the event. If the bill still needs the same step, the queue hands it out again after a pause."""
+
+    @_abc_1.abstractmethod
+    def MarkEventsRead(
+        self,
+        request: _billing_pb2.MarkEventsReadRequest,
+        context: _aio.ServicerContext[_billing_pb2.MarkEventsReadRequest, _abc.Awaitable[_billing_pb2.MarkEventsReadResponse]],
+    ) -> _abc.Awaitable[_billing_pb2.MarkEventsReadResponse]:
+        """Stores how far the provider's events have been read, so that the next leader of the executors continues there."""
 
 def add_BillServiceServicer_to_server(servicer: BillServiceServicer, server: _aio.Server) -> None: ...
 

@@ -1,5 +1,6 @@
 """A chaos run of a live shop. Besides the processes, the fake Stripe and the mail server fail."""
 
+import gc
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -157,6 +158,9 @@ def _settle(stage: Stage, world: _World, providers: Providers, owner: Owner) -> 
     """Ends what is still open outside the shop, until the shop has caught up or stops making progress."""
     fewest, deadline = None, 0.0
     while True:
+        # The network's proxies run in this process. Collecting the garbage of a long run would stall them for long
+        # enough to start elections.
+        gc.freeze()
         providers.expire_pages()
         world.settle_refunds()
         outcome = world.outcome()
@@ -165,6 +169,7 @@ def _settle(stage: Stage, world: _World, providers: Providers, owner: Owner) -> 
             fewest, deadline = len(violations), time.monotonic() + SETTLE_S * PATIENCE
             stage.say(f"settling: {fewest} differences")
         if not violations or time.monotonic() > deadline:
+            gc.unfreeze()
             return outcome, violations
         for record in outcome.records.values():
             if record.bill is not None:

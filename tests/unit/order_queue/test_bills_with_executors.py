@@ -26,6 +26,7 @@ class Peer:
     def __init__(self, answers: dict[str, events.BillEvent] | None = None, failures: int = 0) -> None:
         self.answers, self.failures = answers or {}, failures
         self.compensations: list[Compensation] = []
+        self.listed: list[tuple[int, str]] = []
         self.pages: list[pb.ListProviderEventsResponse] = [pb.ListProviderEventsResponse()]
 
     def _fail(self) -> None:
@@ -39,6 +40,9 @@ class Peer:
         return pb.PerformStepResponse(event=event and event_to_proto(event))
 
     async def ListProviderEvents(self, request: Any, timeout: float) -> pb.ListProviderEventsResponse:
+        self.listed.append((request.since_ms, request.after))
+        if request.after:
+            self._fail()
         return self.pages[int(request.after or 0)]
 
     async def compensate(self, compensation: Compensation) -> Compensated:
@@ -54,9 +58,11 @@ async def executing(queue: Queue, provider: Peer, **participants: Peer) -> Async
     def stub(method: Callable[..., Any]) -> Callable[..., Any]:
         return lambda request, timeout: method(request, LONG)
 
-    client = SimpleNamespace(PollBills=stub(queue.bills.PollBills), ReportBill=stub(queue.bills.ReportBill))
+    client = SimpleNamespace(
+        **{name: stub(getattr(queue.bills, name)) for name in ("PollBills", "ReportBill", "MarkEventsRead")}
+    )
     task = asyncio.create_task(
-        Bills(client, provider, {PAYMENT: provider, **participants}, events_interval_s=60).run(1)
+        Bills(client, provider, {PAYMENT: provider, **participants}, events_interval_s=3_600).run(1)
     )
     yield
     await asyncio.sleep(600)
@@ -87,7 +93,7 @@ async def test_a_partial_refund_restocks_only_its_copies_and_only_in_the_databas
     assert loyalty.compensations == []
 
 
-async def test_foreign_events_are_skipped_and_an_early_one_is_read_again() -> None:
+async def test_foreign_events_are_skipped_and_an_early_one_is_reported_again() -> None:
     queue, provider = Queue(words.billed(1)), Peer()
     queue.happen(OPENED)
     refund = event_to_proto(events.RefundReported(RefundState.SUCCEEDED, "", "re_1", 500))
@@ -100,3 +106,17 @@ async def test_foreign_events_are_skipped_and_an_early_one_is_read_again() -> No
     async with executing(queue, provider):
         pass
     assert (queue.record.bill.is_paid, queue.record.bill.refunded_cents) == (True, 500)
+
+
+async def test_reading_events_resumes_after_a_failure_and_after_a_change_of_leader() -> None:
+    queue, provider = Queue(), Peer(failures=2)
+    async with executing(queue, Peer()):
+        pass
+    assert queue.consensus.commands == []
+    entries = [{"order_id": FIRST, "event": event_to_proto(PAID)}]
+    provider.pages = [pb.ListProviderEventsResponse(next="1"), pb.ListProviderEventsResponse(entries=entries)]
+    for _ in range(2):
+        async with executing(queue, provider):
+            pass
+    assert [after for _, after in provider.listed] == ["", "1", "1", "1", "", "1"]
+    assert round((provider.listed[-1][0] - provider.listed[0][0]) / 86_400_000) == 30
