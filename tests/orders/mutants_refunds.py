@@ -115,14 +115,14 @@ def completes_before_anything_is_done(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_QUEUE}what_cannot_be_refunded_says_why_and_changes_nothing")
 def refunds_a_rejected_order(patch: pytest.MonkeyPatch) -> None:
     """Mutant: any completed order can be refunded, even a rejected one."""
-    changed = queue_machine._changed
+    changed = queue_machine.changed
 
     def lenient(record: OrderRecord, command: Change, index: int) -> OrderRecord | None:
         if isinstance(command, RequestRefund) and record.state is OrderState.REJECTED:
             record = msgspec.structs.replace(record, state=OrderState.APPROVED)
         return changed(record, command, index)
 
-    patch.setattr(queue_machine, "_changed", lenient)
+    patch.setattr(queue_machine, "changed", lenient)
 
 
 @mutant(killer=f"{_QUEUE}a_repeated_request_is_answered_with_the_first")
