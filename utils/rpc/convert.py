@@ -45,7 +45,9 @@ _STATES_TO_PROTO = {
 }
 _STATES_FROM_PROTO = {number: state for state, number in _STATES_TO_PROTO.items()}
 # The scalar fields of QueuedOrder, which have the same names in the protobuf message.
-_SAME_IN_MESSAGE = [field.name for field in fields(QueuedOrder) if field.type in (str, int, bool)]
+_SAME_IN_MESSAGE = [
+    field.name for field in fields(QueuedOrder) if field.type in (str, int, bool) and field.name != "currency"
+]
 # These limits are far above what any order's vector clock and event history need.
 _CLOCK_ENTRIES_MAX = 16
 _EVENTS_MAX = 64
@@ -230,6 +232,8 @@ def queued_order_to_proto(order: QueuedOrder) -> order_queue_pb2.QueuedOrder:
         suggested_books=[book_to_proto(book) for book in order.suggested_books],
         clock=clock_to_proto(order.clock),
         terms=fields_of(order.terms),
+        # An order in euros is sent exactly as earlier versions sent it.
+        currency="" if order.currency == CURRENCY_CODE else order.currency,
         **{name: getattr(order, name) for name in _SAME_IN_MESSAGE},
     )
 
@@ -243,7 +247,7 @@ def queued_order_from_proto(message: order_queue_pb2.QueuedOrder) -> QueuedOrder
         clock=clock_from_proto(message.clock),
         currency=message.currency or CURRENCY_CODE,
         terms=struct_from_proto(message.terms, BillTerms) if message.HasField("terms") else None,
-        **{name: getattr(message, name) for name in _SAME_IN_MESSAGE if name != "currency"},
+        **{name: getattr(message, name) for name in _SAME_IN_MESSAGE},
     )
 
 

@@ -35,6 +35,7 @@ from utils.pb import (
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.errors import NotFound, Unavailable
 from utils.rpc.server import RpcServer
+from utils.settings import stored
 
 BOOK = order_pb2.Book(book_id="book-c", title="Book C", author="C. Author")
 
@@ -217,7 +218,7 @@ class _Database(_Servicer):
         return db.ReadResponse(entry=self._entries[request.key])
 
     async def default_ReadAll(self, request: Any) -> Any:
-        assert request.prefix in {PRICE_PREFIX, STOCK_PREFIX, DETAILS_PREFIX, DETAILS_CHANGED}
+        assert request.prefix in {PRICE_PREFIX, STOCK_PREFIX, DETAILS_PREFIX, DETAILS_CHANGED, stored.PREFIX}
         assert request.consistency == db.CONSISTENCY_STALE
         found = [entry for key, entry in self._entries.items() if key.startswith(request.prefix)]
         return db.ReadAllResponse(entries=found, stale_ms=3, revision=1)
