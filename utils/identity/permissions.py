@@ -23,13 +23,16 @@ PARTICIPANTS: Final = (PAYMENT,)
 OPERATOR: Final = "operator"
 # The identity of the lab page when it runs in a container.
 LAB: Final = "lab"
+# The back office may do what the owner does in a browser. It cannot change a cluster or take a backup.
+BACK_OFFICE: Final = "back_office"
 SERVICES: Final = (
     ORCHESTRATOR, TRANSACTION_VERIFICATION, FRAUD_DETECTION, SUGGESTIONS, ORDER_QUEUE, ORDER_EXECUTOR, DB_NODE,
-    *PARTICIPANTS, OPERATOR, LAB,
+    *PARTICIPANTS, OPERATOR, LAB, BACK_OFFICE,
 )  # fmt: skip
 SAME: Final = "the same service"
 
 _VERIFICATION_SERVICES = (TRANSACTION_VERIFICATION, FRAUD_DETECTION, SUGGESTIONS)
+_OWNER = (OPERATOR, BACK_OFFICE)
 
 # For each method of each gRPC service, this table lists the allowed callers.
 TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
@@ -43,31 +46,32 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "Forget": (ORCHESTRATOR,),
     },
     "bookstore.v1.DiscoveryService": {"RecommendBooks": (ORCHESTRATOR,), "SearchBooks": (ORCHESTRATOR,)},
-    "bookstore.v1.CoverService": {"PutCover": (OPERATOR,), "GetCover": (ORCHESTRATOR,)},
+    "bookstore.v1.CoverService": {"PutCover": _OWNER, "GetCover": (ORCHESTRATOR, BACK_OFFICE)},
     # Queueing and executing an order.
     "bookstore.v1.OrderQueueService": {
         "Enqueue": (ORCHESTRATOR,),
         "RecordRejection": (ORCHESTRATOR,),
-        "GetOrder": (ORCHESTRATOR, OPERATOR),
+        "GetOrder": (ORCHESTRATOR, OPERATOR, BACK_OFFICE),
         "Dequeue": (ORDER_EXECUTOR,),
         "Complete": (ORDER_EXECUTOR,),
         "GetQueueStats": (OPERATOR,),
         "ListPendingOrders": (OPERATOR, LAB),
     },
     "bookstore.v1.RefundService": {
-        "RequestRefund": (OPERATOR,),
+        "RequestRefund": _OWNER,
         "PollRefunds": (ORDER_EXECUTOR,),
         "CompleteRefund": (ORDER_EXECUTOR,),
     },
     "bookstore.v1.FulfilmentService": {
-        "ListOrders": (OPERATOR,),
-        "MarkSent": (OPERATOR,),
-        "TakeBackSent": (OPERATOR,),
-        "ErasePersonalData": (OPERATOR,),
+        "ListOrders": _OWNER,
+        "MarkSent": _OWNER,
+        "TakeBackSent": _OWNER,
+        "CorrectDelivery": _OWNER,
+        "ErasePersonalData": _OWNER,
     },
     "bookstore.v1.BillService": {
-        "ChangeBill": (OPERATOR,),
-        "SetLive": (OPERATOR,),
+        "ChangeBill": _OWNER,
+        "SetLive": _OWNER,
         "WithdrawOrder": (ORCHESTRATOR,),
         "PollBills": (ORDER_EXECUTOR,),
         "ReportBill": (ORDER_EXECUTOR,),
@@ -76,7 +80,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "bookstore.v1.ProviderService": {
         "PerformStep": (ORDER_EXECUTOR,),
         "ListProviderEvents": (ORDER_EXECUTOR,),
-        "CheckProvider": (ORCHESTRATOR,),
+        "CheckProvider": (ORCHESTRATOR, BACK_OFFICE),
     },
     "bookstore.v1.OutboxService": {"PollMail": (ORCHESTRATOR,), "ReportMail": (ORCHESTRATOR,)},
     "bookstore.v1.ParticipantService": {
@@ -89,16 +93,16 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "bookstore.v1.OrderExecutorService": {"GetExecutorStatus": (ORCHESTRATOR, OPERATOR, LAB)},
     "bookstore.v1.PaymentService": {"GetPayment": (OPERATOR, LAB), "ListCaptures": (OPERATOR,)},
     "bookstore.v1.DatabaseService": {
-        "Read": (ORCHESTRATOR, OPERATOR),
-        "ReadAll": (ORCHESTRATOR, SUGGESTIONS, OPERATOR, LAB),
-        "ReadChanges": (ORCHESTRATOR, SUGGESTIONS, OPERATOR),
-        "Transact": (OPERATOR,),
+        "Read": (ORCHESTRATOR, OPERATOR, BACK_OFFICE),
+        "ReadAll": (ORCHESTRATOR, SUGGESTIONS, OPERATOR, LAB, BACK_OFFICE),
+        "ReadChanges": (ORCHESTRATOR, SUGGESTIONS, OPERATOR, BACK_OFFICE),
+        "Transact": _OWNER,
         "GetDatabaseStatus": (SAME, OPERATOR),
         "Write": (OPERATOR, LAB),
         "WriteAll": (OPERATOR,),
         "DecrementStock": (OPERATOR,),
     },
-    "bookstore.v1.StoryService": {"GetStory": (ORCHESTRATOR,)},
+    "bookstore.v1.StoryService": {"GetStory": (ORCHESTRATOR, BACK_OFFICE)},
     # Consensus. The Raft and Bully servicers also check that a message's sender matches the caller's certificate.
     "bookstore.v1.raft.RaftService": {
         "Deliver": (SAME,),
@@ -123,10 +127,10 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     # Every process serves these gRPC services. Permission to open a multiplexed stream does not cover the calls on it:
     # each call is checked separately.
     "bookstore.v1.MultiplexService": {"Exchange": SERVICES},
-    "bookstore.v1.IntrospectionService": {"GetCounters": (OPERATOR,)},
+    "bookstore.v1.IntrospectionService": {"GetCounters": _OWNER},
     "grpc.reflection.v1alpha.ServerReflection": {"ServerReflectionInfo": (OPERATOR,)},
     "grpc.health.v1.Health": {
-        "Check": (SAME, ORCHESTRATOR, OPERATOR),
+        "Check": (SAME, ORCHESTRATOR, OPERATOR, BACK_OFFICE),
         "Watch": (OPERATOR,),
         "List": (OPERATOR,),
     },

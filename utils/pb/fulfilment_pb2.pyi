@@ -92,19 +92,25 @@ class MarkSentRequest(_message.Message):
     ORDER_ID_FIELD_NUMBER: _builtins.int
     OPERATOR_FIELD_NUMBER: _builtins.int
     PACKING_LIST_FIELD_NUMBER: _builtins.int
+    TRACKING_URL_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     operator: _builtins.str
     packing_list: _builtins.str
+    tracking_url: _builtins.str
+    """An http or https address at which the customer can track the parcel, or empty. If the order is already marked as
+    shipped, only its link is replaced.
+    """
     def __init__(
         self,
         *,
         order_id: _builtins.str = ...,
         operator: _builtins.str = ...,
         packing_list: _builtins.str = ...,
+        tracking_url: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["operator", b"operator", "order_id", b"order_id", "packing_list", b"packing_list"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["operator", b"operator", "order_id", b"order_id", "packing_list", b"packing_list", "tracking_url", b"tracking_url"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -179,6 +185,55 @@ class TakeBackSentResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___TakeBackSentResponse: _TypeAlias = TakeBackSentResponse  # noqa: Y015
+
+@_typing.final
+class CorrectDeliveryRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ORDER_ID_FIELD_NUMBER: _builtins.int
+    OPERATOR_FIELD_NUMBER: _builtins.int
+    BEFORE_FIELD_NUMBER: _builtins.int
+    AFTER_FIELD_NUMBER: _builtins.int
+    order_id: _builtins.str
+    operator: _builtins.str
+    before: _builtins.bytes
+    """The encrypted delivery data that the caller has read, and the data that replaces it."""
+    after: _builtins.bytes
+    def __init__(
+        self,
+        *,
+        order_id: _builtins.str = ...,
+        operator: _builtins.str = ...,
+        before: _builtins.bytes = ...,
+        after: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after", b"after", "before", b"before", "operator", b"operator", "order_id", b"order_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CorrectDeliveryRequest: _TypeAlias = CorrectDeliveryRequest  # noqa: Y015
+
+@_typing.final
+class CorrectDeliveryResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    RECORD_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def record(self) -> _order_queue_pb2.OrderRecord: ...
+    def __init__(
+        self,
+        *,
+        record: _order_queue_pb2.OrderRecord | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["record", b"record"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["record", b"record"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CorrectDeliveryResponse: _TypeAlias = CorrectDeliveryResponse  # noqa: Y015
 
 @_typing.final
 class ErasePersonalDataRequest(_message.Message):

@@ -50,6 +50,11 @@ class FulfilmentServiceStub:
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.TakeBackSentRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_fulfilment__pb2.TakeBackSentResponse.FromString,
                 _registered_method=True)
+        self.CorrectDelivery = channel.unary_unary(
+                '/bookstore.v1.FulfilmentService/CorrectDelivery',
+                request_serializer=utils_dot_pb_dot_fulfilment__pb2.CorrectDeliveryRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_fulfilment__pb2.CorrectDeliveryResponse.FromString,
+                _registered_method=True)
         self.ErasePersonalData = channel.unary_unary(
                 '/bookstore.v1.FulfilmentService/ErasePersonalData',
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.ErasePersonalDataRequest.SerializeToString,
@@ -82,6 +87,13 @@ class FulfilmentServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def CorrectDelivery(self, request, context):
+        """FAILED_PRECONDITION if the order is pending or shipped, has no address, or no longer has the data in `before`.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def ErasePersonalData(self, request, context):
         """FAILED_PRECONDITION if the order is pending, is waiting to be shipped, or has an open bill.
         """
@@ -106,6 +118,11 @@ def add_FulfilmentServiceServicer_to_server(servicer, server):
                     servicer.TakeBackSent,
                     request_deserializer=utils_dot_pb_dot_fulfilment__pb2.TakeBackSentRequest.FromString,
                     response_serializer=utils_dot_pb_dot_fulfilment__pb2.TakeBackSentResponse.SerializeToString,
+            ),
+            'CorrectDelivery': grpc.unary_unary_rpc_method_handler(
+                    servicer.CorrectDelivery,
+                    request_deserializer=utils_dot_pb_dot_fulfilment__pb2.CorrectDeliveryRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_fulfilment__pb2.CorrectDeliveryResponse.SerializeToString,
             ),
             'ErasePersonalData': grpc.unary_unary_rpc_method_handler(
                     servicer.ErasePersonalData,
@@ -195,6 +212,33 @@ class FulfilmentService:
             '/bookstore.v1.FulfilmentService/TakeBackSent',
             utils_dot_pb_dot_fulfilment__pb2.TakeBackSentRequest.SerializeToString,
             utils_dot_pb_dot_fulfilment__pb2.TakeBackSentResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CorrectDelivery(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.FulfilmentService/CorrectDelivery',
+            utils_dot_pb_dot_fulfilment__pb2.CorrectDeliveryRequest.SerializeToString,
+            utils_dot_pb_dot_fulfilment__pb2.CorrectDeliveryResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -23,6 +23,8 @@ class FulfilmentServiceStub:
     """
     TakeBackSent: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.TakeBackSentRequest, _fulfilment_pb2.TakeBackSentResponse]
     """Marks an order as not shipped. Fails with FAILED_PRECONDITION if the order was refunded or its address was erased."""
+    CorrectDelivery: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.CorrectDeliveryRequest, _fulfilment_pb2.CorrectDeliveryResponse]
+    """FAILED_PRECONDITION if the order is pending or shipped, has no address, or no longer has the data in `before`."""
     ErasePersonalData: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.ErasePersonalDataRequest, _fulfilment_pb2.ErasePersonalDataResponse]
     """FAILED_PRECONDITION if the order is pending, is waiting to be shipped, or has an open bill."""
 
@@ -53,6 +55,14 @@ class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
         context: _aio.ServicerContext[_fulfilment_pb2.TakeBackSentRequest, _abc.Awaitable[_fulfilment_pb2.TakeBackSentResponse]],
     ) -> _abc.Awaitable[_fulfilment_pb2.TakeBackSentResponse]:
         """Marks an order as not shipped. Fails with FAILED_PRECONDITION if the order was refunded or its address was erased."""
+
+    @_abc_1.abstractmethod
+    def CorrectDelivery(
+        self,
+        request: _fulfilment_pb2.CorrectDeliveryRequest,
+        context: _aio.ServicerContext[_fulfilment_pb2.CorrectDeliveryRequest, _abc.Awaitable[_fulfilment_pb2.CorrectDeliveryResponse]],
+    ) -> _abc.Awaitable[_fulfilment_pb2.CorrectDeliveryResponse]:
+        """FAILED_PRECONDITION if the order is pending or shipped, has no address, or no longer has the data in `before`."""
 
     @_abc_1.abstractmethod
     def ErasePersonalData(

@@ -7,7 +7,7 @@ import msgspec
 import psycopg
 import pytest
 
-from order_queue import fulfilment_servicer
+from order_queue import listing_servicer
 from order_queue.commands import Bounds, Enqueue
 from order_queue.eraser import Eraser
 from order_queue.fulfilment_servicer import FulfilmentServicer
@@ -194,7 +194,7 @@ async def test_erasing_an_evicted_order_puts_no_personal_data_into_the_log() -> 
 async def test_pages_miss_nothing_and_repeat_nothing(
     in_archive: Sequence[int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(fulfilment_servicer, "_LISTED_MAX", 2)
+    monkeypatch.setattr(listing_servicer, "_LISTED_MAX", 2)
     queue = Fulfilment(1, 2, 3, 4, 5)
     queue.commit(enqueue(6), enqueue(7), words.rejection(8))
     for number in in_archive:
