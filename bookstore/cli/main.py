@@ -11,6 +11,7 @@ from pathlib import Path
 from rich.console import Console
 
 from bookstore.cli import books, cluster, database, hints, orders, payments, settings, up
+from bookstore.cli.nodes import is_remote
 from bookstore.cli.table import process_table
 from bookstore.launcher import environment, lifecycle, state
 from bookstore.launcher.memory import memory_by_process
@@ -41,8 +42,8 @@ def main() -> None:
         module.add_parser(commands)
     arguments = parser.parse_args()
     data_directory = arguments.data_dir.resolve()
-    # Print which bookstore the command acts on, unless the user chose it with --data-dir or --nodes.
-    is_chosen = arguments.data_dir != hints.DATA_DIRECTORY or getattr(arguments, "nodes", None)
+    # Print which bookstore the command acts on, unless the user chose it with --data-dir, --nodes or REMOTE_SHOP.
+    is_chosen = arguments.data_dir != hints.DATA_DIRECTORY or getattr(arguments, "nodes", None) or is_remote()
     if getattr(arguments, "uses_shop", True) and not is_chosen:
         print(f"The bookstore in {data_directory}:", file=sys.stderr)
     try:

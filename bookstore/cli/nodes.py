@@ -1,22 +1,42 @@
 """Provides the --nodes option and the error reporting for all commands that call a cluster."""
 
 import argparse
+import os
 import sys
 from collections.abc import Callable
+from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from bookstore.cli import hints
 from bookstore.launcher.certificates import call_as
 from bookstore.launcher.state import read_state
-from bookstore.launcher.system import HOST
+from bookstore.launcher.system import HOST, PAYMENT
 from bookstore.shop.errors import ShopError
-from utils.config import ConfigError, from_environment
+from utils.config import ConfigError, from_environment, variable
 from utils.identity.config import TlsConfig
 from utils.rpc.transport import credentials_from, use_credentials
 
 Commands: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"  # noqa: SLF001
 Run = Callable[[Path, argparse.Namespace], None]
+
+
+@dataclass(frozen=True)
+class _Remote:
+    """Compose's `operator` service describes the shop with the services' own variables."""
+
+    switch: str = variable("REMOTE_SHOP", default="off", choices=("on", "off"))
+
+
+_ADDRESS_VARIABLES: Final = {"db_node": "DB_NODES", PAYMENT: "PAYMENT_SERVICE"}
+
+
+def is_remote() -> bool:
+    """Returns whether the shop's addresses and secrets come from the environment instead of the data directory."""
+    try:
+        return from_environment(_Remote).switch == "on"
+    except ConfigError as error:
+        sys.exit(str(error))
 
 
 def add_command(commands: Commands, name: str, summary: str, description: str | None, run: Run) -> Commands:
@@ -35,14 +55,14 @@ def add_command(commands: Commands, name: str, summary: str, description: str | 
 
 
 def addressed_nodes(data_directory: Path, arguments: argparse.Namespace, cluster: str) -> list[str]:
-    """Returns the addresses from --nodes, or else those of `cluster` in the local shop. Exits if there are none.
+    """Returns the addresses from --nodes, or else those of `cluster` in the remote or local shop. Exits if none is found.
 
-    Also loads the operator's certificate: from TLS_DIR with --nodes, else from the local shop.
+    Also loads the operator's certificate: from the local shop if that is the one to call, else from TLS_DIR.
     """
     try:
-        if arguments.nodes:
+        if (given := getattr(arguments, "nodes", None)) or is_remote():
             use_credentials(credentials_from(from_environment(TlsConfig)))
-            return list(arguments.nodes)
+            return list(given or _remote_addresses(cluster))
         system = read_state(data_directory)
         if system is None:
             start = hints.command(data_directory, "up")
@@ -53,6 +73,14 @@ def addressed_nodes(data_directory: Path, arguments: argparse.Namespace, cluster
     except ConfigError as error:
         sys.exit(str(error))
     return [f"{HOST}:{system.process(node).port}" for node in system.nodes(cluster)]
+
+
+def _remote_addresses(cluster: str) -> list[str]:
+    name = _ADDRESS_VARIABLES.get(cluster, cluster.upper())
+    try:
+        return parse_addresses(os.environ.get(name, ""))
+    except argparse.ArgumentTypeError as error:
+        raise ConfigError(f"with REMOTE_SHOP=on, {name} must have the addresses of {cluster}: {error}") from error
 
 
 def error_text(error: ShopError) -> str:
