@@ -55,7 +55,7 @@ def add_command(commands: Commands, name: str, summary: str, description: str | 
 
 
 def addressed_nodes(data_directory: Path, arguments: argparse.Namespace, cluster: str) -> list[str]:
-    """Returns the addresses from --nodes, or else those of `cluster` in the remote or local shop. Exits if none is found.
+    """Returns the addresses from --nodes, or else those of `cluster` in the remote or local shop. Exits on failure.
 
     Also loads the operator's certificate: from the local shop if that is the one to call, else from TLS_DIR.
     """
