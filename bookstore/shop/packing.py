@@ -17,28 +17,30 @@ from pathlib import Path
 from typing import Final
 
 import msgspec
-from msgspec.structs import replace
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
-from bookstore.shop.orders import FULFILMENT_TIMEOUT_S, OrderOutcome, bill_of, iter_orders, money, sandbox_warning
-from bookstore.shop.slips import Parcel, render_slips
-from utils.domain import spelling
-from utils.domain.bill import Bill, BillState
-from utils.domain.delivery import Delivery
-from utils.domain.order_number import order_number
+from bookstore.shop.orders import (
+    FULFILMENT_TIMEOUT_S,
+    OrderOutcome,
+    bill_of,
+    get_order,
+    iter_orders,
+    sandbox_warning,
+)
+from bookstore.shop.parcels import HELD, UNPAID, WRONG_KEY, Printout, printout
+from bookstore.shop.slips import as_page
+from utils.domain.bill import BillState
 from utils.domain.settings import ShopSettings
 from utils.durable_files import sync_directory, write_durably
 from utils.pb.fulfilment_pb2 import MarkSentRequest, TakeBackSentRequest
 from utils.pb.order_queue_pb2 import OrderRecord
-from utils.rpc.convert import order_record_from_proto, queued_order_to_proto
+from utils.rpc.convert import order_record_from_proto
 
 # Slips contain names and addresses in clear text, so they are deleted after a day. `reprint` recreates a slip.
 _SLIPS_KEPT_S: Final = 86_400.0
 # This lock is needed because one thread may reprint a page while another deletes it.
 _FILES_LOCK: Final = threading.Lock()
-_UNPAID: Final = "waiting for payment"
-_HELD: Final = "held by a notice"
 
 
 class PackingResult(msgspec.Struct, frozen=True):
@@ -75,11 +77,10 @@ def pack(
             if only is not None and order_id not in only:
                 continue
             if customers.delivery(record) is None:
-                notes.append(f"Order {order_id} was not packed: its address cannot be decrypted with this key.")
+                notes.append(f"Order {order_id} was not packed: {WRONG_KEY}.")
                 continue
-            request = MarkSentRequest(order_id=order_id, operator=operator, packing_list=name)
             try:
-                shop.run(shop.fulfilment.MarkSent, request, timeout=FULFILMENT_TIMEOUT_S)
+                mark_shipped(shop, order_id, operator=operator, packing_list=name)
             except RefusedError as error:
                 # The order was refunded or held after we fetched the unshipped orders.
                 notes.append(str(error))
@@ -93,23 +94,43 @@ def pack(
 
 def reprint(shop: Shop, folder: Path, packing_list: str, settings: ShopSettings | None = None) -> PackingResult:
     """Saves the slips of an existing packing list, without changing any order."""
-    customers, parcels, notes = shop.require_customers(), [], []
-    for record in iter_orders(shop, packing_list=packing_list) if packing_list else ():
-        if cause := _why_no_slip(record):
-            notes.append(f"Order {record.order_id} has no slip: {cause}.")
-        elif (delivery := customers.delivery(record)) is not None:
-            parcels.append(_parcel(record, delivery))
-        else:
-            notes.append(f"Order {record.order_id} has no slip: the customer's data was erased.")
-    if not parcels:
-        return PackingResult(packing_list, None, notes)
-    page = folder / f"{packing_list}.html"
-    folder.mkdir(parents=True, exist_ok=True, mode=0o700)
-    delete_slips(folder, older_than_s=_SLIPS_KEPT_S)
-    html = render_slips(packing_list, _by_urgency(parcels), settings)
-    with _FILES_LOCK:
-        write_durably(page, html)
-    return PackingResult(packing_list, page, notes)
+    records = iter_orders(shop, packing_list=packing_list) if packing_list else ()
+    return _save(folder, packing_list, printout(shop, records, settings, packing_list))
+
+
+def save_slips(
+    shop: Shop, folder: Path, only: Collection[str] | None = None, settings: ShopSettings | None = None
+) -> PackingResult:
+    """Saves the slips of all orders that are ready to ship, or of those in `only`, without changing any order."""
+    records = iter_orders(shop, to_be_sent=True) if only is None else (get_order(shop, each) for each in only)
+    return _save(folder, "", printout(shop, records, settings))
+
+
+def mark_shipped(
+    shop: Shop, order_id: str, *, operator: str, tracking_url: str = "", packing_list: str = ""
+) -> OrderRecord:
+    """Marks an order as shipped, on a packing list of its own unless one is named. Idempotent.
+
+    If the order is already shipped, a `tracking_url` replaces its link. Raises RefusedError if it cannot be shipped.
+    """
+    request = MarkSentRequest(
+        order_id=order_id,
+        operator=operator,
+        packing_list=packing_list or new_packing_list(),
+        tracking_url=tracking_url.strip(),
+    )
+    try:
+        record: OrderRecord = shop.run(shop.fulfilment.MarkSent, request, timeout=FULFILMENT_TIMEOUT_S).record
+    except InvalidInputError as error:
+        if "tracking_url" not in str(error):
+            raise
+        advice = "the tracking link must be the web address of the parcel's tracking page, starting with https://"
+        raise InvalidInputError(advice, argument="tracking_url") from error
+    return record
+
+
+def new_packing_list() -> str:
+    return f"{datetime.now().astimezone():%Y-%m-%d}-{secrets.token_hex(3)}"
 
 
 def mark_not_shipped(
@@ -143,6 +164,18 @@ def delete_slips(folder: Path, *, older_than_s: float = 0) -> None:
                 path.unlink()
 
 
+def _save(folder: Path, packing_list: str, slips: Printout) -> PackingResult:
+    notes = [f"Order {record.order_id} has no slip: {cause}." for record, cause in slips.without_slip]
+    if not slips.records:
+        return PackingResult(packing_list, None, notes)
+    page = folder / f"{packing_list or 'slips'}.html"
+    folder.mkdir(parents=True, exist_ok=True, mode=0o700)
+    delete_slips(folder, older_than_s=_SLIPS_KEPT_S)
+    with _FILES_LOCK:
+        write_durably(page, as_page(packing_list, slips.sheets))
+    return PackingResult(packing_list, page, [*notes, slips.warning] if slips.warning else notes)
+
+
 def _blocked_orders(shop: Shop) -> dict[str, str]:
     """Returns the ids of the orders that will need packing later, each with the cause."""
     blocked = {}
@@ -151,47 +184,10 @@ def _blocked_orders(shop: Shop) -> dict[str, str]:
         if record.HasField("sent") or (bill := bill_of(record)) is None:
             continue
         if bill.state is BillState.DUE:
-            blocked[record.order_id] = _UNPAID
+            blocked[record.order_id] = UNPAID
         elif bill.open_notices and order_record_from_proto(record).is_sold:
-            blocked[record.order_id] = _HELD
+            blocked[record.order_id] = HELD
     return blocked
-
-
-def _why_no_slip(record: OrderRecord) -> str:
-    if record.is_test:
-        return "it is a test order"
-    if record.HasField("refund") or (record.HasField("bill") and not order_record_from_proto(record).is_sold):
-        return "it was refunded"
-    if (bill_of(record) or Bill()).open_notices:
-        return f"it is {_HELD}"
-    return ""
-
-
-def _parcel(record: OrderRecord, delivery: Delivery) -> Parcel:
-    order, paid = record.order, ""
-    if (bill := bill_of(record)) is not None:
-        billed = order_record_from_proto(record)
-        assert billed.order is not None, "an order with a bill has its content"
-        order = queued_order_to_proto(replace(billed.order, items=billed.items_left))
-        is_for_buyer = spelling.key(delivery.recipient) in ("", spelling.key(delivery.customer.name))
-        # The slip of a gift shows no price.
-        if is_for_buyer and not (delivery.gift_wrapping or delivery.gift_message):
-            refunds_cents = bill.received_cents - bill.refundable_cents
-            paid = money(record, bill.received_cents)
-            paid += f", less refunds of {money(record, refunds_cents)}" if refunds_cents else ""
-    return Parcel(order, delivery, order_number(record.position), paid)
-
-
-def _by_urgency(parcels: list[Parcel]) -> list[Parcel]:
-    """Groups the parcels by delivery option. The most expensive option is taken to be the fastest, and comes first."""
-    charges: dict[str, int] = {}
-    for order, delivery, *_ in parcels:
-        charges[delivery.shipping_method] = max(order.shipping_cents, charges.get(delivery.shipping_method, 0))
-
-    def rank(parcel: Parcel) -> tuple[bool, int, str]:
-        return parcel.delivery.collect, -charges[parcel.delivery.shipping_method], parcel.delivery.shipping_method
-
-    return sorted(parcels, key=rank)
 
 
 @contextlib.contextmanager
@@ -208,7 +204,7 @@ def _open_packing_list(folder: Path) -> Iterator[tuple[str, bool]]:
             raise RefusedError("Orders are already being packed here: wait until that has finished.") from None
         marker = folder / "unfinished"
         if not (is_resumed := marker.exists()):
-            write_durably(marker, f"{datetime.now().astimezone():%Y-%m-%d}-{secrets.token_hex(3)}")
+            write_durably(marker, new_packing_list())
         yield marker.read_text(), is_resumed
         marker.unlink()
         sync_directory(folder)

@@ -2,14 +2,16 @@
 
 import functools
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 import jinja2
+from markupsafe import Markup
 from msgspec.structs import replace
 
 from bookstore.shop.customers import address_lines
 from bookstore.shop.orders import items_of, local_time
+from utils.catalogue.details import BookDetails
 from utils.domain.delivery import Delivery
 from utils.domain.order import PricedItem
 from utils.domain.settings import ShopSettings
@@ -34,16 +36,38 @@ def render_slips(
     packing_list: str, parcels: Sequence[Parcel | tuple[QueuedOrder, Delivery]], settings: ShopSettings | None = None
 ) -> str:
     """Returns self-contained HTML: a pick list, then one slip per parcel. `settings` supply the sender."""
+    return as_page(packing_list, render_sheets(packing_list, [Parcel(*parcel) for parcel in parcels], settings, {}))
+
+
+def render_sheets(
+    packing_list: str, parcels: Sequence[Parcel], settings: ShopSettings | None, books: Mapping[str, BookDetails]
+) -> Markup:
+    """Returns the HTML for an element of the class "sheets". `books` supplies authors and ISBNs, by book key."""
+
+    def byline(item: PricedItem) -> str:
+        book = books.get(item.title, BookDetails())
+        return " · ".join(filter(None, (book.author, book.isbn and f"ISBN {book.isbn}")))
+
     has_sender = settings is not None and (settings.name, settings.address) != (ShopSettings().name, "")
-    return _TEMPLATES.get_template("packing_slips.html").render(
+    html = _TEMPLATES.get_template("packing_sheets.html").render(
         name=packing_list,
-        pick_list=pick_list(parcel[0] for parcel in parcels),
-        parcels=[Parcel(*parcel) for parcel in parcels],
+        pick_list=pick_list(parcel.order for parcel in parcels),
+        parcels=parcels,
         sender=settings if has_sender else None,
         address_lines=address_lines,
         items_of=items_of,
+        byline=byline,
         local_time=functools.partial(local_time, time_zone=settings.time_zone if settings else ""),
     )
+    return Markup(html)  # noqa: S704 - the template has escaped every value
+
+
+def as_page(packing_list: str, sheets: Markup) -> str:
+    return _TEMPLATES.get_template("packing_slips.html").render(name=packing_list, sheets=sheets)
+
+
+def stylesheet() -> str:
+    return _TEMPLATES.get_template("packing_slips.css").render()
 
 
 def pick_list(orders: Iterable[QueuedOrder]) -> list[PricedItem]:
