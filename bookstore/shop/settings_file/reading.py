@@ -3,6 +3,7 @@
 import re
 import tomllib
 from collections import Counter
+from collections.abc import Mapping
 from decimal import Decimal
 from functools import partial
 from typing import IO, Any, Final
@@ -41,17 +42,31 @@ _AMOUNTS: Final = ("price", "each_further_book", "free_from")
 _LIVE_NEEDS: Final = "is missing, and a shop that takes real payments needs it"
 
 
+class InvalidSettingsError(InvalidInputError):
+    """`problems` maps each wrong key, such as "delivery[2].price", to the cause."""
+
+    def __init__(self, message: str, problems: Mapping[str, str]) -> None:
+        super().__init__(message)
+        self.problems = problems
+
+
 def read_file(file: IO[bytes]) -> ShopSettings:
     """Raises InvalidInputError, whose message lists every wrong key with its cause."""
+    return read_document(_document(file))
+
+
+def read_document(document: Mapping[str, Any]) -> ShopSettings:
+    """Validates the tables of a settings file, which may also come from a form. Raises InvalidSettingsError."""
     problems: dict[str, str] = {}
-    settings = _settings(Table(_document(file), "", problems))
+    settings = _settings(Table(document, "", problems))
     if problems:
         count = "a problem" if len(problems) == 1 else f"{len(problems):,} problems"
-        raise InvalidInputError("\n  ".join([f"the file has {count}:", *map(": ".join, problems.items())]))
+        message = "\n  ".join([f"the file has {count}:", *map(": ".join, problems.items())])
+        raise InvalidSettingsError(message, problems)
     try:
         stored.encode(settings)
     except ValueError as error:
-        raise InvalidInputError(f"texts: {error}") from None
+        raise InvalidSettingsError(f"texts: {error}", {"texts": str(error)}) from None
     return settings
 
 
@@ -134,8 +149,10 @@ def _delivery(root: Table, currency: str | None) -> tuple[DeliveryOption, ...]:
         root.refuse("delivery", f"must have from 1 to {DELIVERY_OPTIONS_MAX} options")
         return ()
     options = [(table, _option(table, currency)) for table in tables]
-    for index, (table, option) in enumerate(options):
-        for other_table, other in options[:index]:
+    # An option whose countries could not be read has none, which must not count as "everywhere else".
+    valid = [(table, option) for table, option in options if not table.is_refused("countries")]
+    for index, (table, option) in enumerate(valid):
+        for other_table, other in valid[:index]:
             if not option.name or option.name.casefold() != other.name.casefold():
                 continue
             both = f"{other_table.path} is also called {values.quoted(other.name)}"

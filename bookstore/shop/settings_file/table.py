@@ -32,6 +32,9 @@ class Table:
         """Keeps only a key's first problem, because later problems are usually its consequences."""
         self._problems.setdefault(self._name(key), cause)
 
+    def is_refused(self, key: str) -> bool:
+        return self._name(key) in self._problems
+
     def has(self, key: str) -> bool:
         """An empty text counts as absent."""
         value = self.content.get(key, "")

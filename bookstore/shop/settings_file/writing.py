@@ -24,7 +24,7 @@ class Difference(msgspec.Struct, frozen=True):
 
 def export_settings(settings: ShopSettings) -> bytes:
     """Empty values are written too, so that the file shows which keys exist."""
-    return tomlkit.dumps(_with_long_texts(_document(settings))).encode()
+    return tomlkit.dumps(_with_long_texts(as_document(settings))).encode()
 
 
 def differences(before: ShopSettings, after: ShopSettings) -> list[Difference]:
@@ -33,7 +33,8 @@ def differences(before: ShopSettings, after: ShopSettings) -> list[Difference]:
     return [each for each in pairs if each.before != each.after]
 
 
-def _document(settings: ShopSettings) -> dict[str, Any]:
+def as_document(settings: ShopSettings) -> dict[str, Any]:
+    """Returns the tables of the settings file."""
     methods = {"stripe": settings.stripe, "prepayment": settings.prepayment, "onCollection": settings.on_collection}
     payment = {name: details for name, details in methods.items() if details is not None}
     document: dict[str, Any] = msgspec.to_builtins(
@@ -74,13 +75,14 @@ def _flat(settings: ShopSettings) -> dict[str, str]:
         f"delivery[{number}]": _described(option, settings.currency)
         for number, option in enumerate(settings.delivery, 1)
     }
-    return dict(_leaves(_document(settings) | {"delivery": {}})) | options
+    return dict(leaves(as_document(settings) | {"delivery": {}})) | options
 
 
-def _leaves(table: Mapping[str, object], prefix: str = "") -> Iterator[tuple[str, str]]:
+def leaves(table: Mapping[str, object], prefix: str = "") -> Iterator[tuple[str, str]]:
+    """Yields each value of nested tables with its dotted key."""
     for key, value in table.items():
         if isinstance(value, dict):
-            yield from _leaves(value, f"{prefix}{key}.")
+            yield from leaves(value, f"{prefix}{key}.")
         else:
             yield prefix + key, str(value)
 
