@@ -1,9 +1,13 @@
 """The rules for changing a completed order's record.
 
 - An approved order can be refunded once. The first request wins. An order with a bill follows the bill's rules.
-- A sold order can be marked as shipped once. A mistaken mark can be undone.
+- A sold order can be marked as shipped once. A mistaken mark can be undone, and its tracking link can be replaced.
+- The address can be corrected until the order is shipped.
 - Personal data can be erased once the shop no longer needs it.
 """
+
+import hashlib
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -11,8 +15,11 @@ from order_queue import commands
 from utils.clocks.history import ORDER_QUEUE, append_event
 from utils.clocks.vector_clock import VectorClock
 from utils.domain import bill_events
+from utils.domain.bill import REVIEW, Closing
 from utils.domain.mail import MailState
-from utils.domain.order_record import OrderRecord, OrderState, Refund
+from utils.domain.order_record import OrderRecord, OrderState, Refund, Sent
+
+_ERASED_NOTICE: Final = "The text of this notice was erased with the customer's data."
 
 
 def changed(record: OrderRecord, command: commands.Change, index: int) -> OrderRecord | None:
@@ -24,15 +31,13 @@ def changed(record: OrderRecord, command: commands.Change, index: int) -> OrderR
         case commands.RequestRefund():
             return _refund_requested(record, command, index)
         case commands.MarkSent(sent=sent):
-            if record.is_sent:
-                return record
-            return replace(record, sent=replace(sent, sent_index=index)) if record.is_to_be_sent else None
+            return _marked(record, sent, index)
         case commands.TakeBackSent(packing_list=packing_list):
             return _unmarked(record, packing_list, index)
+        case commands.CorrectDelivery():
+            return _corrected(record, command, index)
         case commands.ErasePersonalData():
-            if record.erased_index:
-                return record
-            return None if record.needs_personal_data else replace(without_personal_data(record), erased_index=index)
+            return _erased(record, command, index)
         case commands.ChangeBill(event=event, at_ms=at_ms):
             return with_event(record, event, at_ms, index)
         case commands.FinishMail(number=number, state=state):
@@ -43,7 +48,14 @@ def with_event(record: OrderRecord, event: bill_events.BillEvent, at_ms: int, in
     if record.order is None or record.bill is None:
         return None
     bill = bill_events.apply(record.order, record.bill, event, at_ms)
-    return record if bill == record.bill else replace(record, bill=bill, revised_index=index)
+    if bill == record.bill:
+        return record
+    after = replace(record, bill=bill, revised_index=index)
+    # A cancellation or a whole refund ends the fraud review. A withdrawn order can still be paid, so it stays held.
+    is_cancelled = bill.closing is not None and not (bill.closing is Closing.WITHDRAWN and bill.collecting)
+    if after.is_held_for_review and (is_cancelled or (bill.is_paid and not after.is_sold)):
+        return with_event(after, bill_events.Release((REVIEW,)), at_ms, index)
+    return after
 
 
 def without_personal_data(record: OrderRecord) -> OrderRecord:
@@ -51,6 +63,39 @@ def without_personal_data(record: OrderRecord) -> OrderRecord:
     if order is not None:
         order = replace(order, customer_hash="", terms=order.terms and replace(order.terms, client_hash=""))
     return replace(record, order=order, delivery=b"")
+
+
+def without_texts(record: OrderRecord) -> OrderRecord:
+    """Returns the record without the texts that may be about the customer, and without waiting email."""
+    if (bill := record.bill) is not None:
+        refunds = tuple(replace(refund, reason="", detail="") for refund in bill.refunds)
+        notices = tuple(replace(notice, text=_ERASED_NOTICE) for notice in bill.notices)
+        bill = replace(bill, refunds=refunds, notices=notices)
+    return replace(
+        record,
+        order=record.order and replace(record.order, review_reasons=()),
+        refund=record.refund and replace(record.refund, reason=""),
+        sent=record.sent and replace(record.sent, tracking_url=""),
+        bill=bill,
+        mails=tuple(replace(m, state=MailState.SKIPPED) if m.state is MailState.WAITING else m for m in record.mails),
+    )
+
+
+def _erased(record: OrderRecord, command: commands.ErasePersonalData, index: int) -> OrderRecord | None:
+    after = without_texts(record) if isinstance(command, commands.EraseWithTexts) else record
+    if record.erased_index and after == record:
+        return record
+    return None if record.needs_personal_data else replace(without_personal_data(after), erased_index=index)
+
+
+def _corrected(record: OrderRecord, command: commands.CorrectDelivery, index: int) -> OrderRecord | None:
+    if record.state is not OrderState.APPROVED or not record.delivery:
+        return None
+    if record.delivery == command.after:
+        return record
+    if record.is_sent or hashlib.sha256(record.delivery).digest() != command.before_digest:
+        return None
+    return replace(record, delivery=command.after, revised_index=index)
 
 
 def _refund_requested(record: OrderRecord, command: commands.RequestRefund, index: int) -> OrderRecord | None:
@@ -64,6 +109,16 @@ def _refund_requested(record: OrderRecord, command: commands.RequestRefund, inde
     refund = Refund(command.operator, command.reason, command.restock, command.requested_at_ms, index)
     history = append_event(record.story, ORDER_QUEUE, "refund requested", VectorClock())
     return replace(record, refund=refund, story=history)
+
+
+def _marked(record: OrderRecord, sent: Sent, index: int) -> OrderRecord | None:
+    if record.sent is None or not record.is_sent:
+        return replace(record, sent=replace(sent, sent_index=index)) if record.is_to_be_sent else None
+    if sent.tracking_url in ("", record.sent.tracking_url):
+        return record
+    if record.erased_index:
+        return None
+    return replace(record, sent=replace(record.sent, tracking_url=sent.tracking_url, sent_index=index))
 
 
 def _unmarked(record: OrderRecord, packing_list: str, index: int) -> OrderRecord | None:

@@ -120,6 +120,22 @@ class ErasePersonalData(msgspec.Struct, frozen=True, tag=True):
     archived: OrderRecord | None = None
 
 
+class EraseWithTexts(ErasePersonalData, frozen=True, tag=True):
+    """Also erases the texts that may be about the customer, and skips the email that is still waiting."""
+
+
+class CorrectDelivery(msgspec.Struct, frozen=True, tag=True):
+    """Replaces the encrypted delivery details, unless they have changed since the operator read them."""
+
+    order_id: str
+    # The SHA-256 digest of the details that the operator read.
+    before_digest: bytes
+    after: bytes
+    bounds: Bounds
+    # The record from PostgreSQL, if the queue has evicted the order.
+    archived: OrderRecord | None = None
+
+
 class ChangeBill(msgspec.Struct, frozen=True, tag=True):
     order_id: str
     event: BillEvent
@@ -152,7 +168,16 @@ class MarkEventsRead(msgspec.Struct, frozen=True, tag=True):
 
 
 # A change to a completed order.
-Change = RequestRefund | MarkSent | TakeBackSent | ErasePersonalData | ChangeBill | FinishMail
+Change = (
+    RequestRefund
+    | MarkSent
+    | TakeBackSent
+    | CorrectDelivery
+    | ErasePersonalData
+    | EraseWithTexts
+    | ChangeBill
+    | FinishMail
+)
 Command = (
     Enqueue
     | RecordRejection
@@ -171,6 +196,8 @@ _VERSION_WITHOUT_LABELS: Final = 6
 # Orders in this version have no bill, email, currency or tax.
 _VERSION_WITHOUT_BILLS: Final = 7
 _FIELDS_SINCE_BILLS: Final = ("currency", "tax_cents", "tax_percent", "notify", "terms")
+# Orders in this version have no fraud review or tracking link.
+_VERSION_WITHOUT_REVIEWS: Final = 8
 
 
 def encode(command: Command) -> bytes:
@@ -180,23 +207,30 @@ def encode(command: Command) -> bytes:
         return COMMAND.encode(command, version=version)
     # Leave out the fields that this version lacks, which keeps the log's most frequent entry small.
     fields: Any = msgspec.to_builtins(command, builtin_types=(bytes,))
-    del fields["unpaid_limits"]
-    for name in _FIELDS_SINCE_BILLS:
-        del fields["order"][name]
+    del fields["order"]["review_reasons"]
+    if version <= _VERSION_WITHOUT_BILLS:
+        del fields["unpaid_limits"]
+        for name in _FIELDS_SINCE_BILLS:
+            del fields["order"][name]
     return COMMAND.encode(fields, version=version)
 
 
 def _version_for(command: Command) -> int:
     archived = command.archived if isinstance(command, Change) else None
-    if isinstance(command, ChangeBill | FinishMail | SetLive | MarkEventsRead) or (
-        archived is not None and archived.is_test
+    order = command.order if isinstance(command, Enqueue) else archived.order if archived else None
+    marks = (command.sent if isinstance(command, MarkSent) else None, archived.sent if archived else None)
+    if (
+        isinstance(command, CorrectDelivery | EraseWithTexts)
+        or (order is not None and order.review_reasons)
+        or any(sent and sent.tracking_url for sent in marks)
     ):
         return QUEUE_VERSION
-    order = command.order if isinstance(command, Enqueue) else archived.order if archived else None
+    if isinstance(command, ChangeBill | FinishMail | SetLive | MarkEventsRead) or (archived and archived.is_test):
+        return _VERSION_WITHOUT_REVIEWS
     if order is None:
         return _VERSION_WITHOUT_LABELS
     if order.terms or order.notify or order.currency != CURRENCY_CODE or order.tax_cents or order.tax_percent:
-        return QUEUE_VERSION
+        return _VERSION_WITHOUT_REVIEWS
     needs_labels = any(item.label or item.sku or item.location for item in order.items)
     return _VERSION_WITHOUT_BILLS if needs_labels else _VERSION_WITHOUT_LABELS
 

@@ -1,20 +1,23 @@
-"""FulfilmentService: operators list orders, mark them as shipped, and erase personal data.
+"""FulfilmentService: operators list orders, correct addresses, mark orders as shipped, and erase personal data.
 
 Each change is a command in the queue's log, so the change stays idempotent across a change of leader.
 """
 
+import hashlib
 import time
 from typing import Any
 
+from msgspec.structs import replace
+
 from order_queue import commands, validation
-from order_queue.changes import without_personal_data
+from order_queue.changes import without_personal_data, without_texts
 from order_queue.listing_servicer import ListingServicer
 from utils.domain.order_record import OrderRecord, Sent
 from utils.observe.logging import get_logger
 from utils.pb import fulfilment_pb2 as pb, fulfilment_pb2_grpc
 from utils.rpc.convert import order_record_to_proto
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import FailedPrecondition, NotFound
+from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound
 
 log = get_logger()
 
@@ -24,7 +27,8 @@ class FulfilmentServicer(ListingServicer, fulfilment_pb2_grpc.FulfilmentServiceS
         order_id = validation.order_id(request.order_id)
         operator = validation.required_text("operator", request.operator)
         packing_list = validation.required_text("packing_list", request.packing_list)
-        sent = Sent(operator, packing_list, time.time_ns() // 1_000_000)
+        tracking_url = validation.tracking_url(request.tracking_url)
+        sent = Sent(operator, packing_list, time.time_ns() // 1_000_000, tracking_url=tracking_url)
 
         def command(archived: OrderRecord | None) -> commands.Change:
             return commands.MarkSent(order_id, sent, self._bounds, archived)
@@ -48,6 +52,22 @@ class FulfilmentServicer(ListingServicer, fulfilment_pb2_grpc.FulfilmentServiceS
             log.info("order marked as not shipped", order_id=order_id, operator=operator)
         return pb.TakeBackSentResponse(record=order_record_to_proto(changed.record))
 
+    async def CorrectDelivery(self, request: pb.CorrectDeliveryRequest, context: Any) -> pb.CorrectDeliveryResponse:
+        order_id = validation.order_id(request.order_id)
+        operator = validation.required_text("operator", request.operator)
+        before_digest = hashlib.sha256(validation.delivery(request.before)).digest()
+        if not validation.delivery(request.after):
+            raise InvalidArgument("after is missing")
+
+        def command(archived: OrderRecord | None) -> commands.Change:
+            return commands.CorrectDelivery(order_id, before_digest, request.after, self._bounds, archived)
+
+        result = await self._change(order_id, command, context)
+        changed = _accepted(order_id, result, "is pending or shipped, or its address has been changed or erased")
+        if changed.is_new:
+            log.info("address corrected", order_id=order_id, operator=operator)
+        return pb.CorrectDeliveryResponse(record=order_record_to_proto(changed.record, with_delivery=True))
+
     async def ErasePersonalData(
         self, request: pb.ErasePersonalDataRequest, context: Any
     ) -> pb.ErasePersonalDataResponse:
@@ -67,13 +87,23 @@ class FulfilmentServicer(ListingServicer, fulfilment_pb2_grpc.FulfilmentServiceS
         """
 
         def command(archived: OrderRecord | None) -> commands.Change:
+            record = archived or self._machine.record(order_id)
+            has_texts = record is not None and _has_texts(record)
             # Strip the personal data so that it does not enter the log. An order that needs it is left intact,
             # because its erasure will be refused.
             if archived is not None and not archived.needs_personal_data:
                 archived = without_personal_data(archived)
-            return commands.ErasePersonalData(order_id, self._bounds, archived)
+                if has_texts:
+                    # The order must not look erased already, or PostgreSQL would keep its texts.
+                    archived = replace(without_texts(archived), erased_index=0)
+            # Nodes that are not yet upgraded can apply ErasePersonalData, so it is used whenever it suffices.
+            kind = commands.EraseWithTexts if has_texts else commands.ErasePersonalData
+            return kind(order_id, self._bounds, archived)
 
         result = await self._change(order_id, command, context)
+        if isinstance(result, commands.Changed) and _has_texts(result.record):
+            # A refund entered the log between the choice of the command and the command itself.
+            result = await self._change(order_id, command, context)
         if isinstance(result, commands.Changed) and result.is_new:
             log.info("personal data erased", order_id=order_id)
         return result
@@ -81,6 +111,10 @@ class FulfilmentServicer(ListingServicer, fulfilment_pb2_grpc.FulfilmentServiceS
     @property
     def test_below(self) -> int:
         return self._machine.test_below
+
+
+def _has_texts(record: OrderRecord) -> bool:
+    return without_texts(record) != record
 
 
 def _accepted(order_id: str, result: commands.Changed | commands.ChangeRefused, refusal: str) -> commands.Changed:

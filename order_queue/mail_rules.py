@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from utils.domain.bill import RETURNED, Bill, Closing, RefundState
+from utils.domain.bill import RETURNED, REVIEW, Bill, Closing, RefundState
 from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.order_record import OrderRecord, OrderState
 
@@ -18,7 +18,7 @@ def with_mails(before: OrderRecord, after: OrderRecord) -> OrderRecord:
     if after.order is None or not after.order.notify or after.state is not OrderState.APPROVED:
         return after
     mails = after.mails
-    if before.is_sent and not after.is_sent:
+    if before.is_sent and _shipment(before) != _shipment(after):
         unsent = Mail(MailKind.SHIPPED)
         mails = tuple(replace(mail, state=MailState.SKIPPED) if mail == unsent else mail for mail in mails)
     return replace(after, mails=(*mails, *_caused(before, after))[:_MAILS_MAX])
@@ -34,8 +34,16 @@ def _caused(before: OrderRecord, after: OrderRecord) -> Iterator[Mail]:
         yield from (Mail(MailKind.RECEIPT), Mail(MailKind.NEW_ORDER))
     elif before.refund and after.refund and after.refund.done_index != before.refund.done_index:
         yield Mail(MailKind.REFUNDED)
-    if after.is_sent and not before.is_sent:
+    if after.is_sent and not after.erased_index and _shipment(before) != _shipment(after):
         yield Mail(MailKind.SHIPPED)
+
+
+def _shipment(record: OrderRecord) -> str | None:
+    """Returns the tracking link, which may be empty, or None if the order is not shipped.
+
+    A new link gets a new message, because a waiting one may already be on its way with the old link.
+    """
+    return record.sent.tracking_url if record.sent is not None and record.is_sent else None
 
 
 def _about_bill(before: Bill, after: Bill, *, is_new: bool, is_hosted: bool) -> Iterator[Mail]:
@@ -56,5 +64,6 @@ def _about_bill(before: Bill, after: Bill, *, is_new: bool, is_hosted: bool) -> 
         if refund.state in RETURNED and (refund.amount_cents or refund.refund_id not in earlier):
             yield Mail(MailKind.REFUNDED, refund_id=refund.refund_id)
     is_unexpectedly_owed = is_hosted and any(refund.state is RefundState.OWED for refund in changed)
-    if is_unexpectedly_owed or len(after.notices) > len(before.notices):
+    # The message about the new order mentions a fraud review.
+    if is_unexpectedly_owed or any(notice.key != REVIEW for notice in after.notices[len(before.notices) :]):
         yield Mail(MailKind.ATTENTION)

@@ -11,6 +11,7 @@ from typing import Final
 from google.protobuf.message import Message
 
 from utils.domain.bill_events import BillEvent
+from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking_url
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import (
     ATTRIBUTE_LENGTH_MAX,
@@ -69,6 +70,12 @@ def delivery(value: bytes) -> bytes:
     return value
 
 
+def tracking_url(value: str) -> str:
+    message = f"tracking_url must be an http or https address of at most {TRACKING_URL_LENGTH_MAX} characters"
+    _require(not value or is_tracking_url(value), message)
+    return value
+
+
 def risk_score(value: int) -> int:
     _require(value <= _RISK_SCORE_MAX, f"risk_score must be from 0 to {_RISK_SCORE_MAX}")
     return value
@@ -79,6 +86,8 @@ def queued_order(message: order_queue_pb2.QueuedOrder) -> QueuedOrder:
     _storable(message)
     order_id(message.order_id)
     risk_score(message.risk_score)
+    if message.review_reasons:
+        reasons(message.review_reasons)
     _items(message)
     _storable(message.instrument, _NAME_LENGTH_MAX)
     last_four_ok = _LAST_FOUR.fullmatch(message.instrument.last_four) is not None

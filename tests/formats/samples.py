@@ -3,6 +3,7 @@
 Never change a sample. When a format gains a field or a command, append a new sample that uses it.
 """
 
+import hashlib
 from typing import Final
 
 from db_node import database_machine as database
@@ -86,6 +87,17 @@ _BILL_EVENTS: Final[tuple[bill_events.BillEvent, ...]] = (
     bill_events.Noticed("dp_1", "The payment is disputed."),
     bill_events.Release(("dp_1",)),
 )
+_SUSPECT = QueuedOrder(
+    "9" * 32,
+    (PricedItem("Book C", 1, 900),),
+    0,
+    900,
+    PaymentInstrument(PaymentMethod.PREPAYMENT, "", ""),
+    notify=True,
+    terms=BillTerms(1_767_227_700_000),
+    review_reasons=(Reason("random_name", "the name looks random", "/user/name"),),
+)
+_TRACKED = Sent("ada", "2026-01-02-abcd", 1_767_226_100_000, tracking_url="https://post.example/track/1")
 _DECIDED = pack(HistoryEvent(ORDER_EXECUTOR, "committed", _CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR), 3, 1))
 _DECIDED_CLOCK = pack_clock(_CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR))
 
@@ -123,6 +135,15 @@ QUEUE_COMMANDS: Final[dict[str, queue.Command]] = {
     },
     "FinishMail": queue.FinishMail(_BILLED.order_id, 0, MailState.SENT),
     "MarkEventsRead": queue.MarkEventsRead(1_767_226_000_000),
+    "Enqueue for review": queue.Enqueue(_SUSPECT, b"\x07fingerprint", _BOUNDS, delivery=b"\x01sealed"),
+    "Complete for review": queue.CompleteOrders((OrderResult(_SUSPECT.order_id, 3, True, "S"),)),
+    "CorrectDelivery": queue.CorrectDelivery(
+        _SUSPECT.order_id, hashlib.sha256(b"\x01sealed").digest(), b"\x01corrected", _BOUNDS
+    ),
+    "ChangeBill: paid for review": queue.ChangeBill(_SUSPECT.order_id, bill_events.Received(900), 1_767_226_050_000),
+    "ChangeBill: reviewed": queue.ChangeBill(_SUSPECT.order_id, bill_events.Release(("review",)), 1_767_226_060_000),
+    "MarkSent with a tracking link": queue.MarkSent(_SUSPECT.order_id, _TRACKED, _BOUNDS),
+    "EraseWithTexts": queue.EraseWithTexts(_FIRST, _BOUNDS),
 }
 
 _ATTEMPTS = tuple(Attempt(order_id, 3, 1) for order_id in (_FIRST, _SECOND, _THIRD))

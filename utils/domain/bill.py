@@ -73,6 +73,10 @@ class BillRefund(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.restock and not self.restocked
 
 
+# The key of the notice with which the bill of an order with `review_reasons` starts.
+REVIEW: Final = "review"
+
+
 class Notice(msgspec.Struct, frozen=True, omit_defaults=True):
     """Something that the owner must see, such as a dispute. The order is not packed until the owner releases it."""
 

@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from utils.domain.bill import OWED, Bill, BillRefund, Closing, Notice, RefundState
+from utils.domain.bill import OWED, REVIEW, Bill, BillRefund, Closing, Notice, RefundState
 from utils.domain.money import format_cents
 from utils.domain.order import PaymentMethod, QueuedOrder
 
@@ -20,6 +20,7 @@ NOTICES_MAX: Final = 50
 # The key of a request to refund everything that is left.
 WHOLE: Final = "whole"
 _PROGRESS: Final = list(RefundState)
+_REVIEW_NOTICE: Final = Notice(REVIEW, "This order has a high risk of fraud. Review it before you ship it.")
 
 
 class BillRefusedError(Exception):
@@ -115,9 +116,11 @@ BillEvent = Report | OwnerRequest | Withdraw
 def new_bill(order: QueuedOrder) -> Bill:
     """Returns the bill of an order that has just been approved."""
     assert order.terms is not None, "only an order with a real payment method has a bill"
+    notices = (_REVIEW_NOTICE,) if order.review_reasons else ()
     if not order.amount_cents:
-        return Bill(is_paid=True, received_at_ms=order.accepted_at_ms)
-    return Bill(order.amount_cents, order.terms.due_at_ms, collecting=not order.instrument.method.is_hosted)
+        return Bill(is_paid=True, received_at_ms=order.accepted_at_ms, notices=notices)
+    collecting = not order.instrument.method.is_hosted
+    return Bill(order.amount_cents, order.terms.due_at_ms, collecting=collecting, notices=notices)
 
 
 def refund_id_of(order_id: str, key: str) -> str:

@@ -1,8 +1,15 @@
 """The personal data that is needed only to pack and ship an order."""
 
+import re
+from typing import Final
+
 import msgspec
 
 from utils.domain.order import Address, Confidential, Customer
+
+TRACKING_URL_LENGTH_MAX: Final = 1_000
+# A user name before the host is refused, because it can make a link look like a carrier's.
+_TRACKING_URL: Final = re.compile(r"https?://\w[\w.-]*(:[0-9]{1,5})?([/?#]\S*)?", re.IGNORECASE)
 
 
 class Delivery(Confidential, frozen=True):
@@ -30,3 +37,8 @@ class Delivery(Confidential, frozen=True):
     @classmethod
     def decoded(cls, data: bytes) -> "Delivery":
         return msgspec.msgpack.decode(data, type=cls)
+
+
+def is_tracking_url(text: str) -> bool:
+    """Returns whether the text is an http or https address, and so is safe to use as a link."""
+    return len(text) <= TRACKING_URL_LENGTH_MAX and text.isprintable() and _TRACKING_URL.fullmatch(text) is not None

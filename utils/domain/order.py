@@ -27,7 +27,7 @@ REASONS_MAX: Final = 50
 
 # The format version of the queue's commands and snapshots, which contain orders. Increment the version for every new
 # field.
-QUEUE_VERSION: Final = 8
+QUEUE_VERSION: Final = 9
 
 
 class PaymentMethod(enum.StrEnum):
@@ -184,6 +184,8 @@ class QueuedOrder(msgspec.Struct, frozen=True):
     notify: bool = False
     # Set if, and only if, the payment method is a real one.
     terms: BillTerms | None = None
+    # Set if fraud detection passed the order but wants the owner to review it. Customers must never see these reasons.
+    review_reasons: tuple[Reason, ...] = ()
 
     @property
     def quantity(self) -> int:

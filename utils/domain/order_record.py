@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from utils.clocks.history import EventHistory, PackedClock
-from utils.domain.bill import Bill, BillState
+from utils.domain.bill import REVIEW, Bill, BillState
 from utils.domain.mail import Mail
 from utils.domain.order import PricedItem, QueuedOrder, Reason
 
@@ -38,18 +38,20 @@ class Refund(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Sent(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Records that an operator has marked the order as shipped. Marking it a second time has no effect."""
+    """Records that an operator has marked the order as shipped. A second mark can only replace the tracking link."""
 
     operator: str
     # The id of the packing list that includes this order.
     packing_list: str
     # This wall-clock time is only for display.
     sent_at_ms: int
-    # The log index at which the order was marked as shipped, or unmarked.
+    # The log index at which the order was marked as shipped, got its tracking link, or was unmarked.
     sent_index: int = 0
     # True if an operator has since marked the order as not shipped. The queue still keeps this struct, because
     # `OrderRecord.changed_index` depends on `sent_index`, but does not pass it to other services.
     taken_back: bool = False
+    # Where the customer can track the parcel, or empty. See `utils.domain.delivery.is_tracking_url`.
+    tracking_url: str = ""
 
 
 class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -86,7 +88,7 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     # Set once an order with a real payment method is approved. Its refunds are in the bill, and `refund` stays None.
     bill: Bill | None = None
     mails: tuple[Mail, ...] = ()
-    # The log index of the latest change to `bill` or `mails`, or 0.
+    # The log index of the latest change to `bill` or `mails`, or correction of `delivery`, or 0.
     revised_index: int = 0
     # True if the payment was simulated and the shop has gone live since. A test order is never shipped or counted.
     is_test: bool = False
@@ -133,6 +135,11 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         """Whether the order awaits shipping: it is sold, not yet shipped, not held by a notice, and has an address."""
         is_held = self.bill is not None and bool(self.bill.open_notices)
         return self.is_sold and not is_held and not self.is_sent and self.delivery != b""
+
+    @property
+    def is_held_for_review(self) -> bool:
+        """Whether the order waits for the owner's fraud review. An order with a simulated payment is never held."""
+        return self.bill is not None and any(notice.key == REVIEW for notice in self.bill.open_notices)
 
     @property
     def needs_personal_data(self) -> bool:

@@ -44,6 +44,7 @@ class QueuedOrder(_message.Message):
     TAX_PERCENT_FIELD_NUMBER: _builtins.int
     NOTIFY_FIELD_NUMBER: _builtins.int
     TERMS_FIELD_NUMBER: _builtins.int
+    REVIEW_REASONS_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     shipping_cents: _builtins.int
     amount_cents: _builtins.int
@@ -75,6 +76,10 @@ class QueuedOrder(_message.Message):
     def terms(self) -> _bill_pb2.BillTerms:
         """Set if, and only if, the payment method is a real one."""
 
+    @_builtins.property
+    def review_reasons(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.Reason]:
+        """Set if fraud detection passed the order but wants the owner to review it. Customers must never see these reasons."""
+
     def __init__(
         self,
         *,
@@ -94,10 +99,11 @@ class QueuedOrder(_message.Message):
         tax_percent: _builtins.str = ...,
         notify: _builtins.bool = ...,
         terms: _bill_pb2.BillTerms | None = ...,
+        review_reasons: _abc.Iterable[_order_pb2.Reason] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["clock", b"clock", "instrument", b"instrument", "terms", b"terms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted_at_ms", b"accepted_at_ms", "amount_cents", b"amount_cents", "clock", b"clock", "currency", b"currency", "customer_hash", b"customer_hash", "discount_code", b"discount_code", "instrument", b"instrument", "items", b"items", "notify", b"notify", "order_id", b"order_id", "risk_score", b"risk_score", "shipping_cents", b"shipping_cents", "suggested_books", b"suggested_books", "tax_cents", b"tax_cents", "tax_percent", b"tax_percent", "terms", b"terms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted_at_ms", b"accepted_at_ms", "amount_cents", b"amount_cents", "clock", b"clock", "currency", b"currency", "customer_hash", b"customer_hash", "discount_code", b"discount_code", "instrument", b"instrument", "items", b"items", "notify", b"notify", "order_id", b"order_id", "review_reasons", b"review_reasons", "risk_score", b"risk_score", "shipping_cents", b"shipping_cents", "suggested_books", b"suggested_books", "tax_cents", b"tax_cents", "tax_percent", b"tax_percent", "terms", b"terms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -244,21 +250,25 @@ class Sent(_message.Message):
     OPERATOR_FIELD_NUMBER: _builtins.int
     PACKING_LIST_FIELD_NUMBER: _builtins.int
     SENT_AT_MS_FIELD_NUMBER: _builtins.int
+    TRACKING_URL_FIELD_NUMBER: _builtins.int
     operator: _builtins.str
     packing_list: _builtins.str
     """The id of the packing list that includes this order."""
     sent_at_ms: _builtins.int
     """Unix milliseconds on the queue leader's clock. For display only."""
+    tracking_url: _builtins.str
+    """Where the customer can track the parcel, or empty."""
     def __init__(
         self,
         *,
         operator: _builtins.str = ...,
         packing_list: _builtins.str = ...,
         sent_at_ms: _builtins.int = ...,
+        tracking_url: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["operator", b"operator", "packing_list", b"packing_list", "sent_at_ms", b"sent_at_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["operator", b"operator", "packing_list", b"packing_list", "sent_at_ms", b"sent_at_ms", "tracking_url", b"tracking_url"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -232,6 +232,7 @@ def queued_order_to_proto(order: QueuedOrder) -> order_queue_pb2.QueuedOrder:
         suggested_books=[book_to_proto(book) for book in order.suggested_books],
         clock=clock_to_proto(order.clock),
         terms=fields_of(order.terms),
+        review_reasons=[reason_to_proto(reason) for reason in order.review_reasons],
         # An order in euros is sent exactly as earlier versions sent it.
         currency="" if order.currency == CURRENCY_CODE else order.currency,
         **{name: getattr(order, name) for name in _SAME_IN_MESSAGE},
@@ -247,6 +248,7 @@ def queued_order_from_proto(message: order_queue_pb2.QueuedOrder) -> QueuedOrder
         clock=clock_from_proto(message.clock),
         currency=message.currency or CURRENCY_CODE,
         terms=struct_from_proto(message.terms, BillTerms) if message.HasField("terms") else None,
+        review_reasons=tuple(reason_from_proto(reason) for reason in message.review_reasons),
         **{name: getattr(message, name) for name in _SAME_IN_MESSAGE},
     )
 
@@ -325,8 +327,13 @@ def _refund_from_proto(message: order_queue_pb2.Refund) -> Refund:
 
 
 def _sent_to_proto(sent: Sent) -> order_queue_pb2.Sent:
-    return order_queue_pb2.Sent(operator=sent.operator, packing_list=sent.packing_list, sent_at_ms=sent.sent_at_ms)
+    return order_queue_pb2.Sent(
+        operator=sent.operator,
+        packing_list=sent.packing_list,
+        sent_at_ms=sent.sent_at_ms,
+        tracking_url=sent.tracking_url,
+    )
 
 
 def _sent_from_proto(message: order_queue_pb2.Sent) -> Sent:
-    return Sent(message.operator, message.packing_list, message.sent_at_ms)
+    return Sent(message.operator, message.packing_list, message.sent_at_ms, tracking_url=message.tracking_url)
