@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 
 from db_node import measures
@@ -11,6 +12,7 @@ from db_node.decision_servicer import DecisionLogServicer
 from db_node.freshness import Freshness
 from db_node.replicated_participant import ReplicatedParticipant
 from db_node.servicer import DatabaseServicer
+from utils.backup_service import BackupServicer, capture_machine
 from utils.catalogue import CatalogueBook
 from utils.db_client.keys import price_key, stock_key
 from utils.engines import claim, consensus_node
@@ -48,6 +50,7 @@ class DatabaseNode:
         add_DecisionLogServiceServicer_to_server(decisions, self._server)  # type: ignore[arg-type]
         participant = ReplicatedParticipant(self.consensus, self.machine)
         ParticipantServicer(participant).add_to(self._server)
+        BackupServicer(partial(capture_machine, self.consensus, self.machine)).add_to(self._server)
         self._executors = ClusterChannel(config.order_executor)
         self._inquiry = InDoubtInquiry(self._executors, participant, in_doubt_s=config.in_doubt_s)
 

@@ -76,6 +76,8 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
 
         def jobs() -> Iterable[tuple[str, Step]]:
             self._leading_term()
+            if self._wakeups.is_paused:
+                return ()
             # A deposed leader's poll may outlive its caller, and would lease steps that nobody performs.
             return self._machine.work.steps.items() if leaders == self._scheduled_for else ()
 

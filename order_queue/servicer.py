@@ -90,7 +90,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         # Wake the previous poll, if it is still waiting, so that it returns.
         self._wakeups.wake(WORK)
         while True:
-            if self._machine.first_pending(1, excluding=self._claims.held):
+            if self._next_orders(1):
                 await self._confirm_leadership(context)
                 if self._is_current(poll, term) and (records := self._hand_out(poll, orders_max)):
                     return self._poll_response(records)
@@ -186,6 +186,9 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
 
         `ended_below` is correct even on a deposed leader: completion is final, and new orders get higher positions.
         """
+        if self._wakeups.is_paused:
+            # An order that has just completed is still pending in the backup, which needs its decision.
+            return pb.DequeueResponse()
         first_pending = self._machine.first_pending_position()
         ended_below = first_pending if first_pending is not None else self._node.status.last_applied + 1
         return pb.DequeueResponse(orders=_claimed_orders(records), ended_below=ended_below)
@@ -193,12 +196,15 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
     def _is_current(self, poll: int, term: int) -> bool:
         return self._claims.is_latest(poll) and self._node.status.term == term
 
+    def _next_orders(self, orders_max: int) -> list[OrderRecord]:
+        return [] if self._wakeups.is_paused else self._machine.first_pending(orders_max, excluding=self._claims.held)
+
     def _hand_out(self, poll: int, orders_max: int) -> list[OrderRecord]:
         """Claims and returns the next orders, or none if they were all completed in the meantime.
 
         There is no await between choosing and claiming the orders, so no other poll can get the same orders.
         """
-        records = self._machine.first_pending(orders_max, excluding=self._claims.held)
+        records = self._next_orders(orders_max)
         if records:
             order_ids = [record.order_id for record in records]
             self._claims.hand_out(poll, order_ids)

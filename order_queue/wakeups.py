@@ -32,6 +32,8 @@ class Wakeups:
 
     def __init__(self) -> None:
         self._waiting: dict[str, set[asyncio.Future[None]]] = {}
+        # While a backup pauses the queue, the tasks that pass work on keep waiting (backup_servicer.py).
+        self.is_paused = False
 
     async def wait(self, topic: str, timeout_s: float | None = None) -> None:
         woken: asyncio.Future[None] = asyncio.get_running_loop().create_future()

@@ -1,0 +1,91 @@
+"""BackupService: captures the state of a service, and lets a backup download it in pieces.
+
+Capturing is quick, because the queue is paused meanwhile. Encoding and downloading happen after the pause.
+"""
+
+import asyncio
+import io
+import secrets
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from typing import IO, Any, Final
+
+from utils.pb import backup_pb2 as pb, backup_pb2_grpc
+from utils.raft.consensus import Consensus
+from utils.raft.io.service_errors import raft_errors
+from utils.raft.state_machine import StateMachine, capture
+from utils.rpc.errors import NotFound, Unimplemented
+from utils.rpc.server import RpcServer
+
+# Pieces are small, so that the other calls on the node's event loop are not delayed.
+PIECE_BYTES: Final = 1024 * 1024
+# The capture of a backup that died is dropped after this time. A backup downloads one service after the other.
+KEPT_S: Final = 600.0
+BARRIER_TIMEOUT_S: Final = 5.0
+
+
+@dataclass(frozen=True)
+class Capture:
+    """`content` is called at most once, in another thread. backup.proto describes the other fields."""
+
+    content: Callable[[], IO[bytes]]
+    index: int = 0
+    term: int = 0
+    file_name: str = ""
+
+
+async def capture_machine(node: Consensus, machine: StateMachine) -> Capture:
+    """Captures a replicated state machine on its leader. Raises NotLeader or Unavailable."""
+    with raft_errors():
+        await node.read_barrier(timeout_s=BARRIER_TIMEOUT_S)
+    encode, status = capture(machine), node.status
+    return Capture(lambda: io.BytesIO(encode()), status.last_applied, status.term)
+
+
+class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
+    """Keeps only the latest capture, which bounds the memory and the disk space that backups use."""
+
+    def __init__(self, take: Callable[[], Awaitable[Capture]]) -> None:
+        self._take = take
+        self._capture_id = ""
+        self._capture: Capture | None = None
+        self._content: asyncio.Future[IO[bytes]] | None = None
+        self._expiry: asyncio.TimerHandle | None = None
+
+    def add_to(self, server: RpcServer) -> None:
+        backup_pb2_grpc.add_BackupServiceServicer_to_server(self, server)  # type: ignore[arg-type]
+
+    async def CaptureState(self, request: pb.CaptureStateRequest, context: Any) -> pb.CaptureStateResponse:
+        self._drop()
+        taken = await self._take()
+        # A concurrent call may have stored its capture meanwhile.
+        self._drop()
+        self._capture_id, self._capture = secrets.token_hex(16), taken
+        self._keep()
+        return pb.CaptureStateResponse(
+            capture_id=self._capture_id, index=taken.index, term=taken.term, file_name=taken.file_name
+        )
+
+    async def ReadCapture(self, request: pb.ReadCaptureRequest, context: Any) -> pb.ReadCaptureResponse:
+        if self._capture is None or request.capture_id != self._capture_id:
+            raise NotFound("this node does not have the capture: it has restarted, or another backup has begun")
+        self._keep()
+        if self._content is None:
+            self._content = asyncio.ensure_future(asyncio.to_thread(self._capture.content))
+        content = await asyncio.shield(self._content)
+        content.seek(request.offset)
+        data = content.read(PIECE_BYTES)
+        if not data and request.capture_id == self._capture_id:
+            self._drop()
+        return pb.ReadCaptureResponse(data=data)
+
+    async def ResumeWork(self, request: pb.ResumeWorkRequest, context: Any) -> pb.ResumeWorkResponse:
+        raise Unimplemented("only the queue pauses for a backup")
+
+    def _keep(self) -> None:
+        if self._expiry is not None:
+            self._expiry.cancel()
+        self._expiry = asyncio.get_running_loop().call_later(KEPT_S, self._drop)
+
+    def _drop(self) -> None:
+        self._capture_id, self._capture, self._content = "", None, None
