@@ -37,10 +37,10 @@ class PageHeaders:
         await self._app(scope, receive, send_with_headers)
 
 
-def security_headers(connect_to: str) -> Mapping[str, str]:
+def security_headers(connect_to: str, form_action: str = "'none'") -> Mapping[str, str]:
     """Returns headers that restrict the page to loading its own files and connecting to `connect_to`.
 
-    `connect_to` is a Content-Security-Policy source list.
+    Both arguments are Content-Security-Policy source lists. Forms may be sent to `form_action`.
     """
     policy = (
         "default-src 'none'",
@@ -49,7 +49,7 @@ def security_headers(connect_to: str) -> Mapping[str, str]:
         "img-src 'self'",
         f"connect-src {connect_to}",
         "base-uri 'none'",
-        "form-action 'none'",
+        f"form-action {form_action}",
         "frame-ancestors 'none'",
     )
     return {

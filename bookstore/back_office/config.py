@@ -1,0 +1,68 @@
+import re
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from orchestrator.proxies import TrustedProxies
+from utils.config import ConfigError, variable
+from utils.web_page import HOST
+
+# Every route starts with this path, so that a proxy can serve the back office on the storefront's domain.
+PREFIX: Final = "/office"
+DEFAULT_PORT: Final = 8083
+
+
+@dataclass(frozen=True, kw_only=True)
+class SiteConfig:
+    """Where the back office is. This is all that `bookstore back-office link` needs."""
+
+    data_dir: str = variable("DATA_DIR")
+    port: int = variable("PORT", default=DEFAULT_PORT, minimum=1, maximum=65535)
+    # The origin at which the owner's browser reaches the back office.
+    url: str = variable("BACK_OFFICE_URL", default="")
+
+    def __post_init__(self) -> None:
+        _check_origin("BACK_OFFICE_URL", self.url)
+
+    @property
+    def origin(self) -> str:
+        return self.url.rstrip("/").lower() or f"http://localhost:{self.port}"
+
+    @property
+    def directory(self) -> Path:
+        return Path(self.data_dir)
+
+
+@dataclass(frozen=True, kw_only=True)
+class BackOfficeConfig(SiteConfig):
+    """The variables that the orchestrator also has must have the same values as there."""
+
+    order_id_key: str = variable("ORDER_ID_KEY", secret=True)
+    delivery_key: str = variable("DELIVERY_KEY", default="", secret=True)
+    db_nodes: tuple[str, ...] = variable("DB_NODES")
+    order_queue: tuple[str, ...] = variable("ORDER_QUEUE")
+    order_executor: tuple[str, ...] = variable("ORDER_EXECUTOR", default=())
+    payment_service: str = variable("PAYMENT_SERVICE", default="")
+    suggestions: str = variable("SUGGESTIONS", default="")
+    transaction_verification: str = variable("TRANSACTION_VERIFICATION", default="")
+    fraud_detection: str = variable("FRAUD_DETECTION", default="")
+    node_id: str = variable("NODE_ID", default="back_office")
+    bind_host: str = variable("BIND_HOST", default="127.0.0.1")
+    shop_url: str = variable("SHOP_URL", default="")
+    trusted_proxies: tuple[str, ...] = variable("TRUSTED_PROXIES", default=())
+
+    def __post_init__(self) -> None:
+        """Raises ConfigError."""
+        super().__post_init__()
+        _check_origin("SHOP_URL", self.shop_url)
+        try:
+            TrustedProxies(self.trusted_proxies)
+        except ValueError as error:
+            raise ConfigError(
+                f"TRUSTED_PROXIES must list addresses or networks, such as 10.0.0.0/24: {error}"
+            ) from None
+
+
+def _check_origin(name: str, url: str) -> None:
+    if url and not re.fullmatch(f"https?://{HOST.pattern}/?", url):
+        raise ConfigError(f"{name} must be an address without a path, such as https://books.example.org")

@@ -1,0 +1,73 @@
+"""What a page can use during a request: the shop, its settings, the activity log."""
+
+import sqlite3
+from dataclasses import dataclass, field
+from typing import cast
+
+from flask import current_app, g, request
+from flask_login import current_user
+
+from bookstore.back_office.config import BackOfficeConfig
+from bookstore.back_office.store import Store
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import ShopError
+from bookstore.shop.settings import read_settings
+from utils.domain.settings import ShopSettings
+from utils.observe.logging import get_logger
+
+log = get_logger()
+
+
+@dataclass
+class Office:
+    config: BackOfficeConfig
+    shop: Shop
+    store: Store
+    # The settings as they were last read. They let a page show names and amounts while the database is down.
+    last_settings: ShopSettings | None = field(default=None)
+
+
+def office() -> Office:
+    return cast("Office", current_app.extensions["back_office"])
+
+
+def shop() -> Shop:
+    return office().shop
+
+
+def config() -> BackOfficeConfig:
+    return office().config
+
+
+def settings() -> ShopSettings:
+    """Returns the shop's current settings, which are read once per request. Raises ShopError."""
+    if "settings" not in g:
+        try:
+            g.settings = office().last_settings = read_settings(shop())
+        except ShopError as error:
+            g.settings = error
+    if isinstance(g.settings, ShopError):
+        raise g.settings
+    return cast("ShopSettings", g.settings)
+
+
+def display_settings() -> ShopSettings:
+    """Returns the current settings, or else the last known ones. Use them only to show things, never to decide."""
+    try:
+        return settings()
+    except ShopError:
+        return office().last_settings or ShopSettings()
+
+
+def operator() -> str:
+    """Returns the name of the person who is logged in, for the `operator` of shop operations."""
+    return f"{current_user.name} (back office)"
+
+
+def record(what: str, link: str = "") -> None:
+    """Adds a sentence to the activity log. It must not contain customer data. `link` is a path in the back office."""
+    try:
+        office().store.record(f"{current_user.name}, from {request.remote_addr}", what, link)
+    except sqlite3.Error as error:
+        # The change itself was made, so an error page would make the owner repeat it.
+        log.exception("a change is missing from the activity log", endpoint=request.endpoint, why=str(error))

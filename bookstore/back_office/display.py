@@ -1,0 +1,91 @@
+"""The filters and functions that every template can use."""
+
+from datetime import UTC, datetime
+from typing import Final
+from urllib.parse import quote, urlencode
+from zoneinfo import ZoneInfo
+
+from flask import Flask, current_app, request, url_for
+
+from bookstore.back_office import forms
+from bookstore.back_office.context import config, display_settings, office
+from utils.domain.money import format_cents
+from utils.domain.settings import ShopSettings
+from utils.money_text import display_amount
+
+# Each entry of the menu has a label, and the blueprints that belong to it. It links to the first one's index.
+_MENU: Final = {
+    "Today": ("today",),
+    "Orders": ("orders",),
+    "Books": ("books", "imports"),
+    "Counter": ("counter",),
+    "Accounts": ("accounts",),
+    "Settings": ("settings",),
+    "Activity": ("activity",),
+}
+
+
+def install(app: Flask) -> None:
+    app.jinja_env.trim_blocks = app.jinja_env.lstrip_blocks = True
+    for function in (money, plain_amount, day, moment, count):
+        app.add_template_filter(function)
+    for helper in (forms.open_form, forms.close_form, forms.typed, forms.is_ticked, forms.field_error):
+        app.add_template_global(helper)
+    app.jinja_env.globals.update(
+        menu=_menu, known_settings=_known_settings, settings=display_settings, shop_url=shop_url, url_with=url_with
+    )
+
+
+def money(amount_cents: int, currency: str = "") -> str:
+    """Returns "£12.50". The currency defaults to the shop's."""
+    settings = display_settings()
+    return display_amount(amount_cents, currency or settings.currency, settings.locale)
+
+
+def plain_amount(amount_cents: int, currency: str = "") -> str:
+    """Returns "12.50", for a form field."""
+    return format_cents(amount_cents, currency or display_settings().currency)
+
+
+def day(at_ms: int) -> str:
+    local = _local(at_ms)
+    return f"{local.day} {local:%b %Y}"
+
+
+def moment(at_ms: int) -> str:
+    return f"{day(at_ms)}, {_local(at_ms):%H:%M}"
+
+
+def count(number: int, singular: str, plural: str = "") -> str:
+    """Returns "1 order" or "1,200 orders"."""
+    return f"{number:,} {singular if number == 1 else plural or singular + 's'}"
+
+
+def shop_url() -> str:
+    """Returns the storefront's address without a trailing slash, or "" if it is unknown."""
+    return (config().shop_url or _known_settings().url).rstrip("/")
+
+
+def url_with(**changes: object) -> str:
+    """Returns the address of this page with some query parameters changed. None removes a parameter."""
+    query = {name: values for name, values in request.args.lists() if name not in changes}
+    query |= {name: [str(value)] for name, value in changes.items() if value is not None}
+    return f"{quote(request.path)}?{urlencode(query, doseq=True)}".removesuffix("?")
+
+
+def _local(at_ms: int) -> datetime:
+    time_zone = display_settings().time_zone
+    return datetime.fromtimestamp(at_ms / 1000, UTC).astimezone(ZoneInfo(time_zone) if time_zone else None)
+
+
+def _known_settings() -> ShopSettings:
+    """Returns the settings without a call to the database, so that the frame of a page never waits for it."""
+    return office().last_settings or ShopSettings()
+
+
+def _menu() -> list[tuple[str, str, bool]]:
+    return [
+        (label, url_for(f"{names[0]}.index"), request.blueprint in names)
+        for label, names in _MENU.items()
+        if f"{names[0]}.index" in current_app.view_functions
+    ]

@@ -1,0 +1,56 @@
+"""The pages for errors that a view does not handle itself."""
+
+import traceback
+from typing import Final
+
+from flask import Flask, g, render_template, request
+from flask.typing import ResponseReturnValue
+from flask_wtf.csrf import CSRFError
+from werkzeug.exceptions import HTTPException, RequestEntityTooLarge
+
+from bookstore.back_office import forms
+from bookstore.shop.errors import ShopError
+from utils.observe.logging import get_logger
+
+log = get_logger()
+_TITLES: Final = {404: "Not found", 503: "Temporarily unavailable"}
+_MESSAGES: Final = {404: "This page does not exist.", 405: "This address cannot be opened directly."}
+
+
+def install(app: Flask) -> None:
+    app.register_error_handler(ShopError, _shop_error)
+    app.register_error_handler(HTTPException, _http_error)
+    app.register_error_handler(Exception, _defect)
+
+
+def _shop_error(error: ShopError) -> ResponseReturnValue:
+    status = forms.status_of(error)
+    if status == 503:
+        log.warning("a call to the shop failed", endpoint=request.endpoint, code=error.code)
+    return _page(status, forms.error_text(error), may_retry=status == 503)
+
+
+def _http_error(error: HTTPException) -> ResponseReturnValue:
+    status = error.code or 500
+    if isinstance(error, CSRFError):
+        return _page(status, "This form has expired, and nothing was changed. Go back, reload the page and try again.")
+    if isinstance(error, RequestEntityTooLarge):
+        limit = f"{(request.max_content_length or 0) / 1e6:.3g} MB"
+        return _page(status, f"The form or its file is too large, and nothing was changed. The limit is {limit}.")
+    return _page(status, _MESSAGES.get(status, "The request is not valid, and nothing was changed."))
+
+
+def _defect(error: Exception) -> ResponseReturnValue:
+    # The exception's message is left out, because it may quote customer data.
+    stack = "".join(traceback.format_tb(error.__traceback__))
+    log.error("a page failed", endpoint=request.endpoint, error=type(error).__name__, stack=stack)
+    return _page(500, "Something went wrong in the back office. Its log has the details.", may_retry=True)
+
+
+def _page(status: int, message: str, *, may_retry: bool = False) -> ResponseReturnValue:
+    """If `may_retry`, the page can send the same form again, so that nothing has to be typed twice."""
+    g.pop("errors", None)
+    # Only a form that passed the login and the CSRF check is offered again.
+    fields = list(request.form.items(multi=True)) if may_retry and "form_key" in g and not request.files else None
+    title = _TITLES.get(status, "That did not work")
+    return render_template("error.html", title=title, message=message, may_retry=may_retry, fields=fields), status

@@ -1,0 +1,14 @@
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.unit.back_office.local_office import LocalOffice, local_office
+
+
+@pytest.fixture
+def office(tmp_path: Path) -> Iterator[LocalOffice]:
+    """A back office in which the owner is logged in."""
+    with local_office(tmp_path) as office:
+        office.log_in()
+        yield office
