@@ -81,6 +81,7 @@ x-authority: &authority
       etcd/etcd_1 etcd/etcd_2 etcd/etcd_3
       operator/operator
       lab/lab
+      back_office/back_office
   volumes:
     - authority:/data
     - orchestrator_identity:/granted/orchestrator
@@ -103,6 +104,7 @@ x-authority: &authority
     - etcd_3_identity:/granted/etcd_3
     - operator_identity:/granted/operator
     - lab_identity:/granted/lab
+    - back_office_identity:/granted/back_office
 
 # Set RAFT_JOIN when a node with an empty volume joins an existing cluster (docs/containers.md).
 x-joining: &joining
@@ -157,6 +159,30 @@ x-db-node-environment: &db-node-environment
   DB_PEERS: db-node1=db-node1:50052,db-node2=db-node2:50052,db-node3=db-node3:50052
   DB_NODE_COUNT: 3
 
+# Runs the command `bookstore` in the host's folder ./backups (docs/containers.md).
+x-operator: &operator
+  <<: *service
+  entrypoint: /app/docker/operator.sh
+  working_dir: /backups
+  user: root
+  # Needed to become the folder's owner, and to read the files of the services' user nevertheless.
+  cap_add: [DAC_OVERRIDE, SETGID, SETUID]
+  mem_limit: 1024m
+  environment:
+    <<: *addresses
+    REMOTE_SHOP: "on"
+    ORCHESTRATOR: orchestrator:5000
+    DATABASE_URL_FILE: /run/secrets/database_url
+    BACKUP_ENCRYPT_TO: ${BACKUP_ENCRYPT_TO:-}
+  volumes:
+    - ${BACKUP_DIR:-./backups}:/backups
+    - operator_secrets:/run/secrets:ro
+    # /shop has the layout of a local data directory.
+    - operator_secrets:/shop/secrets:ro
+    - back_office:/shop/back_office:ro
+    - operator_identity:/run/identity:ro
+  networks: [verification, core, payments, order_records]
+
 services:
   # A one-off job that creates the secrets on first start and copies to each service the ones it needs.
   secrets:
@@ -180,6 +206,8 @@ services:
       - suggestions_secrets:/granted/suggestions
       - order_queue_secrets:/granted/order_queue
       - postgres_secrets:/granted/postgres
+      - back_office_secrets:/granted/back_office
+      - operator_secrets:/granted/operator
       - ${GOOGLE_API_KEY_FILE:-/dev/null}:/run/google_api_key:ro
       - ${STRIPE_SECRET_KEY_FILE:-/dev/null}:/run/stripe_secret_key:ro
       - ${SMTP_URL_FILE:-/dev/null}:/run/smtp_url:ro
@@ -409,6 +437,75 @@ services:
       interval: 5s
       test: ["CMD", "timeout", "--signal=KILL", "8", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/80"]
 
+  # The owner's pages. `docker compose exec back_office python -m bookstore back-office link` sets the password.
+  back_office:
+    <<: *service
+    command: python -m bookstore.back_office
+    # An import of 200,000 books holds the list and the catalogue in memory.
+    mem_limit: 1536m
+    environment:
+      <<: *addresses
+      NODE_ID: back_office
+      PORT: 8083
+      ORDER_ID_KEY_FILE: /run/secrets/order_id_key
+      BACK_OFFICE_URL: http://localhost:8083
+      SHOP_URL: ${SHOP_URL:-http://localhost:8080}
+    volumes: [back_office:/data, back_office_secrets:/run/secrets:ro, back_office_identity:/run/identity:ro]
+    networks: [verification, core, payments]
+    ports: ["127.0.0.1:8083:8083"]
+    healthcheck:
+      <<: *healthcheck
+      test: ["CMD", "timeout", "--signal=KILL", "8", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/8083"]
+
+  # One command, as in `docker compose run --rm operator audit`.
+  operator:
+    <<: *operator
+    profiles: [tools]
+    restart: "no"
+    command: --help
+
+  # Backups on a schedule.
+  backups:
+    <<: *operator
+    profiles: [backups]
+    command: backup shop.backup --every ${BACKUP_EVERY:-6h} --keep ${BACKUP_KEEP:-28}
+
+  # Fills the empty volumes from a backup: `docker compose run --rm restore FILE`.
+  restore:
+    <<: *service
+    profiles: [tools]
+    restart: "no"
+    entrypoint: /app/docker/restore.sh
+    working_dir: /backups
+    user: root
+    # Needed to read the archive, and to give the restored files to the services' user.
+    cap_add: [CHOWN, DAC_OVERRIDE]
+    mem_limit: 1024m
+    tmpfs: ["/tmp:size=32m", "/shop:size=1m"]
+    environment:
+      REMOTE_SHOP: "on"
+      DATABASE_URL_FILE: /run/secrets/database_url
+      SAMPLE_BOOKS: ${SAMPLE_BOOKS:-on}
+    volumes:
+      - ${BACKUP_DIR:-./backups}:/backups:ro
+      - operator_secrets:/run/secrets:ro
+      - secrets:/shop/secrets
+      - order_queue_1:/shop/order_queue_1
+      - order_queue_2:/shop/order_queue_2
+      - order_queue_3:/shop/order_queue_3
+      - order_executor_1:/shop/order_executor_1
+      - order_executor_2:/shop/order_executor_2
+      - order_executor_3:/shop/order_executor_3
+      - db-node1:/shop/db-node1
+      - db-node2:/shop/db-node2
+      - db-node3:/shop/db-node3
+      - payment-service:/shop/payment-service
+      - back_office:/shop/back_office
+    networks: [order_records]
+    depends_on:
+      postgres:
+        condition: service_healthy
+
   # Fault injection for tests. It keeps the volumes of docker/small-volumes.yaml mounted, and provides bad-network.sh.
   chaos:
     profiles: [chaos]
@@ -478,6 +575,8 @@ volumes:
   suggestions_secrets:
   order_queue_secrets:
   postgres_secrets:
+  back_office_secrets:
+  operator_secrets:
   authority:
   orchestrator_identity:
   transaction_verification_identity:
@@ -500,6 +599,7 @@ volumes:
   etcd_3_identity:
   operator_identity:
   lab_identity:
+  back_office_identity:
   postgres:
   order_queue_1:
   order_queue_2:
@@ -512,3 +612,4 @@ volumes:
   db-node2:
   db-node3:
   payment-service:
+  back_office:

@@ -11,12 +11,14 @@ ROOT: Final = Path(__file__).resolve().parent.parent
 
 
 def read_compose(*, on_etcd: bool = False) -> dict[str, Any]:
-    """Returns the parsed compose file. Services that have a profile are omitted, and `${NAME}` is not expanded.
+    """Returns the parsed compose file. `${NAME}` is not expanded.
 
+    Services that have a profile are omitted, and so is the back office, which only Compose runs.
     With `on_etcd`, docker/etcd.yaml is merged in, as Compose would merge it.
     """
     compose: dict[str, Any] = yaml.safe_load((ROOT / "docker-compose.yaml").read_text())
     services = {name: service for name, service in compose["services"].items() if "profiles" not in service}
+    del services["back_office"]
     added = yaml.safe_load((ROOT / "docker/etcd.yaml").read_text()) if on_etcd else {"services": {}}
     for name, service in added["services"].items():
         usual = services.get(name, {"environment": {}, "networks": []})

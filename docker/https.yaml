@@ -1,7 +1,7 @@
 # Serves the shop at https://SHOP_DOMAIN through Caddy, and publishes nothing else (docs/containers.md):
 # cp docker/https.env .env, edit it, and run docker compose up --build --detach
 
-# Caddy shares a network with only the two servers behind it. They trust X-Forwarded-For from that network.
+# Caddy shares a network with only the three servers behind it. They trust X-Forwarded-For from that network.
 x-trusted: &trusted
   TRUSTED_PROXIES: ${PROXY_SUBNET:-10.254.80.0/28}
 
@@ -53,6 +53,13 @@ services:
     environment: *trusted
     networks: [proxy]
     ports: ["${PAGE_ADDRESS:?set it to 127.0.0.1:8080, as in docker/https.env}:80"]
+
+  back_office:
+    environment:
+      <<: *trusted
+      BACK_OFFICE_URL: https://${SHOP_DOMAIN}
+      SHOP_URL: https://${SHOP_DOMAIN}
+    networks: [proxy]
 
 networks:
   internet:

@@ -40,3 +40,5 @@ grant fraud_detection fraud_key google_api_key
 grant suggestions database_url google_api_key
 grant order_queue database_url
 grant postgres postgres_password
+grant back_office order_id_key
+grant operator order_id_key fraud_key database_url

@@ -93,9 +93,9 @@ leader_last() {
     echo "$leader"
 }
 
-# Skip the containers for setup, monitoring, testing and load generation.
+# Skip the containers for setup, commands, monitoring, testing and load generation.
 read_lines parts < <(for id in $(running); do label "$id" service; done \
-    | grep -vxE "secrets|certificates|chaos|load|lab|grafana" | sort -u)
+    | grep -vxE "secrets|certificates|chaos|load|lab|grafana|operator|restore|backups" | sort -u)
 [ ${#parts[@]} -gt 0 ] || { echo "No bookstore is running in this Compose project." >&2; exit 1; }
 for name; do
     [[ " ${parts[*]} " = *" $name "* ]] || { echo "No part of the bookstore that runs is \"$name\"." >&2; exit 1; }
@@ -114,7 +114,7 @@ for job in secrets certificates; do
 done
 # The upgrade order, as service name patterns. Unlisted services, such as extra participants, go between the two lists.
 first="authority postgres etcd_[0-9]+ db-node[0-9]+ order_queue_[0-9]+ order_executor_[0-9]+ payment-service"
-last="fraud_detection suggestions transaction_verification orchestrator frontend caddy"
+last="fraud_detection suggestions transaction_verification orchestrator frontend back_office caddy"
 others=$(printf '%s\n' "${wanted[@]}" | grep -vxE "$(echo "$first $last" | tr ' ' '|')" || true)
 for pattern in $first $others $last; do
     read_lines members < <(printf '%s\n' "${wanted[@]}" | grep -xE "$pattern" || true)

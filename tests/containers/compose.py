@@ -117,8 +117,8 @@ class Compose:
         self("stop", "--timeout", "10")
         self("rm", "--force", "-v")
         of_project = ("--filter", f"label=com.docker.compose.project={self.project}")
-        volumes = docker("volume", "ls", "--quiet", *of_project).split()
-        docker("volume", "rm", *volumes)
+        if volumes := docker("volume", "ls", "--quiet", *of_project).split():
+            docker("volume", "rm", *volumes)
         use_credentials(CLEAR_TEXT)
         if self.operator is not None:
             del os.environ["TLS_DIR"]

@@ -63,7 +63,7 @@ RULES: dict[str, Callable[[dict[str, Any]], bool]] = {
 def containers(compose: Compose) -> dict[str, dict[str, Any]]:
     """The `docker inspect` output of each long-running production container, by service."""
     running = compose.inspect()
-    assert len(running) == 20
+    assert len(running) == 21
     for name in (*MAKE_SECRETS, CHAOS):
         del running[name]
     return running
@@ -96,6 +96,7 @@ SECRETS = {
     "order_queue_2": {"database_url"},
     "order_queue_3": {"database_url"},
     "postgres": {"postgres_password"},
+    "back_office": {"order_id_key"},
 }
 
 

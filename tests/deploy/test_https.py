@@ -18,6 +18,7 @@ import httpx
 import pytest
 import uvicorn
 import yaml
+from starlette.responses import PlainTextResponse
 
 from bookstore.launcher.ports import is_in_use, reserve_ports
 from deploy.compose_file import ROOT
@@ -123,6 +124,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
             SHOP_DOMAIN=DOMAIN, ACME_CA=f"https://localhost:{acme}/dir", SSL_CERT_FILE=tls / TRUSTED,
             BIND_HOST="127.0.0.1", HTTP_PORT=http, HTTPS_PORT=https,
             ORCHESTRATOR=stack.enter_context(serving(api)),
+            BACK_OFFICE=stack.enter_context(serving(PlainTextResponse("back office"))),
             FRONTEND=stack.enter_context(serving(page)),
         ))  # fmt: skip
         eventually(lambda: is_in_use(management), "Pebble serves its root certificate")
@@ -165,6 +167,11 @@ def test_every_route_of_the_api_is_public_except_the_internal_ones(site: Site) -
         "/readyz": 404,
         "/api/database/stock/{book}": 404,
     }
+
+
+def test_the_back_office_has_a_path_of_its_own(site: Site) -> None:
+    paths = ("/office", "/office/", "/office/orders", "/offices", "/")
+    assert [path for path in paths if site.request(path).text == "back office"] == list(paths[:3])
 
 
 @needs_loopback_aliases
