@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from order_queue import measures
+from order_queue.backup_servicer import QueueBackupServicer
 from order_queue.bill_servicer import BillServicer
 from order_queue.claims import Claims
 from order_queue.commands import Bounds
@@ -65,6 +66,7 @@ class QueueNode:
         add_StoryServiceServicer_to_server(HistoryServicer(*shared, archive=self._archive), self._server)  # type: ignore[arg-type]
         add_RefundServiceServicer_to_server(RefundServicer(*shared, archive=self._archive), self._server)  # type: ignore[arg-type]
         add_FulfilmentServiceServicer_to_server(self._fulfilment, self._server)  # type: ignore[arg-type]
+        QueueBackupServicer(self.consensus, self.machine, self.wakeups).add_to(self._server)
         self._tasks: list[asyncio.Task[None]] = []
         self.failed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 

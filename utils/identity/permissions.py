@@ -103,6 +103,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "DecrementStock": (OPERATOR,),
     },
     "bookstore.v1.StoryService": {"GetStory": (ORCHESTRATOR, BACK_OFFICE)},
+    "bookstore.v1.BackupService": {"CaptureState": (OPERATOR,), "ReadCapture": (OPERATOR,), "ResumeWork": (OPERATOR,)},
     # Consensus. The Raft and Bully servicers also check that a message's sender matches the caller's certificate.
     "bookstore.v1.raft.RaftService": {
         "Deliver": (SAME,),
