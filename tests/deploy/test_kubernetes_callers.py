@@ -33,6 +33,7 @@ SERVED = {
     "bookstore.v1.PaymentService": ("payment",),
     "bookstore.v1.DatabaseService": ("db_node",),
     "bookstore.v1.StoryService": ("order_queue", "order_executor", "db_node", "payment"),
+    "bookstore.v1.BackupService": ("order_queue", "order_executor", "db_node", "payment"),
     "bookstore.v1.raft.RaftService": ("order_queue", "order_executor", "db_node"),
     "bookstore.v1.raft.RaftAdminService": ("order_queue", "order_executor", "db_node"),
     "bookstore.v1.BullyService": ("order_executor",),
@@ -46,8 +47,8 @@ _GENERAL = {
     "grpc.health.v1.Health",
     "grpc.reflection.v1alpha.ServerReflection",
 }
-# These callers do not run in a pod. The operator is outside the cluster, and the lab exists only under Compose.
-_ELSEWHERE = {permissions.OPERATOR, permissions.LAB}
+# These callers do not run in a pod. The operator is outside the cluster, and only Compose runs the other two.
+_ELSEWHERE = {permissions.OPERATOR, permissions.LAB, permissions.BACK_OFFICE}
 # These connections do not use gRPC, so the table of permitted gRPC callers does not list them.
 _WITHOUT_GRPC = {("order-queue", "postgres"), ("suggestions", "postgres"), ("frontend", "orchestrator")}
 
