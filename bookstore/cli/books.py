@@ -23,6 +23,7 @@ from bookstore.cli.book_output import console, copies, describe_change, print_bo
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, write_export
 from bookstore.shop import catalogue, imports
 from bookstore.shop.book_lists.files import export_books
+from bookstore.shop.browsing import LOW_STOCK_COPIES
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError, UnavailableError
 
@@ -41,6 +42,9 @@ def add_parser(commands: Commands) -> None:
     listing = actions.add_parser("list", help="list the books on sale")
     listing.add_argument("words", nargs="?", default="", help="words in the title, author, ISBN or SKU")
     listing.add_argument("--removed", action="store_true", help="list the removed books instead")
+    listing.add_argument(
+        "--low-stock", action="store_true", help=f"list only the books with at most {LOW_STOCK_COPIES} copies"
+    )
     export = actions.add_parser("export", help="write all books on sale to a file, which can be imported again")
     export.add_argument("file", type=Path, help="a name that ends in .csv, .tsv, .xlsx or .json")
     add_action("show", "show every attribute of one book")
@@ -83,7 +87,8 @@ def _act(shop: Shop, arguments: argparse.Namespace) -> None:
         case "list":
             books = catalogue.list_books(shop, include_removed=True)
             books = [book for book in books if book.details.removed == arguments.removed]
-            print_books(catalogue.search(books, arguments.words), len(books))
+            found = [book for book in books if book.copies <= LOW_STOCK_COPIES or not arguments.low_stock]
+            print_books(catalogue.search(found, arguments.words), len(books))
         case "export":
             books = catalogue.list_books(shop)
             write_export(arguments.file, export_books(books, arguments.file.suffix))

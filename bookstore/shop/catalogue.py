@@ -5,36 +5,32 @@ raises InvalidInputError, whose message lists them.
 """
 
 import contextlib
-import hashlib
 import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, TypedDict, TypeVar, Unpack
 
-import msgspec
 from msgspec.structs import replace
 
-from bookstore.shop import storage
+from bookstore.shop import catalogue_cache, storage
 from bookstore.shop.book_lists import names
 from bookstore.shop.book_lists.changes import Comparison
 from bookstore.shop.book_lists.currencies import prices_in
 from bookstore.shop.book_lists.rows import BookRow, read_fields
 from bookstore.shop.book_lists.shop_book import Change, ShopBook
+from bookstore.shop.browsing import low_stock
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
+from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.lookup import find_book, search
+from bookstore.shop.stock import StockChange, adjust_stock
 from utils.catalogue.details import DETAIL_FIELDS, BookDetails
-from utils.db_client import keys
-from utils.db_client.client import Operation
-from utils.domain.order import QUANTITY_MAX
 
 __all__ = [
     "BOOKS_MAX", "BookFields", "StockChange", "add_book", "change_stock", "check_limit", "edit_book", "get_book",
-    "list_books", "remove_book", "restore_book", "search", "set_covers", "take_copies",
+    "list_books", "low_stock", "remove_book", "restore_book", "search", "set_covers", "take_copies",
 ]  # fmt: skip
 
 # The sample books do not count towards this limit. Each book uses up to four of the database's 1,000,000 keys.
 BOOKS_MAX: Final = 200_000
-_REFERENCE_PREFIX: Final = "stock-change:"
 _OWN_ID: Final = re.compile(r"own-[0-9a-f]{24}")
 _ATTEMPTS: Final = 5
 _T = TypeVar("_T")
@@ -58,16 +54,18 @@ class BookFields(TypedDict, total=False):
     description: str
 
 
-class StockChange(msgspec.Struct, frozen=True):
-    """`book` has the stock after the change. `is_repeat` is True if an earlier call had already applied the change."""
+class StaleEditError(RefusedError):
+    """Someone else changed `fields` of the book after the editor had read it. The edit had no effect."""
 
-    book: ShopBook
-    is_repeat: bool
+    def __init__(self, book: ShopBook, fields: Sequence[str]) -> None:
+        super().__init__(f"the {' and '.join(fields)} of “{book.title}” changed while you were editing")
+        self.book = book
+        self.fields = fields
 
 
 def list_books(shop: Shop, *, include_removed: bool = False) -> list[ShopBook]:
     """Returns the books, sorted by title."""
-    books = (book for book in storage.read_inventory(shop).books if include_removed or not book.details.removed)
+    books = (book for book in catalogue_cache.read_inventory(shop).books if include_removed or not book.details.removed)
     return sorted(books, key=lambda book: book.title)
 
 
@@ -104,10 +102,20 @@ def add_book(shop: Shop, title: str, **fields: Unpack[BookFields]) -> ShopBook:
     return _retry_conflicts(add)
 
 
-def edit_book(shop: Shop, name: str, *, title: str | None = None, **fields: Unpack[BookFields]) -> Change:
+def edit_book(
+    shop: Shop,
+    name: str,
+    *,
+    title: str | None = None,
+    seen: Mapping[str, str] | None = None,
+    **fields: Unpack[BookFields],
+) -> Change:
     """Changes the given fields of a book. An empty value clears an optional field.
 
     As in `get_book`, a part of the title suffices. The result has `after == before` if no value differs.
+
+    `seen` is the `ShopBook.as_typed` that the editor started from. Raises StaleEditError if the edit would overwrite a
+    newer value.
     """
     given: Mapping[str, object] = fields if title is None else {"title": title, **fields}
     filled = {field: text for field, text in given.items() if str(text).strip()}
@@ -122,13 +130,16 @@ def edit_book(shop: Shop, name: str, *, title: str | None = None, **fields: Unpa
 
     def edit() -> Change:
         inventory = _inventory_in(shop, currency)
-        book = find_book(inventory.books, name, partial=True)
+        book = catalogue_cache.cached_book(shop, name) or find_book(inventory.books, name, partial=True)
         for other in inventory.books if sku else ():
             if names.sku_key(other.details.sku) == sku and other.key != book.key:
                 raise RefusedError(f"that SKU belongs to {other.describe()}")
         price_cents, copies = values.get("price", book.price_cents), values.get("copies", book.copies)
         after = replace(book.with_details(**details), price_cents=price_cents, copies=copies)
         change = Change(book, replace(after, currency=currency) if "price" in values else after)
+        now, wanted = book.as_typed(), change.after.as_typed()
+        if seen and (stale := [field for field in given if now[field] not in (seen.get(field), wanted[field])]):
+            raise StaleEditError(book, stale)
         if change.after != book:
             _write(shop, inventory, change)
         return change
@@ -150,8 +161,8 @@ def restore_book(shop: Shop, name: str) -> ShopBook:
     """
 
     def restore() -> ShopBook:
-        inventory = storage.read_inventory(shop)
-        book = find_book(inventory.books, name, prefer_removed=True)
+        inventory = catalogue_cache.read_inventory(shop)
+        book = catalogue_cache.cached_book(shop, name) or find_book(inventory.books, name, prefer_removed=True)
         if not book.details.removed:
             raise RefusedError(f"“{book.title}” is already on sale")
         if objection := book.why_not_restorable(inventory.currency):
@@ -174,33 +185,7 @@ def change_stock(shop: Shop, name: str, difference: int, *, reference: str = "")
     A change with a `reference`, such as the number of a delivery note, is applied to the book at most once, so it is
     safe to retry after UnavailableError.
     """
-    if not 1 <= abs(difference) <= QUANTITY_MAX:
-        raise InvalidInputError(f"the stock can change by 1 to {QUANTITY_MAX:,} copies, not by {difference:,}")
-    book = _find(shop, name)
-    marker = _REFERENCE_PREFIX + hashlib.sha256(msgspec.json.encode([book.key, reference])).hexdigest()[:32]
-    # Store the stock change as text, because the database cannot store negative integers.
-    signed = f"{difference:+}"
-    if reference and (applied := storage.read_entry(shop, marker)):
-        if applied.value != signed:
-            raise RefusedError(f"“{reference}” has already changed the stock of “{book.title}” by {applied.value}")
-        return StockChange(book, is_repeat=True)
-    if difference > 0 and book.copies + difference > QUANTITY_MAX:
-        raise RefusedError(f"“{book.title}” has {book.copies:,} copies, and a book can have {QUANTITY_MAX:,}")
-    once = [Operation(marker, put=signed, expected_version=0)] if reference else []
-    try:
-        storage.transact(shop, [*once, Operation(keys.stock_key(book.key), add=difference)], [book])
-    except storage.ConflictError:
-        return change_stock(shop, book.book_id, difference, reference=reference)
-    except UnavailableError as error:
-        check = f"The stock was {book.copies}: check it before you repeat the change. A reference makes repeats safe"
-        advice = "Repeat it with the same reference, which applies it only once" if reference else check
-        message = f"{error}. The change may have been applied. {advice}"
-        raise UnavailableError(message, code=error.code, argument="reference") from error
-    copies = book.copies + difference
-    # The stock has already changed. If this read fails, hide the error so that the caller does not retry the change.
-    with contextlib.suppress(UnavailableError):
-        copies = int(shop.run(shop.database.read, keys.stock_key(book.key), timeout_s=TIMEOUT_S).value)
-    return StockChange(replace(book, copies=copies), is_repeat=False)
+    return adjust_stock(shop, _find(shop, name), difference, reference=reference)
 
 
 def take_copies(shop: Shop, title: str, copies: int) -> int:
@@ -229,7 +214,7 @@ def _read_fields(shop: Shop, fields: Mapping[str, object]) -> tuple[str, BookRow
 
 
 def _inventory_in(shop: Shop, currency: str) -> storage.Inventory:
-    inventory = storage.read_inventory(shop)
+    inventory = catalogue_cache.read_inventory(shop)
     if inventory.currency != currency:
         raise RefusedError(f"the shop's currency has just changed from {currency} to {inventory.currency}")
     return inventory
@@ -240,9 +225,11 @@ def _write(shop: Shop, inventory: storage.Inventory, change: Change) -> None:
 
 
 def _find(shop: Shop, name: str, *, partial: bool = False) -> ShopBook:
+    if book := catalogue_cache.cached_book(shop, name):
+        return book
     if _OWN_ID.fullmatch(name) and (book := storage.read_book(shop, name)):
         return book
-    return find_book(storage.read_inventory(shop).books, name, partial=partial)
+    return find_book(catalogue_cache.read_inventory(shop).books, name, partial=partial)
 
 
 def _on_sale(book: ShopBook) -> ShopBook:

@@ -18,7 +18,7 @@ from bookstore.shop.cover_files import CoverFile, FileProblem, list_files, match
 from bookstore.shop.cover_images import encode_cover
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from utils.catalogue.covers import digest_of
-from utils.pb.covers_pb2 import PutCoverRequest
+from utils.pb.covers_pb2 import GetCoverRequest, PutCoverRequest
 from utils.rpc.errors import PermissionDenied, Unimplemented
 
 # Working in batches limits memory use, and an interrupted command loses only the current batch.
@@ -54,6 +54,12 @@ def set_cover(shop: Shop, name: str, file: IO[bytes]) -> Change:
 def clear_cover(shop: Shop, name: str) -> Change:
     """Restores the book's generated cover. The uploaded image is not deleted. For `name`, see `catalogue.get_book`."""
     return _change(shop, catalogue.get_book(shop, name), "")
+
+
+def read_cover(shop: Shop, digest: str) -> bytes:
+    """Returns the WebP image that a book's `details.cover` refers to. Raises NotFoundError."""
+    image: bytes = shop.run(shop.covers.GetCover, GetCoverRequest(digest=digest), timeout=TIMEOUT_S).image
+    return image
 
 
 def preview_folder(shop: Shop, folder: Path, on_progress: OnProgress = lambda _done, _total: None) -> FolderReport:

@@ -13,7 +13,7 @@ from typing import IO, Final
 
 import msgspec
 
-from bookstore.shop import catalogue, storage
+from bookstore.shop import catalogue, catalogue_cache, storage
 from bookstore.shop.book_lists.changes import Comparison
 from bookstore.shop.book_lists.currencies import prices_in
 from bookstore.shop.book_lists.problems import RowProblem
@@ -110,7 +110,7 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
     elif entry and total:
         warnings.append(f"This list was already imported on {stored.written_at}.")
         is_repeat = not again
-    inventory = storage.read_inventory(shop)
+    inventory = catalogue_cache.read_inventory(shop)
     if rows.currency != inventory.currency and any(row.price_cents for row in listed):
         raise RefusedError(
             f"the list was read in {rows.currency}, but the shop's currency is {inventory.currency}: "

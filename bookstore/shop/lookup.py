@@ -14,11 +14,20 @@ from utils.domain import spelling
 
 def search(books: Sequence[ShopBook], query: str) -> list[ShopBook]:
     """Returns the books whose title, author, ISBN and SKU together contain every word of the query."""
+    words = search_words(query)
+    texts = map(search_text, books)
+    return [book for book, text in zip(books, texts, strict=True) if all(word in text for word in words)]
+
+
+def search_words(query: str) -> set[str]:
     # Splitting at dots lets "J.R.R." match "J. R. R.".
-    words = [isbn] if (isbn := _isbn(query)) else re.split(r"[\s.-]+", spelling.without_accents(query).casefold())
-    texts = (f"{book.title} {book.details.author} {book.details.isbn} {book.details.sku}" for book in books)
-    plain = (spelling.without_accents(text).casefold() for text in texts)
-    return [book for book, text in zip(books, plain, strict=True) if all(word in text for word in words)]
+    words = [isbn] if (isbn := isbn_in(query)) else re.split(r"[\s.-]+", spelling.without_accents(query).casefold())
+    return set(words) - {""}
+
+
+def search_text(book: ShopBook) -> str:
+    details = book.details
+    return spelling.without_accents(f"{book.title}\n{details.author}\n{details.isbn}\n{details.sku}").casefold()
 
 
 def find_book(books: Sequence[ShopBook], name: str, *, partial: bool = False, prefer_removed: bool = False) -> ShopBook:
@@ -31,7 +40,7 @@ def find_book(books: Sequence[ShopBook], name: str, *, partial: bool = False, pr
     name = spelling.line(name)
     if not name:
         raise InvalidInputError("name the book by its id, SKU, ISBN or title")
-    isbn, sku, title = _isbn(name), names.sku_key(name), names.title_key(name)
+    isbn, sku, title = isbn_in(name), names.sku_key(name), names.title_key(name)
     tests: tuple[Callable[[ShopBook], bool], ...] = (
         lambda book: book.title == name or book.details.isbn == isbn or names.sku_key(book.details.sku) == sku,
         lambda book: book.book_id == name,
@@ -56,7 +65,8 @@ def _only(books: Sequence[ShopBook], name: str) -> ShopBook:
     return books[0]
 
 
-def _isbn(text: str) -> str | None:
+def isbn_in(text: str) -> str | None:
+    """Returns the 13 digits of the ISBN, or None if the text is not one."""
     try:
         return read_isbn(text) or None
     except CellError:

@@ -25,10 +25,11 @@ IDENTITIES_KEY: Final = "books:identities"
 # These keys hold the currency of a removed book's price, which a change of the shop's currency leaves alone. Books that
 # were removed before shops had settings lack the key. A longer prefix would not fit the longest book keys.
 _CURRENCY_PREFIX: Final = "money:"
+BOOK_PREFIXES: Final = (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFIX, _CURRENCY_PREFIX)
 # Every command that changes a book must include this operation in its last transaction. The orchestrator uses the key's
 # version to check that its cache is current, and older services reload book details only when the key is written.
 PUBLISH: Final = Operation(keys.DETAILS_CHANGED, put=1)
-_READ_ALL_TIMEOUT_S: Final = 120.0
+READ_ALL_TIMEOUT_S: Final = 120.0
 _WRITE_TIMEOUT_S: Final = 30.0
 _BATCH_BOOKS: Final = 250
 # A transaction is limited to 1 MiB. A batch stays within that even if its last book takes it past this size.
@@ -63,6 +64,54 @@ def samples() -> Mapping[str, CatalogueBook]:
     return {book.key: book for book in load_catalogue()}
 
 
+class BookEntries:
+    """Collects the database entries under BOOK_PREFIXES by book key, and assembles books from them."""
+
+    def __init__(self) -> None:
+        # Details and prices are kept with their versions.
+        self._details: dict[str, tuple[BookDetails, int | None]] = {}
+        self.prices: dict[str, tuple[int, int]] = {}
+        self._stock: dict[str, int] = {}
+        self._currencies: dict[str, str] = {}
+
+    def put(self, entry: DatabaseEntry) -> str:
+        """Returns the key of the entry's book."""
+        key = entry.key.partition(":")[2]
+        if entry.key.startswith(keys.DETAILS_PREFIX):
+            self._details[key] = _details(key, entry)
+        elif entry.key.startswith(keys.PRICE_PREFIX):
+            self.prices[key] = int(entry.value), entry.version
+        elif entry.key.startswith(keys.STOCK_PREFIX):
+            self._stock[key] = int(entry.value)
+        else:
+            self._currencies[key] = str(entry.value)
+        return key
+
+    def has_samples(self) -> bool:
+        return samples().keys() <= self.prices.keys()
+
+    def book(self, key: str, *, currency: str, has_samples: bool) -> ShopBook | None:
+        """Returns None if the key lacks a price or a stock level, or belongs to the lab."""
+        stored = self._details.get(key)
+        if key not in self.prices or key not in self._stock or (stored is None and key.startswith(keys.LAB_EDITION)):
+            return None
+        # A sample book's key does not always mean a sample book. If the shop has no samples, an older release may have
+        # given that key to one of the shop's own books.
+        sample = samples().get(key) if has_samples or stored is None else None
+        (details, version), (price_cents, price_version) = stored or _details(key, None), self.prices[key]
+        sample_id = sample.book_id if sample else ""
+        if details.removed:
+            currency = self._currencies.get(key, CURRENCY_CODE)
+        return ShopBook(key, details, price_cents, self._stock[key], sample_id, version, price_version, currency)
+
+    def inventory(
+        self, books: Sequence[ShopBook], settings: StoredSettings, identities: DatabaseEntry | None
+    ) -> Inventory:
+        other_keys = {*self._details, *self.prices, *self._stock}.difference(book.key for book in books)
+        version, currency = identities.version if identities else 0, settings.settings.currency
+        return Inventory(books, frozenset(other_keys.union(samples())), version, currency, settings.version)
+
+
 def read_entry(shop: Shop, key: str) -> DatabaseEntry | None:
     try:
         return shop.run(shop.database.read, key, timeout_s=TIMEOUT_S)
@@ -90,39 +139,27 @@ def read_inventory(shop: Shop, settings: StoredSettings | None = None) -> Invent
     # Read each version before the data that it guards. That way, if someone writes during this scan, any transaction
     # based on the scan fails with a conflict.
     settings = settings or read_stored_settings(shop)
-    identities = read_entry(shop, IDENTITIES_KEY)
-    details, prices, stock = (_read_all(shop, p) for p in (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFIX))
-    currency, currencies = settings.settings.currency, _read_all(shop, _CURRENCY_PREFIX)
-    has_samples = samples().keys() <= prices.keys()
-    books = [
-        # Use `pop` to free each JSON string as soon as it is decoded.
-        _book(
-            key,
-            details.pop(key, None),
-            price,
-            stock[key],
-            currencies.get(key),
-            currency=currency,
-            has_samples=has_samples,
-        )
-        for key, price in prices.items()
-        if key in stock and (key in details or not key.startswith(keys.LAB_EDITION))
-    ]
-    other_keys = frozenset({*details, *prices, *stock}.difference(book.key for book in books).union(samples()))
-    return Inventory(books, other_keys, identities.version if identities else 0, currency, settings.version)
+    identities, entries = read_entry(shop, IDENTITIES_KEY), BookEntries()
+    for prefix in BOOK_PREFIXES:
+        for entry in shop.run(shop.database.read_all, prefix, timeout_s=READ_ALL_TIMEOUT_S):
+            entries.put(entry)
+    currency, has_samples = settings.settings.currency, entries.has_samples()
+    books = (entries.book(key, currency=currency, has_samples=has_samples) for key in entries.prices)
+    return entries.inventory(list(filter(None, books)), settings, identities)
 
 
 def read_book(shop: Shop, book_id: str) -> ShopBook | None:
     """Finds one of the shop's own books by its id, without reading the details of the other books."""
-    prices = _read_all(shop, keys.PRICE_PREFIX)
-    key = next((key for key in prices if own_book_id(key) == book_id), None)
-    if key is None or (stock := read_entry(shop, keys.stock_key(key))) is None:
-        return None
-    details, removed_in = (read_entry(shop, prefix + key) for prefix in (keys.DETAILS_PREFIX, _CURRENCY_PREFIX))
-    currency = read_stored_settings(shop).settings.currency
-    return _book(
-        key, details, prices[key], stock, removed_in, currency=currency, has_samples=samples().keys() <= prices.keys()
+    entries = BookEntries()
+    book_keys = list(
+        map(entries.put, shop.run(shop.database.read_all, keys.PRICE_PREFIX, timeout_s=READ_ALL_TIMEOUT_S))
     )
+    if (key := next((key for key in book_keys if own_book_id(key) == book_id), None)) is None:
+        return None
+    for prefix in (keys.STOCK_PREFIX, keys.DETAILS_PREFIX, _CURRENCY_PREFIX):
+        if entry := read_entry(shop, prefix + key):
+            entries.put(entry)
+    return entries.book(key, currency=read_stored_settings(shop).settings.currency, has_samples=entries.has_samples())
 
 
 def with_current_details(shop: Shop, book: ShopBook) -> ShopBook:
@@ -217,31 +254,6 @@ def transact(shop: Shop, operations: Sequence[Operation], books: Iterable[ShopBo
             raise
 
     shop.run(send)
-
-
-def _read_all(shop: Shop, prefix: str) -> dict[str, DatabaseEntry]:
-    entries = shop.run(shop.database.read_all, prefix, timeout_s=_READ_ALL_TIMEOUT_S)
-    return {entry.key.removeprefix(prefix): entry for entry in entries}
-
-
-def _book(
-    key: str,
-    stored: DatabaseEntry | None,
-    price: DatabaseEntry,
-    stock: DatabaseEntry,
-    removed_in: DatabaseEntry | None,
-    *,
-    currency: str,
-    has_samples: bool,
-) -> ShopBook:
-    # A sample book's key does not always mean a sample book. If the shop has no samples, an older release may have
-    # given that key to one of the shop's own books.
-    sample = samples().get(key) if has_samples or stored is None else None
-    details, version = _details(key, stored)
-    sample_id = sample.book_id if sample else ""
-    if details.removed:
-        currency = str(removed_in.value) if removed_in else CURRENCY_CODE
-    return ShopBook(key, details, int(price.value), int(stock.value), sample_id, version, price.version, currency)
 
 
 def _details(key: str, stored: DatabaseEntry | None) -> tuple[BookDetails, int | None]:

@@ -118,6 +118,12 @@ class DatabaseClient:
         entries, _ = await _pages(self._primary, prefix, pb.CONSISTENCY_LINEARIZABLE, timeout_s)
         return entries
 
+    async def read_revision(self, *, timeout_s: float) -> int:
+        """Returns a revision that includes every completed write, or 0 if the primary is too old to report one."""
+        request = pb.ReadAllRequest(max_entries=1, consistency=pb.CONSISTENCY_LINEARIZABLE)
+        revision: int = (await self._primary.ReadAll(request, timeout=timeout_s)).revision
+        return revision
+
     async def node_statuses(self, *, timeout_s: float) -> dict[str, pb.GetDatabaseStatusResponse | ServiceError]:
         """Returns each node's status, or the error from requesting it, by address."""
 

@@ -51,7 +51,7 @@ class Watcher:
         self._database = database
         self._prefixes = tuple(prefixes)
         # The reader has received all changes up to this revision, so the watcher rejects older pages.
-        self._revision = 0
+        self.revision = 0
         self._full_read: _FullRead | None = _FullRead(list(prefixes))
         # The reader has received every change committed before this `time.monotonic()` timestamp. None until the reader
         # first catches up.
@@ -70,7 +70,7 @@ class Watcher:
             if error.metadata.get("reason") == "future_revision":
                 self.fresh_at = None
                 yield Changes((), starts_over=True)
-                self._revision = 0
+                self.revision = 0
             self._full_read = _FullRead(list(self._prefixes))
             async for changes in self._read_all(self._full_read):
                 yield changes
@@ -79,16 +79,16 @@ class Watcher:
         more = True
         while more:
             asked_at = time.monotonic()
-            page = await self._database.read_changes(self._prefixes, self._revision, timeout_s=PAGE_TIMEOUT_S)
+            page = await self._database.read_changes(self._prefixes, self.revision, timeout_s=PAGE_TIMEOUT_S)
             if page.entries:
                 yield Changes(page.entries)
             assert page.revision is not None
-            self._revision, more = page.revision, page.more
+            self.revision, more = page.revision, page.more
         self._caught_up(_fresh_at(asked_at, page.stale_ms))
 
     async def _read_all(self, read: _FullRead) -> AsyncIterator[Changes]:
         while read.prefixes:
-            asked_at, oldest = time.monotonic(), read.revision or self._revision
+            asked_at, oldest = time.monotonic(), read.revision or self.revision
             page = await self._database.read_page_stale(
                 read.prefixes[0], read.after_key, min_revision=oldest, timeout_s=PAGE_TIMEOUT_S
             )
@@ -104,7 +104,7 @@ class Watcher:
         if read.revision is None:
             self._full_read = _FullRead(list(self._prefixes))
         else:
-            self._revision, self._full_read = read.revision, None
+            self.revision, self._full_read = read.revision, None
         self._caught_up(read.fresh_at)
 
     def _caught_up(self, fresh_at: float | None) -> None:

@@ -49,6 +49,17 @@ def find_table(
     return table, assign_columns(table, index + 1, _headings(table.rows[index]), chosen, defaults.keys())
 
 
+def likely_header(table: FileTable) -> tuple[tuple[int, int], int, list[str]]:
+    """Returns the score, the index and the headings of the row that looks most like a header, even an unusable one."""
+    rows = [_headings(row) for row in table.rows[:ROWS_SEARCHED]] or [[]]
+    likely = max(rows, key=_likeness)
+    return _likeness(likely), rows.index(likely), likely
+
+
+def _likeness(row: Sequence[str]) -> tuple[int, int]:
+    return len(_fields(row, {})), sum(map(bool, row))
+
+
 def _headings(row: Row) -> list[str]:
     return [" ".join(spelling.line(str(cell)[:_HEADING_LENGTH_MAX]).split()) for cell in row]
 
@@ -66,7 +77,7 @@ def _fields(headings: Sequence[str], chosen: Mapping[str, str]) -> set[str]:
 
 
 def _no_header(rows: Sequence[Sequence[str]], chosen: Mapping[str, str]) -> InvalidInputError:
-    likely = max(rows, key=lambda row: (len(_fields(row, {})), sum(map(bool, row))), default=[])
+    likely = max(rows, key=_likeness, default=[])
     names = [f"“{name}”" for name in likely if name]
     shown = ", ".join(names[:_HEADINGS_SHOWN])
     if len(names) > _HEADINGS_SHOWN:

@@ -1,5 +1,6 @@
 """Errors and notes about the rows and cells of a book list."""
 
+from collections.abc import Mapping
 from typing import Final
 
 import msgspec
@@ -10,6 +11,14 @@ from bookstore.shop.errors import InvalidInputError
 ListError = InvalidInputError
 
 _ROWS_NAMED: Final = 5
+
+
+class FieldsError(InvalidInputError):
+    """Fields of one book are invalid. `problems` has a message for each of them."""
+
+    def __init__(self, problems: Mapping[str, str]) -> None:
+        super().__init__("; ".join(f"{field}: {message}" for field, message in problems.items()))
+        self.problems = problems
 
 
 class CellError(Exception):

@@ -16,7 +16,7 @@ from bookstore.shop.book_lists.identifiers import read_isbn
 from bookstore.shop.book_lists.layouts import FIELDS, field_of
 from bookstore.shop.book_lists.numbers import decimal_mark
 from bookstore.shop.book_lists.offers import OfferReader
-from bookstore.shop.book_lists.problems import Notes, RowProblem
+from bookstore.shop.book_lists.problems import FieldsError, Notes, RowProblem
 from bookstore.shop.book_lists.records import Record, RecordMaker
 from bookstore.shop.book_lists.surroundings import check_surroundings
 from bookstore.shop.book_lists.variants import Variants
@@ -125,7 +125,7 @@ def read_fields(fields: Mapping[str, object]) -> BookRow:
     mark = decimal_mark(str(fields.get(name, "")) for name in ("price", "copies"))
     book = _book(record, header, OfferReader(header, mark))
     if record.problems:
-        raise InvalidInputError("; ".join(f"{each.column}: {each.message}" for each in record.problems))
+        raise FieldsError({each.column: each.message for each in record.problems})
     return book
 
 

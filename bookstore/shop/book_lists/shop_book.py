@@ -7,8 +7,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from utils.catalogue.details import BookDetails, own_book_id
-from utils.domain.money import CURRENCY_CODE
+from utils.catalogue.details import DETAIL_FIELDS, BookDetails, own_book_id
+from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import TITLE_LENGTH_MAX
 from utils.money_text import display_amount
 
@@ -54,6 +54,16 @@ class ShopBook(msgspec.Struct, frozen=True, gc=False):
         if fields.get("title") == self.key:
             fields["title"] = ""
         return replace(self, details=replace(self.details, **fields))
+
+    def as_typed(self) -> dict[str, str]:
+        """Returns the title and every field of `catalogue.BookFields`, as a person would type them."""
+        return {name: getattr(self.details, name) for name in DETAIL_FIELDS} | {
+            "title": self.title,
+            "price": format_cents(self.price_cents, self.currency),
+            "copies": str(self.copies),
+            "year": str(self.details.year or ""),
+            "subjects": "; ".join(self.details.subjects),
+        }
 
     def why_not_restorable(self, shop_currency: str) -> str:
         """Returns "" if the book's price allows it to go back on sale."""

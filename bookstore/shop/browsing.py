@@ -1,0 +1,86 @@
+"""Quick queries for a long-running program. The first one loads the catalogue cache, which then serves all of them."""
+
+import heapq
+import re
+from collections.abc import Sequence
+from typing import Final, Literal
+
+import msgspec
+
+from bookstore.shop import catalogue_cache, lookup
+from bookstore.shop.book_lists import names
+from bookstore.shop.book_lists.shop_book import ShopBook
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import NotFoundError
+from utils.domain import spelling
+
+LOW_STOCK_COPIES: Final = 2
+# Many scanners append the two or five digits of the small barcode beside the ISBN.
+_WITH_ADD_ON: Final = re.compile(r"(97[89]\d{10}) ?(?:\d{2}|\d{5})")
+Selection = Literal["on_sale", "low", "removed"]
+
+
+class BookPage(msgspec.Struct, frozen=True):
+    """`total` counts the matching books on all pages."""
+
+    books: Sequence[ShopBook]
+    total: int
+
+
+class Scan(msgspec.Struct, frozen=True):
+    """What a scanned code stands for. `isbn` is empty unless the code is one.
+
+    `book` is None if the code is unknown, or if a person must choose among the `candidates`.
+    """
+
+    isbn: str
+    book: ShopBook | None
+    candidates: Sequence[ShopBook]
+
+
+def find_books(
+    shop: Shop, words: str = "", *, selection: Selection = "on_sale", start: int = 0, count: int = 50
+) -> BookPage:
+    """Returns a page of the books that `lookup.search` finds, sorted by title."""
+    with catalogue_cache.current(shop) as cache:
+        rows = list(cache.rows)
+    for word in lookup.search_words(words):
+        rows = [row for row in rows if word in row[0]]
+    is_removed = selection == "removed"
+    books = [book for _, _, book in rows if book.details.removed == is_removed]
+    if selection == "low":
+        books = [book for book in books if book.copies <= LOW_STOCK_COPIES]
+    return BookPage(books[start : start + count], len(books))
+
+
+def low_stock(shop: Shop, *, copies_max: int = LOW_STOCK_COPIES, count: int = 10) -> BookPage:
+    """Returns the books on sale that have the fewest copies, including those that are sold out."""
+    with catalogue_cache.current(shop) as cache:
+        books = [book for _, _, book in cache.rows if book.copies <= copies_max and not book.details.removed]
+    return BookPage(heapq.nsmallest(count, books, key=lambda book: book.copies), len(books))
+
+
+def book_with_id(shop: Shop, book_id: str) -> ShopBook:
+    """Returns the book, even if it has been removed. Unlike a name, an id never matches another book's title or SKU."""
+    with catalogue_cache.current(shop) as cache:
+        if book := cache.with_id(book_id):
+            return book
+    raise NotFoundError("the shop has no such book")
+
+
+def identify(shop: Shop, code: str, *, is_sale: bool) -> Scan:
+    """Finds the item that an ISBN or SKU stands for at the counter.
+
+    Several items can share an ISBN, such as a new and a used copy. Then the scan is ambiguous, unless it is a sale and
+    only one of them is in stock. A removed book is only ever a candidate.
+    """
+    code = spelling.line(code)
+    isbn = lookup.isbn_in(found[1] if (found := _WITH_ADD_ON.fullmatch(code)) else code)
+    sku = names.sku_key(code)
+    with catalogue_cache.current(shop) as cache:
+        books = cache.books()
+    items = [b for b in books if b.details.isbn == isbn or (b.details.sku and names.sku_key(b.details.sku) == sku)]
+    items.sort(key=lambda book: (not book.copies, -book.price_cents, book.key))
+    on_sale = [book for book in items if not book.details.removed]
+    likely = ([book for book in on_sale if book.copies] if is_sale else []) or on_sale
+    return Scan(isbn or "", likely[0] if len(likely) == 1 else None, likely or items)

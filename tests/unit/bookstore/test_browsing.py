@@ -1,0 +1,93 @@
+"""Tests the queries that the catalogue cache serves, and stock changes with a request id."""
+
+from typing import Any
+
+import pytest
+
+from bookstore.shop import browsing, catalogue, catalogue_cache, stock, storage
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import RefusedError, UnavailableError
+from tests.unit.bookstore.local_database import Fault, LocalDatabase, import_text, lose_request, lose_response, run
+from tests.unit.bookstore.test_books import HOBBIT, add
+from utils.catalogue import load_catalogue
+from utils.db_client.client import Page
+from utils.db_client.keys import DETAILS_PREFIX, stock_key
+from utils.rpc.errors import Unavailable
+
+
+def titles(page: browsing.BookPage) -> list[str]:
+    return [book.title for book in page.books]
+
+
+def test_books_are_found_by_words_in_pages_sorted_by_title(shop: Shop) -> None:
+    import_text(shop, "Title,Author,Price,Copies\nDune Messiah,Herbert,5,1\nÉden,Lem,5,1\ndune,Herbert,5,1\nFire,,5,1")
+    assert titles(browsing.find_books(shop)) == ["dune", "Dune Messiah", "Éden", "Fire"]
+    page = browsing.find_books(shop, "HERBERT dune", start=1, count=5)
+    assert (titles(page), page.total) == (["Dune Messiah"], 2)
+
+
+def test_low_stock_has_the_fewest_copies_first(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
+    import_text(shop, "Title,Price,Copies\nTwo,5,2\nPlenty,5,3\nZero,5,0\nOne,5,1\nGone,5,0")
+    catalogue.remove_book(shop, "Gone")
+    page = catalogue.low_stock(shop, count=2)
+    assert (titles(page), page.total) == (["Zero", "One"], 3)
+    run("books", "list", "--low-stock")
+    assert "3 of 4 books" in capsys.readouterr().out
+
+
+def test_the_cache_follows_every_change_without_reading_all_books_again(shop: Shop, database: LocalDatabase) -> None:
+    add(shop, "Dulse")
+    browsing.find_books(shop)
+    database.prefixes_read.clear()
+    for book in load_catalogue():
+        database.seed(book.key)
+    database.seed("Lab Edition 1")
+    catalogue.edit_book(shop, add(shop), title="Sea kelp", price="3")
+    catalogue.remove_book(shop, "Dulse")
+    database.sell("Kelp")
+    cached = catalogue_cache.read_inventory(shop)
+    assert DETAILS_PREFIX not in database.prefixes_read
+    stored = storage.read_inventory(shop)
+    assert (set(cached.books), cached.other_keys) == (set(stored.books), stored.other_keys)
+
+
+def test_a_dead_or_lagging_replica_never_causes_a_stale_page(
+    shop: Shop, database: LocalDatabase, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    book_id = add(shop)
+    browsing.find_books(shop)
+    database.sell("Kelp")
+    read_changes, nodes = shop.database.read_changes, ["dead", "lagging"]
+
+    async def ask(prefixes: Any, revision: int, *, timeout_s: float) -> Page:
+        if not nodes:
+            return await read_changes(prefixes, revision, timeout_s=timeout_s)
+        if nodes.pop(0) == "dead":
+            raise Unavailable("no node responds")
+        return Page((), 100, revision, more=False)
+
+    monkeypatch.setattr(shop.database, "read_changes", ask)
+    with pytest.raises(UnavailableError):
+        browsing.book_with_id(shop, book_id)
+    assert browsing.book_with_id(shop, book_id).copies == 4
+
+
+@pytest.mark.parametrize("code", [HOBBIT, "0-261-10221-4", f"{HOBBIT}51299", " h1 "])
+def test_a_scan_accepts_any_form_of_the_isbn_and_the_sku(shop: Shop, code: str) -> None:
+    add(shop, "Kelp")
+    book_id = add(shop, "The Hobbit", isbn=HOBBIT, sku="H1")
+    book = browsing.identify(shop, code, is_sale=True).book
+    assert book
+    assert book.book_id == book_id
+
+
+@pytest.mark.parametrize("fault", [lose_request, lose_response])
+def test_a_change_with_a_request_id_is_applied_once(shop: Shop, database: LocalDatabase, fault: Fault) -> None:
+    book = catalogue.get_book(shop, add(shop))
+    database.faults = [fault]
+    with pytest.raises(UnavailableError):
+        stock.adjust_stock(shop, book, -1, request_id="a")
+    assert stock.adjust_stock(shop, book, -1, request_id="a").book.copies == 4
+    with pytest.raises(RefusedError, match="already changed the stock"):
+        stock.adjust_stock(shop, book, -2, request_id="a")
+    assert database.value(stock_key("Kelp")) == 4
