@@ -1,4 +1,4 @@
-"""Decrypts the customer data in orders."""
+"""Decrypts and encrypts the customer data in orders."""
 
 from orchestrator.identity import Identities
 from utils import addresses
@@ -20,6 +20,9 @@ class CustomerData:
             return Delivery.decoded(self._sealer.open(record.delivery, record.order_id))
         except CannotOpenError:
             return None
+
+    def sealed(self, delivery: Delivery, order_id: str) -> bytes:
+        return self._sealer.seal(delivery.encoded(), order_id)
 
     def was_placed_by(self, record: OrderRecord, contact: str) -> bool:
         """Returns whether the order belongs to the customer with this email address or phone number."""
