@@ -8,7 +8,7 @@ from collections import Counter
 from typing import Any, Final
 
 from benchmarks.processes import cpu_ms
-from bookstore.launcher.system import ORCHESTRATOR, PAGE, POSTGRES, VERIFICATION_SERVICES
+from bookstore.launcher.system import BACK_OFFICE, ORCHESTRATOR, PAGE, POSTGRES, VERIFICATION_SERVICES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import CLUSTERS, runtime
 from utils.pb import introspection_pb2, introspection_pb2_grpc
@@ -32,7 +32,8 @@ def usage(system: RunningSystem) -> Counter[str]:
     The result also has the CPU time of each service, summed over its nodes, and the log entries of each cluster.
     """
     used = Counter({_CPU + service: spent_ms for service, spent_ms in _cpu_ms(system).items()})
-    names = [process.name for process in system.state.processes if process.name not in (PAGE, ORCHESTRATOR, POSTGRES)]
+    without_grpc = (PAGE, ORCHESTRATOR, BACK_OFFICE, POSTGRES)
+    names = [process.name for process in system.state.processes if process.name not in without_grpc]
     counters = runtime().run(_counters(system, names))
     for name in names:
         used.update(counters[name])

@@ -7,6 +7,7 @@ from utils.identity import permissions
 # Without containers, every process listens on loopback.
 HOST: Final = "127.0.0.1"
 ORCHESTRATOR: Final = "orchestrator"
+BACK_OFFICE: Final = permissions.BACK_OFFICE
 VERIFICATION_SERVICES: Final = ("transaction_verification", "fraud_detection", "suggestions")
 PAYMENT: Final = "payment-service"
 # The two-phase commit participants that are not replicated, as a map from process name to Python module.

@@ -6,14 +6,14 @@ import tempfile
 from typing import IO, Any, Final
 from urllib.parse import urlsplit
 
-from flask import Blueprint, Flask, Request, current_app, g, redirect, request
+from flask import Blueprint, Flask, Request, abort, current_app, g, redirect, request
 from flask.typing import ResponseReturnValue
 from flask_login import current_user
 from flask_wtf.csrf import CSRFProtect
 from werkzeug import Response
 
 from bookstore.back_office import activity, display, error_pages, forms, login, pages
-from bookstore.back_office.config import PREFIX, BackOfficeConfig
+from bookstore.back_office.config import LOGIN_BYTES_MAX, PREFIX, BackOfficeConfig
 from bookstore.back_office.context import Office, config
 from bookstore.back_office.store import SESSION_LIFETIME_S, Store
 from bookstore.shop.connection import Shop
@@ -21,7 +21,6 @@ from bookstore.shop.customers import CustomerData
 from utils.web_page import HOST, security_headers
 
 FORM_BYTES_MAX: Final = 4_000_000
-LOGIN_BYTES_MAX: Final = 16_000
 _FORM_FIELDS_MAX: Final = 10_000
 _LOOPBACK: Final = ("localhost", "127.0.0.1", "[::1]")
 _HEADERS: Final = security_headers("'self'", form_action="'self'")
@@ -96,6 +95,9 @@ def _guard() -> ResponseReturnValue | None:
     g.has_menu = not is_public
     if request.method in ("GET", "HEAD", "OPTIONS") or request.endpoint is None:
         return None
+    if request.content_length is None:
+        # Without a length, a form that was cut short would look complete.
+        abort(411)
     view = current_app.view_functions[request.endpoint]
     request.max_content_length = LOGIN_BYTES_MAX if is_public else getattr(view, "bytes_max", FORM_BYTES_MAX)
     current_app.extensions["csrf"].protect()

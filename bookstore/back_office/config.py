@@ -10,6 +10,8 @@ from utils.web_page import HOST
 # Every route starts with this path, so that a proxy can serve the back office on the storefront's domain.
 PREFIX: Final = "/office"
 DEFAULT_PORT: Final = 8083
+# The largest request that is accepted without a login.
+LOGIN_BYTES_MAX: Final = 16_000
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -27,6 +29,10 @@ class SiteConfig:
     @property
     def origin(self) -> str:
         return self.url.rstrip("/").lower() or f"http://localhost:{self.port}"
+
+    @property
+    def home(self) -> str:
+        return f"{self.origin}{PREFIX}/"
 
     @property
     def directory(self) -> Path:
@@ -61,6 +67,10 @@ class BackOfficeConfig(SiteConfig):
             raise ConfigError(
                 f"TRUSTED_PROXIES must list addresses or networks, such as 10.0.0.0/24: {error}"
             ) from None
+
+
+def password_link(home: str, token: str) -> str:
+    return f"{home}password/{token}"
 
 
 def _check_origin(name: str, url: str) -> None:

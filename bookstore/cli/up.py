@@ -31,7 +31,7 @@ console = Console(soft_wrap=True)
 def add_parser(commands: Commands) -> None:
     parser = commands.add_parser("up", help="start everything, show progress, stop it on Ctrl-C")
     parser.add_argument("--empty", action="store_true", help="start a new shop without the sample books")
-    parser.add_argument("--free-ports", action="store_true", help="use any free ports instead of 8080, 8081 and 15xxx")
+    parser.add_argument("--free-ports", action="store_true", help="use any free ports instead of 808x and 15xxx")
     parser.add_argument("--process-settings", type=Path, help="a JSON file of environment variables, by process name")
     parser.set_defaults(run=run)
 
@@ -134,6 +134,8 @@ async def _report(runner: Runner, lab: Lab, started_at: float) -> None:
             was_ready, took_s = True, asyncio.get_running_loop().time() - started_at
             _say(process_table(system))
             _say(f"[bold green]Ready in {took_s:.1f} s:[/] open [bold]{system.page}[/]  (Ctrl-C stops)")
+            link = escape(hints.command(runner.data_directory, "back-office", "link"))
+            _say(f"Back office: [bold]{system.back_office}[/]  (`{link}` sets its password)")
         if was_ready and lab.is_shop_live != shown_live:
             shown_live = lab.is_shop_live
             _say(f"[bold]{CLOSED}" if shown_live else f"Watch it at work, and break it: [bold]{system.lab}[/]")

@@ -39,8 +39,8 @@ class Certificates:
 
     def issue(self) -> None:
         """Issues the certificates that are missing or due for renewal."""
-        # Each command ends with a Python module name, which is also the name of the service.
-        names = [f"{spec.command[-1]}/{spec.name}" for spec in self._specs]
+        # Each command ends with a Python module name, whose last part is the name of the service.
+        names = [f"{spec.command[-1].rpartition('.')[2]}/{spec.name}" for spec in self._specs]
         members = [CertificateOwner.parse(name) for name in (*names, f"{OPERATOR}/{OPERATOR}")]
         distribute(self._authorities, members, self._directory)
 

@@ -12,7 +12,7 @@ from bookstore.launcher.exit_reason import FormatCommand
 from bookstore.launcher.health import Prober
 from bookstore.launcher.lifecycle import CannotStart, Plan
 from bookstore.launcher.supervisor import Supervisor, tail
-from bookstore.launcher.system import ORCHESTRATOR, PAGE, POSTGRES, ProcessSpec, processes
+from bookstore.launcher.system import BACK_OFFICE, ORCHESTRATOR, PAGE, POSTGRES, ProcessSpec, processes
 
 READY_TIMEOUT_S = 120.0
 WRITE_RETRY_S = 2.0
@@ -20,22 +20,30 @@ WRITE_RETRY_S = 2.0
 EXIT_STATUS_REFUSED = 2
 
 
+def _back_office_url(spec: ProcessSpec) -> str:
+    origin = spec.environment.get("BACK_OFFICE_URL") or f"http://localhost:{spec.port}"
+    return f"{origin.rstrip('/')}/office/"
+
+
 class Runner:
     def __init__(self, plan: Plan, postgres_spec: ProcessSpec, format_command: FormatCommand) -> None:
         """Creates the secrets and certificates, but starts nothing. Raises ConfigError."""
-        self._directory = plan.data_directory
+        self.data_directory = plan.data_directory
         self._page = f"http://localhost:{plan.ports[PAGE]}"
         self._changed = asyncio.Event()
         self._lab_link = ""
         self._renewing: asyncio.Task[None] | None = None
-        database_url = postgres.database_url(self._directory, plan.ports[POSTGRES])
-        specs = [postgres_spec, *processes(self._directory, plan.ports, database_url, plan.own_settings)]
-        self._certificates = issue_if_enabled(self._directory / "identity", specs)
+        database_url = postgres.database_url(self.data_directory, plan.ports[POSTGRES])
+        specs = [postgres_spec, *processes(self.data_directory, plan.ports, database_url, plan.own_settings)]
+        self._back_office = next((_back_office_url(spec) for spec in specs if spec.name == BACK_OFFICE), "")
+        self._certificates = issue_if_enabled(self.data_directory / "identity", specs)
         specs = [self._certificates.configure(spec) if self._certificates else without(spec) for spec in specs]
         self._tls_dir = str(self._certificates.operators) if self._certificates else ""
         call_as(self._tls_dir)
         self._prober = Prober(database_url)
-        self.supervisor = Supervisor(specs, self._directory / "logs", self._prober, self._changed.set, format_command)
+        self.supervisor = Supervisor(
+            specs, self.data_directory / "logs", self._prober, self._changed.set, format_command
+        )
 
     def start(self) -> None:
         if self._certificates:
@@ -47,7 +55,7 @@ class Runner:
             self._renewing.cancel()
         await self.supervisor.stop()
         await self._prober.close()
-        (self._directory / state.STATE_FILE).unlink(missing_ok=True)
+        (self.data_directory / state.STATE_FILE).unlink(missing_ok=True)
 
     def set_lab_link(self, link: str) -> None:
         self._lab_link = link
@@ -70,9 +78,11 @@ class Runner:
             is_ready = is_ready or self.supervisor.all_healthy
             now = tuple(self.supervisor.processes.values())
             rows = msgspec.convert(now, tuple[state.ProcessState, ...], from_attributes=True)
-            system = state.SystemState(os.getpid(), is_ready, self._page, rows, self._tls_dir, self._lab_link)
+            system = state.SystemState(
+                os.getpid(), is_ready, self._page, rows, self._tls_dir, self._lab_link, self._back_office
+            )
             try:
-                state.write_state(self._directory, system)
+                state.write_state(self.data_directory, system)
             except OSError:
                 # The disk may be full, so retry later.
                 loop.call_later(WRITE_RETRY_S, self._changed.set)

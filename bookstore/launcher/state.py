@@ -41,6 +41,8 @@ class SystemState(msgspec.Struct, frozen=True):
     tls_dir: str = ""
     # The lab's URL, including its token. It is empty in a live shop.
     lab: str = ""
+    # The URL of the back office's first page.
+    back_office: str = ""
 
     def process(self, name: str) -> ProcessState:
         return next(process for process in self.processes if process.name == name)

@@ -15,6 +15,7 @@ from bookstore.launcher.ports import is_in_use, reserve_ports
 from utils.config import from_environment, variable
 from utils.durable_files import sync_directory, write_durably
 from utils.topology import (
+    BACK_OFFICE as BACK_OFFICE,
     CLUSTER_NODES as CLUSTER_NODES,
     CLUSTER_NODES_MAX as CLUSTER_NODES_MAX,
     HOST as HOST,
@@ -61,6 +62,7 @@ def usual_ports(cluster_nodes: int = CLUSTER_NODES) -> dict[str, int]:
     return {
         PAGE: 8080,
         ORCHESTRATOR: 8081,
+        BACK_OFFICE: 8083,
         "fraud_detection": 15051,
         "transaction_verification": 15052,
         "suggestions": 15053,
@@ -161,6 +163,10 @@ def processes(
     origins = {"CORS_ORIGINS": f"http://localhost:{ports[PAGE]},http://127.0.0.1:{ports[PAGE]}"}
     specs.append(_service(ORCHESTRATOR, ORCHESTRATOR, ports, origins, "http"))
     specs.append(_service(PAGE, PAGE, ports, {"ORCHESTRATOR_PORT": str(ports[ORCHESTRATOR])}, "http"))
+    if BACK_OFFICE in ports:
+        shop_url = os.environ.get("SHOP_URL") or f"http://localhost:{ports[PAGE]}"
+        own = {"DATA_DIR": str(data_directory / BACK_OFFICE), "SHOP_URL": shop_url}
+        specs.append(_service(f"bookstore.{BACK_OFFICE}", BACK_OFFICE, ports, own, "http"))
     shared = {
         "ORDER_QUEUE": _addresses(clusters["order_queue"], ports),
         "ORDER_EXECUTOR": _addresses(clusters["order_executor"], ports),
@@ -188,7 +194,8 @@ def processes(
         replace(
             spec,
             environment=with_own(
-                inherited_by(spec.name, os.environ), {**shared, **spec.environment, **own_settings.get(spec.name, {})}
+                inherited_by(spec.name, with_own(os.environ, shared)),
+                {**spec.environment, **own_settings.get(spec.name, {})},
             ),
         )
         for spec in specs

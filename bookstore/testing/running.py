@@ -91,6 +91,18 @@ class RunningSystem:
     def page_url(self) -> str:
         return f"http://{self.address(PAGE)}"
 
+    @property
+    def back_office(self) -> str:
+        """The URL of the back office's first page."""
+        return self.state.back_office
+
+    def back_office_link(self) -> str:
+        """Returns a one-time link that sets the back office's password."""
+        command = [sys.executable, "-m", "bookstore", "--data-dir", str(self.data_directory), "back-office", "link"]
+        return subprocess.run(
+            command, capture_output=True, text=True, check=True, timeout=READY_TIMEOUT_S
+        ).stdout.strip()
+
     def address(self, name: str) -> str:
         """Returns the host:port of a process. Raises RuntimeError while the system is stopped or starting."""
         system = self.state

@@ -12,7 +12,7 @@ import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from bookstore.launcher.certificates import call_as
-from bookstore.launcher.system import ORCHESTRATOR, PAGE, POSTGRES
+from bookstore.launcher.system import BACK_OFFICE, ORCHESTRATOR, PAGE, POSTGRES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, runtime
 from tests.e2e.shop_http import shop_http
@@ -65,7 +65,7 @@ def callees(system: RunningSystem) -> dict[Identity, str]:
         for cluster in ("db_node", "order_queue", "order_executor")
         for node in system.state.nodes(cluster)
     }
-    names = {process.name for process in system.state.processes} - {ORCHESTRATOR, PAGE, POSTGRES}
+    names = {process.name for process in system.state.processes} - {BACK_OFFICE, ORCHESTRATOR, PAGE, POSTGRES}
     return {Identity(modules.get(name, name), name): system.address(name) for name in sorted(names)}
 
 

@@ -114,7 +114,7 @@ def test_an_order_is_one_trace_through_every_service(shop: Shop, http: httpx.Cli
     body = http.post("/checkout", json=order_body(("Harry Potter", 1)), headers={"traceparent": parent}).json()
     assert body["status"] == "Order Approved"
     assert not [name for name in body["clock"] if "trace" in name]
-    services = set(SERVICES.values()) - {"frontend"}
+    services = set(SERVICES.values()) - {"frontend", "back_office"}
     steps = {
         *STEPS,
         *(f"event {letter}" for letter in "ABCDEF"),

@@ -1,0 +1,68 @@
+"""`python -m bookstore.back_office`: serves the back office."""
+
+import asyncio
+import os
+import threading
+from typing import Final
+from wsgiref.types import WSGIApplication
+
+from granian.constants import HTTPModes, Interfaces
+from granian.http import HTTP1Settings
+from granian.log import LogLevels
+from granian.server.embed import Server
+
+from bookstore.back_office.config import BackOfficeConfig
+from bookstore.back_office.gateway import Gateway
+from bookstore.back_office.store import Store
+from utils.config import from_environment
+from utils.observe.logging import configure_logging, get_logger
+from utils.rpc.service import run_service
+from utils.rpc.transport import listen
+
+log = get_logger()
+
+CONNECTIONS_MAX: Final = 512
+HEADER_TIMEOUT_MS: Final = 15_000
+# A container is killed 10 s after SIGTERM. Every change to the shop is atomic, so a request may be cut short.
+STOP_S_MAX: Final = 5.0
+
+
+def _load(config: BackOfficeConfig) -> WSGIApplication:
+    # The pages and their libraries take most of the process's memory and startup time.
+    from bookstore.back_office.app import connect, create_app  # noqa: PLC0415
+
+    store = Store(config.directory)
+    return create_app(config, connect(config), store)
+
+
+async def main(stopping: asyncio.Event) -> None:
+    """Raises ConfigError, or OSError if the port is in use."""
+    config = from_environment(BackOfficeConfig)
+    configure_logging("back_office", config.node_id)
+    config.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    # Granian would silently share a port that is in use.
+    listen(config.bind_host, config.port).close()
+    server = Server(
+        Gateway(lambda: _load(config), config.trusted_proxies),
+        address=config.bind_host,
+        port=config.port,
+        interface=Interfaces.ASGINL,
+        http=HTTPModes.http1,
+        http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS),
+        websockets=False,
+        backpressure=CONNECTIONS_MAX,
+        log_enabled=False,
+        log_level=LogLevels.error,
+    )
+    server.on_startup(lambda: log.info("serving", address=config.bind_host, port=config.port))
+    serving = asyncio.create_task(server.serve())
+    await asyncio.wait((serving, asyncio.create_task(stopping.wait())), return_when=asyncio.FIRST_COMPLETED)
+    deadline = threading.Timer(STOP_S_MAX, os._exit, (0,))
+    deadline.daemon = True
+    deadline.start()
+    server.stop()  # type: ignore[no-untyped-call]
+    await serving
+
+
+if __name__ == "__main__":
+    run_service(main)
