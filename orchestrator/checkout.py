@@ -1,11 +1,9 @@
-"""The checkout flow: price an order, verify it, enqueue it, and wait for it to complete.
+"""The checkout flow: price an order, verify it and enqueue it. order_lookup.py waits for it to complete.
 
 An infrastructure failure must never be reported as a rejection, and an order must never be accepted twice.
 """
 
-import threading
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
@@ -19,9 +17,7 @@ from orchestrator.model.problems import (
     ComponentUnavailable,
     CurrencyChanged,
     KeyReused,
-    NotCancellable,
     NotOffered,
-    OrderNotFound,
     OrderUnconfirmed,
     QueueFull,
     RequestInvalid,
@@ -29,23 +25,28 @@ from orchestrator.model.problems import (
     TotalRaised,
 )
 from orchestrator.model.schemas import CheckoutRequest, PricedCheckout, parse_checkout
+from orchestrator.order_lookup import (
+    CALL_TIMEOUT_S,
+    POLL_S,
+    TRANSIENT,
+    CheckoutLimits as CheckoutLimits,  # noqa: PLC0414
+    OrderLookup,
+    Sleep,
+)
 from orchestrator.pricing import Books, check_currency, price_items
-from orchestrator.single_flight import SingleFlight
 from orchestrator.verification import Verdict
 from utils.clocks.history import EventHistory
 from utils.domain.money import AMOUNT_CENTS_MAX
-from utils.domain.order import ORDER_ID, QueuedOrder, Reason, UnpaidLimits
+from utils.domain.order import QueuedOrder, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.settings import ShopSettings
 from utils.observe.logging import get_logger
-from utils.rpc.errors import DeadlineExceeded, NotFound, ResourceExhausted, ServiceError, Unavailable
+from utils.rpc.errors import NotFound, ResourceExhausted, ServiceError
 from utils.rpc.transport import backoff_s
 from utils.sealing import Sealer
 
 log = get_logger()
 
-# The timeout of one call to the queue. It is long enough to find a new leader, unless the machine is overloaded.
-_CALL_TIMEOUT_S: Final = 3.0
 # The delay before a call to an unavailable service is retried. The service may only be restarting.
 _RETRY_DELAY_S: Final = 0.5
 # The timeout for recording a rejection when the request has no idempotency key. Such a request cannot be retried, so
@@ -53,37 +54,15 @@ _RETRY_DELAY_S: Final = 0.5
 _BEST_EFFORT_TIMEOUT_S: Final = 1.0
 # How long Enqueue waits for the order to complete. Nearly all orders complete in this time and need no second call.
 _ENQUEUE_WAIT_S: Final = 1.0
-# The timeout of one long poll. It is shorter than the total wait, because the queue's leader may crash meanwhile.
-_POLL_S: Final = 5.0
-# How long a status request waits for the payment page or the cancellation of an approved order, even without Prefer.
-_BILL_WAIT_S: Final = 2.0
-_TRANSIENT: Final = (Unavailable, DeadlineExceeded)
 _NOTHING_ORDERED: Final = (
     RequestInvalid, BookAmbiguous, TotalRaised, CurrencyChanged, ComponentUnavailable, QueueFull, TooManyUnpaid,
 )  # fmt: skip
 _NO_CLIENT: Final = Client()
-_WITHDRAWN: Final = Reason(
-    "withdrawn", "This order was cancelled because it had not arrived when its status was requested."
-)
-
-Sleep = Callable[[float], object]
 
 
 class Verifier(Protocol):
     def verify(self, order: PricedCheckout, *, timeout_s: float) -> Verdict:
         """Raises ComponentUnavailable."""
-
-
-@dataclass(frozen=True)
-class CheckoutLimits:
-    """Timeouts are measured from the arrival of the request."""
-
-    # How long a request waits for its order to complete.
-    wait_s: float = 25.0
-    # The queue must accept the order within this time.
-    accept_s: float = 20.0
-    # The number of long-poll slots. A request that gets no slot is told immediately that its order is pending.
-    waiting_max: int = 192
 
 
 @dataclass(frozen=True)
@@ -100,7 +79,7 @@ class Ticket:
     client: Client = _NO_CLIENT
 
 
-class Checkout:
+class Checkout(OrderLookup):
     """Thread-safe: every request runs in its own thread."""
 
     def __init__(
@@ -119,19 +98,13 @@ class Checkout:
         sends_email: bool = False,
     ) -> None:
         """`settings` may raise ComponentUnavailable. A live shop needs `billing`."""
+        super().__init__(identities=identities, queue=queue, limits=limits, shutdown=shutdown, sleep=sleep)
         self._settings = settings
         self._billing = billing
         self.sends_email = sends_email
-        self._identities = identities
         self._books = books
         self._verifier = verifier
-        self._queue = queue
         self._sealer = sealer
-        self._limits = limits or CheckoutLimits()
-        self._shutdown = shutdown or ShutdownDeadline()
-        self._sleep = sleep or threading.Event().wait
-        self._flights = SingleFlight()
-        self._waiting = threading.BoundedSemaphore(self._limits.waiting_max)
 
     def begin(self, idempotency_key: str | None, *, waits: bool = False, client: Client = _NO_CLIENT) -> Ticket:
         """Assigns the order id and starts the request's deadlines. Raises KeyInvalid."""
@@ -156,7 +129,7 @@ class Checkout:
             request = parse_checkout(body, settings)
         except (NotOffered, ComponentUnavailable):
             # An earlier request with this idempotency key may have placed its order under other settings.
-            self._flights.wait_for(ticket.order_id, timeout_s=ticket.accept_by.remaining_s(_POLL_S))
+            self._flights.wait_for(ticket.order_id, timeout_s=ticket.accept_by.remaining_s(POLL_S))
             if ticket.keyed and (earlier := self._earlier(ticket, may_be_stale=False)):
                 return _same_body(earlier, fingerprint)
             raise
@@ -180,88 +153,6 @@ class Checkout:
 
         return self._flights.run(ticket.order_id, fingerprint, accept_once, timeout_s=ticket.accept_by.remaining_s())
 
-    def outcome(self, idempotency_key: str) -> OrderRecord:
-        """Returns the outcome of the checkout with this idempotency key.
-
-        If the queue has not accepted the order yet, the checkout is withdrawn. The withdrawal is recorded in the queue
-        as a rejection, so a request that arrives later cannot place the order. Raises KeyInvalid, ComponentUnavailable.
-        """
-        order_id = self._identities.order_id(idempotency_key)
-        # If this process is still handling the checkout, wait for it to finish. The customer would rather have the
-        # order placed than withdrawn.
-        self._flights.wait_for(order_id, timeout_s=Deadline(_POLL_S, self._shutdown).remaining_s())
-        try:
-            record = self._queue.record_rejection(
-                order_id, self._identities.fingerprint({}), (_WITHDRAWN,), 0, (), timeout_s=_CALL_TIMEOUT_S
-            )
-        except (*_TRANSIENT, ResourceExhausted) as error:
-            raise ComponentUnavailable("The order's status is temporarily unavailable. Please try again.") from error
-        log.info("outcome requested", order_id=order_id, state=record.state)
-        return record
-
-    def wait_for_completion(self, record: OrderRecord, deadline: Deadline) -> OrderRecord:
-        """Waits while the order is in progress. Returns it as it is if the deadline passes or no slot is free."""
-        if not record.is_in_progress:
-            return record
-        with self._long_poll_slot() as may_wait:
-            return self._poll(deadline, record) if may_wait else record
-
-    def _poll(self, deadline: Deadline, record: OrderRecord) -> OrderRecord:
-        attempt = 0
-        while record.is_in_progress and (remaining_s := deadline.remaining_s()) > 0:
-            wait_s = min(_POLL_S, remaining_s)
-            try:
-                record = self._queue.get_order(record.order_id, wait_s=wait_s, timeout_s=wait_s + 1.0)
-                attempt = 0
-            except NotFound:
-                log.exception("the queue cannot find an order that it accepted", order_id=record.order_id)
-                return record
-            except _TRANSIENT as error:
-                attempt += 1
-                log.warning("polling an accepted order failed", order_id=record.order_id, error=error.message)
-                self._sleep(min(backoff_s(attempt), deadline.remaining_s()))
-        return record
-
-    def order(self, order_id: str, *, wait_s: float) -> OrderRecord:
-        """Returns the order, waiting up to `wait_s` for it to complete. Raises OrderNotFound, ComponentUnavailable."""
-        record = self._find(order_id, check_bill=True)
-        if record.bill is not None:
-            wait_s = max(wait_s, _BILL_WAIT_S)
-        return self.wait_for_completion(record, Deadline(wait_s, self._shutdown)) if wait_s > 0 else record
-
-    def cancel(self, order_id: str) -> OrderRecord:
-        """Withdraws an unpaid Stripe order, and waits until its bill has lapsed or has turned out to be paid.
-
-        Raises OrderNotFound, NotCancellable, ComponentUnavailable.
-        """
-        deadline = Deadline(self._limits.wait_s, self._shutdown)
-        record = self._find(order_id, check_bill=False)
-        if record.order is not None and not record.order.instrument.method.is_hosted:
-            raise NotCancellable("Only the shop can cancel this order. Please contact the shop.")
-        if record.state is OrderState.PENDING:
-            record = self.wait_for_completion(record, deadline)
-        if record.state is OrderState.REJECTED:
-            return record
-        if record.state is OrderState.PENDING:
-            raise ComponentUnavailable("The order is still being processed, and was not cancelled. Please try again.")
-        try:
-            record = self._queue.withdraw(order_id, timeout_s=_CALL_TIMEOUT_S)
-        except (*_TRANSIENT, ResourceExhausted) as error:
-            raise ComponentUnavailable(
-                "We do not know yet whether the order was cancelled. Please try again."
-            ) from error
-        return self.wait_for_completion(record, deadline)
-
-    def _find(self, order_id: str, *, check_bill: bool) -> OrderRecord:
-        if not ORDER_ID.fullmatch(order_id):
-            raise OrderNotFound("This is not a valid order id.")
-        try:
-            return self._queue.get_order(order_id, wait_s=0, timeout_s=_CALL_TIMEOUT_S, check_bill=check_bill)
-        except NotFound:
-            raise OrderNotFound("There is no order with this id.") from None
-        except _TRANSIENT as error:
-            raise ComponentUnavailable("The order's status is temporarily unavailable. Please try again.") from error
-
     def _earlier(self, ticket: Ticket, *, may_be_stale: bool) -> OrderRecord | None:
         """Returns the order from an earlier request with this idempotency key, so that a retry can skip verification.
 
@@ -269,13 +160,13 @@ class Checkout:
         verified again, and Enqueue returns the earlier record. Raises ComponentUnavailable.
         """
         while True:
-            timeout_s = ticket.accept_by.remaining_s(_CALL_TIMEOUT_S)
+            timeout_s = ticket.accept_by.remaining_s(CALL_TIMEOUT_S)
             try:
                 return self._queue.get_order(ticket.order_id, wait_s=0, timeout_s=timeout_s, may_be_stale=may_be_stale)
             except NotFound:
                 return None
-            except _TRANSIENT as error:
-                if ticket.accept_by.remaining_s() <= _RETRY_DELAY_S + _CALL_TIMEOUT_S:
+            except TRANSIENT as error:
+                if ticket.accept_by.remaining_s() <= _RETRY_DELAY_S + CALL_TIMEOUT_S:
                     raise ComponentUnavailable("Ordering is temporarily unavailable. Please try again.") from error
                 self._sleep(_RETRY_DELAY_S)
 
@@ -296,7 +187,9 @@ class Checkout:
             return self._reject(ticket, fingerprint, verdict)
         delivery = self._sealer.seal(request.delivery.encoded(), order_id)
         assert verdict.instrument is not None, "verification passed an order without a means of payment"
-        order = priced.accepted(verdict.instrument, verdict.books, verdict.risk_score, verdict.clock)
+        order = priced.accepted(
+            verdict.instrument, verdict.books, verdict.risk_score, verdict.clock, verdict.review_reasons
+        )
         limits = None
         if not request.payment_method.is_simulated:
             assert self._billing is not None, "a live shop cannot write bills"
@@ -313,7 +206,7 @@ class Checkout:
                 return self._verifier.verify(priced, timeout_s=ticket.accept_by.remaining_s())
             except ComponentUnavailable:
                 # Leave enough time for one call to the queue.
-                if ticket.accept_by.remaining_s() <= _RETRY_DELAY_S + _CALL_TIMEOUT_S:
+                if ticket.accept_by.remaining_s() <= _RETRY_DELAY_S + CALL_TIMEOUT_S:
                     raise
                 self._sleep(_RETRY_DELAY_S)
 
@@ -351,7 +244,7 @@ class Checkout:
         """Retries Enqueue until its outcome is known. The queue deduplicates by order id."""
         attempt = 0
         with self._long_poll_slot(ticket.waits) as may_wait:
-            while (timeout_s := ticket.accept_by.remaining_s(_CALL_TIMEOUT_S)) > 0:
+            while (timeout_s := ticket.accept_by.remaining_s(CALL_TIMEOUT_S)) > 0:
                 wait_s = ticket.wait_until.remaining_s(_ENQUEUE_WAIT_S) if may_wait else 0.0
                 try:
                     return self._queue.enqueue(
@@ -367,7 +260,7 @@ class Checkout:
                             "We have too many orders right now; nothing was ordered. Please try again later."
                         ) from error
                     failure: ServiceError = error
-                except _TRANSIENT as error:
+                except TRANSIENT as error:
                     failure = error
                 attempt += 1
                 log.warning("enqueue outcome is unknown", order_id=order.order_id, error=failure.message)
@@ -378,24 +271,14 @@ class Checkout:
             order_id=order.order_id,
         )
 
-    @contextmanager
-    def _long_poll_slot(self, is_wanted: bool = True) -> Iterator[bool]:
-        """Yields True if a long-poll slot was acquired."""
-        acquired = is_wanted and self._waiting.acquire(blocking=False)
-        try:
-            yield acquired
-        finally:
-            if acquired:
-                self._waiting.release()
-
     def _reject(self, ticket: Ticket, fingerprint: bytes, verdict: Verdict) -> OrderRecord:
         """Records the rejection in the queue, so that a retry gets the same response."""
-        timeout_s = ticket.accept_by.remaining_s(_CALL_TIMEOUT_S if ticket.keyed else _BEST_EFFORT_TIMEOUT_S)
+        timeout_s = ticket.accept_by.remaining_s(CALL_TIMEOUT_S if ticket.keyed else _BEST_EFFORT_TIMEOUT_S)
         try:
             record = self._queue.record_rejection(
                 ticket.order_id, fingerprint, verdict.reasons, verdict.risk_score, verdict.history, timeout_s=timeout_s
             )
-        except (*_TRANSIENT, ResourceExhausted) as error:
+        except (*TRANSIENT, ResourceExhausted) as error:
             log.warning("a rejection could not be recorded", order_id=ticket.order_id, error=error.message)
             if ticket.keyed:
                 raise ComponentUnavailable("Ordering is temporarily unavailable. Please try again.") from error

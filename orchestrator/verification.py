@@ -45,6 +45,8 @@ class Verdict:
     books: tuple[Book, ...]
     # The "received" event, followed by all events that the services reported.
     history: EventHistory = ()
+    # See `QueuedOrder.review_reasons`.
+    review_reasons: tuple[Reason, ...] = ()
 
 
 class _Collected:
@@ -167,6 +169,7 @@ def _verdict(order_id: str, collected: _Collected, final_clock: VectorClock, his
         instrument=transaction.instrument,
         books=suggestions.books,
         history=history,
+        review_reasons=fraud.review_reasons[:REASONS_MAX],
     )
 
 

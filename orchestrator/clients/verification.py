@@ -82,6 +82,8 @@ class Finding(msgspec.Struct, frozen=True):
     risk_score: int = 0
     # Set only by the suggestions service.
     books: tuple[Book, ...] = ()
+    # Set only by fraud detection, if the order passes but needs a manual review.
+    review_reasons: tuple[Reason, ...] = ()
 
 
 class VerificationClient:
@@ -212,7 +214,11 @@ class VerificationClient:
             ),
             timeout=run.timeout_s,
         )
-        return Finding(_outcome(Service.FRAUD_DETECTION, response.outcome), risk_score=response.risk_score)
+        return Finding(
+            _outcome(Service.FRAUD_DETECTION, response.outcome),
+            risk_score=response.risk_score,
+            review_reasons=tuple(map(convert.reason_from_proto, response.signals)) if response.review else (),
+        )
 
     async def _suggest_books(self, order: PricedCheckout, run: VerificationRun) -> Finding:
         response = await self._suggestions.SuggestBooks(

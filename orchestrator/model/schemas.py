@@ -115,7 +115,12 @@ class PricedCheckout(msgspec.Struct, frozen=True):
     notify: bool = False
 
     def accepted(
-        self, instrument: PaymentInstrument, suggested_books: tuple[Book, ...], risk_score: int, clock: VectorClock
+        self,
+        instrument: PaymentInstrument,
+        suggested_books: tuple[Book, ...],
+        risk_score: int,
+        clock: VectorClock,
+        review_reasons: tuple[Reason, ...] = (),
     ) -> QueuedOrder:
         """Returns the order to enqueue, including the results of its verification."""
         assert not self.unknown_titles, "verification passed an order for a book that is not for sale"
@@ -136,6 +141,7 @@ class PricedCheckout(msgspec.Struct, frozen=True):
             tax_cents=self.tax_cents,
             tax_percent=self.tax_percent,
             notify=self.notify,
+            review_reasons=review_reasons,
         )
 
 
@@ -264,6 +270,12 @@ def parse_quote(body: Mapping[str, Any], settings: ShopSettings) -> QuoteRequest
     country = _destination(written, settings) if written else ""
     options = options_serving(_options_named(quote, settings) or settings.delivery, country)
     return QuoteRequest(_items(quote.array("items", ITEMS_MAX)), tuple(options), country or "")
+
+
+def parse_shipping_address(fields: Mapping[str, Any]) -> tuple[str, Address]:
+    """Returns the recipient and the address of a `shippingAddress` object. Raises RequestInvalid."""
+    shipping = _Object(fields)
+    return shipping.line("name"), _address(shipping) or _NO_ADDRESS
 
 
 def payment_method_of(body: Mapping[str, Any]) -> PaymentMethod | None:
