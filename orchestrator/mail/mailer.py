@@ -1,6 +1,7 @@
-"""Takes messages from the queue's outbox, sends them, and reports each outcome. It keeps no state of its own."""
+"""Takes messages from the queue's outbox, sends them, and reports each outcome. It stores nothing."""
 
 import asyncio
+import time
 import traceback
 from collections.abc import Callable, Sequence
 from typing import Any, Final
@@ -24,6 +25,10 @@ log = get_logger()
 SENDERS: Final = 3
 PAUSE_S_FIRST: Final = 0.25
 PAUSE_S_MAX: Final = 15.0
+# A message that a working server refuses for this long is undeliverable, so that the owner hears of it and later
+# messages go out. The time is long enough to correct a wrong setting after a weekend.
+REFUSED_S_MAX: Final = 3 * 86_400.0
+_REFUSALS_MAX: Final = 10_000
 _POLL_WAIT_MS: Final = 10_000
 _RPC_TIMEOUT_S: Final = 15.0
 
@@ -41,6 +46,8 @@ class Mailer:
     ) -> None:
         self._runtime, self._server, self._sealer, self._settings = runtime, server, sealer, settings
         self._smtp = SmtpClient(server)
+        # When this process first saw each waiting message refused, by order id and number.
+        self._refused_at: dict[tuple[str, int], float] = {}
         runtime.run(self._start(queue_addresses))
 
     def close(self) -> None:
@@ -102,6 +109,9 @@ class Mailer:
             about.warning("email is undeliverable", why=str(error))
             return MailState.UNDELIVERABLE, True
         except SendError as error:
+            if error.is_refusal and self._refused_for_s(mail) >= REFUSED_S_MAX:
+                about.warning("email is undeliverable", why=str(error))
+                return MailState.UNDELIVERABLE, True
             about.warning("email waits", why=str(error))
             return MailState.WAITING, not isinstance(error, ServerUnusableError)
         except CannotOpenError:
@@ -114,3 +124,9 @@ class Mailer:
             return MailState.WAITING, True
         about.info("email sent", kind=record.mails[mail.number].kind)
         return MailState.SENT, True
+
+    def _refused_for_s(self, mail: pb.WaitingMail) -> float:
+        now = time.monotonic()
+        if len(self._refused_at) > _REFUSALS_MAX:
+            del self._refused_at[next(iter(self._refused_at))]
+        return now - self._refused_at.setdefault((mail.record.order_id, mail.number), now)

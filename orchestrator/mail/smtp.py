@@ -25,6 +25,11 @@ _ABOUT_THE_SHOP: Final = re.compile(r"relay|sender|auth|log ?in|spam|block|limit
 class SendError(Exception):
     """The message should be sent again. The text has no address or secret, so it can be logged."""
 
+    def __init__(self, cause: str, *, is_refusal: bool = False) -> None:
+        """`is_refusal` means that the server works, but has refused this message or its recipient for now."""
+        super().__init__(cause)
+        self.is_refusal = is_refusal
+
 
 class ServerUnusableError(SendError):
     """The failure has nothing to do with this message, so the next one would meet it too."""
@@ -70,7 +75,10 @@ class SmtpClient:
         except aiosmtplib.SMTPRecipientRefused as error:
             if _blames_recipient(error.code, error.message.replace(message.recipient, "")):
                 raise RecipientRefusedError(_reply(error)) from None
-            raise SendError(f"the server does not accept mail for the recipient now ({_reply(error)})") from None
+            cause = f"the server does not accept mail for the recipient now ({_reply(error)})"
+            raise SendError(cause, is_refusal=True) from None
+        except aiosmtplib.SMTPDataError as error:
+            raise SendError(_cause(error), is_refusal=True) from None
         except (aiosmtplib.SMTPException, OSError) as error:
             raise failure(_cause(error)) from None
         finally:
