@@ -193,6 +193,30 @@ class QueueMachine:
         waiting = (order_id for order_id in self._unfinished_refunds if order_id not in excluding)
         return [self._decoder.decode(self._completed[order_id]) for order_id in itertools.islice(waiting, count)]
 
+    def completed_ids(self) -> list[str]:
+        """Returns the ids of the completed orders that are still in memory."""
+        return list(self._completed)
+
+    def evictable(self, up_to_index: int, orders_max: int) -> list[str]:
+        """Returns the ids of the orders that `commands.Evict` would evict now."""
+        if self._unrecorded:
+            up_to_index = min(up_to_index, self._unrecorded[0][0] - 1)
+        found: list[str] = []
+        for order_id, data in self._completed.items():
+            if order_id in self.work:
+                continue
+            record = self._decoder.decode(data)
+            if len(found) == orders_max or record.ended_index > up_to_index:
+                break
+            if record.changed_index <= up_to_index and order_id not in self._unfinished_refunds:
+                found.append(order_id)
+        return found
+
+    @property
+    def first_unrecorded_index(self) -> int | None:
+        """The log index of the oldest change that PostgreSQL may not have."""
+        return self._unrecorded[0][0] if self._unrecorded else None
+
     @property
     def pending_count(self) -> int:
         return len(self._pending)
@@ -287,17 +311,7 @@ class QueueMachine:
         return commands.Completed(tuple(completed), tuple(alarms))
 
     def _evict(self, up_to_index: int, orders_max: int) -> commands.Evicted:
-        if self._unrecorded:
-            up_to_index = min(up_to_index, self._unrecorded[0][0] - 1)
-        evicted: list[str] = []
-        for order_id, data in self._completed.items():
-            if order_id in self.work:
-                continue
-            record = self._decoder.decode(data)
-            if len(evicted) == orders_max or record.ended_index > up_to_index:
-                break
-            if record.changed_index <= up_to_index and order_id not in self._unfinished_refunds:
-                evicted.append(order_id)
+        evicted = self.evictable(up_to_index, orders_max)
         for order_id in evicted:
             del self._completed[order_id]
             self._evicted.add(order_id)
