@@ -7,7 +7,6 @@
 """
 
 import hashlib
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -16,10 +15,8 @@ from utils.clocks.history import ORDER_QUEUE, append_event
 from utils.clocks.vector_clock import VectorClock
 from utils.domain import bill_events
 from utils.domain.bill import REVIEW, Closing
-from utils.domain.mail import MailState
+from utils.domain.mail import MailKind, MailState
 from utils.domain.order_record import OrderRecord, OrderState, Refund, Sent
-
-_ERASED_NOTICE: Final = "The text of this notice was erased with the customer's data."
 
 
 def changed(record: OrderRecord, command: commands.Change, index: int) -> OrderRecord | None:
@@ -66,18 +63,21 @@ def without_personal_data(record: OrderRecord) -> OrderRecord:
 
 
 def without_texts(record: OrderRecord) -> OrderRecord:
-    """Returns the record without the texts that may be about the customer, and without waiting email."""
-    if (bill := record.bill) is not None:
-        refunds = tuple(replace(refund, reason="", detail="") for refund in bill.refunds)
-        notices = tuple(replace(notice, text=_ERASED_NOTICE) for notice in bill.notices)
-        bill = replace(bill, refunds=refunds, notices=notices)
+    """Returns the record without the texts that may be about the customer, and without waiting email about them."""
+    # A warning about money has no personal data, and must still reach the owner.
+    mails = tuple(
+        replace(mail, state=MailState.SKIPPED)
+        if mail.state is MailState.WAITING and mail.kind is not MailKind.ATTENTION
+        else mail
+        for mail in record.mails
+    )
     return replace(
         record,
         order=record.order and replace(record.order, review_reasons=()),
         refund=record.refund and replace(record.refund, reason=""),
         sent=record.sent and replace(record.sent, tracking_url=""),
-        bill=bill,
-        mails=tuple(replace(m, state=MailState.SKIPPED) if m.state is MailState.WAITING else m for m in record.mails),
+        bill=record.bill and bill_events.without_texts(record.bill),
+        mails=mails,
     )
 
 

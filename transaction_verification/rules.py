@@ -52,9 +52,9 @@ def check_user(
     elif not is_contact(contact):
         yield Reason("contact_invalid", "This is not a valid email address or phone number.", "/user/contact")
     if not collect:
-        yield from _check_address(billing_address, "billing")
+        yield from check_address(billing_address, "billing")
         if shipping_address is not None:
-            yield from _check_address(shipping_address, "shipping")
+            yield from check_address(shipping_address, "shipping")
     if not terms_accepted:
         yield Reason(
             "terms_not_accepted", "Accept the terms and conditions to order.", "/termsAndConditionsAccepted"
@@ -79,7 +79,8 @@ def _without_extension(text: str) -> str:
     return re.sub(r"[^0-9]+\Z", "", text.rpartition(extension)[0]) if extension else text
 
 
-def _check_address(address: Address, kind: Literal["billing", "shipping"]) -> Iterator[Reason]:
+def check_address(address: Address, kind: Literal["billing", "shipping"]) -> Iterator[Reason]:
+    """Yields a reason for each field that is missing or invalid."""
     # The state field is never required, because addresses in most countries have none.
     rules = address_rules(address.country)
     if not address.street.strip():

@@ -6,8 +6,9 @@ from typing import Final
 
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import RefusedError
-from bookstore.shop.orders import OrderOutcome, bill_of, iter_orders
+from bookstore.shop.orders import OrderFilter, OrderOutcome, bill_of, get_order, list_orders
 from bookstore.shop.packing import delete_slips
+from utils.domain import spelling
 from utils.domain.bill import BillState
 from utils.pb.fulfilment_pb2 import ErasePersonalDataRequest
 from utils.pb.order_queue_pb2 import OrderRecord
@@ -22,24 +23,42 @@ _OPEN_BILLS: Final = {
 
 
 def erase_customer(
-    shop: Shop, contact: str, slips_folder: Path, on_progress: Callable[[OrderOutcome], None] = lambda _: None
+    shop: Shop,
+    contact: str,
+    slips_folder: Path | None = None,
+    on_progress: Callable[[OrderOutcome], None] = lambda _: None,
 ) -> list[OrderOutcome]:
     """Erases the customer's personal data from all their orders, and deletes all saved packing slips. Idempotent.
 
     `contact` is an email address or a phone number. An order that is pending, is not yet shipped or has an open bill
     keeps its data, and is reported with an error that says what to do.
     """
-    customers, outcomes = shop.require_customers(), []
-    for record in (record for record in iter_orders(shop) if customers.was_placed_by(record, contact)):
-        order_id = record.order_id
+    shop.require_customers()
+    outcomes = []
+    # A filter without a contact would match every customer.
+    for record in list_orders(shop, OrderFilter(contact=contact)) if spelling.key(contact) else ():
         try:
-            shop.run(shop.fulfilment.ErasePersonalData, ErasePersonalDataRequest(order_id=order_id), timeout=TIMEOUT_S)
-            outcomes.append(OrderOutcome(order_id))
+            erase_order(shop, record.order_id)
+            outcomes.append(OrderOutcome(record.order_id))
         except RefusedError as error:
-            outcomes.append(OrderOutcome(order_id, _explained(record, error)))
+            outcomes.append(OrderOutcome(record.order_id, error))
         on_progress(outcomes[-1])
-    delete_slips(slips_folder)
+    if slips_folder is not None:
+        delete_slips(slips_folder)
     return outcomes
+
+
+def erase_order(shop: Shop, order_id: str) -> OrderRecord:
+    """Erases the personal data of one order, with its refund reasons, tracking link and waiting email. Idempotent.
+
+    Raises RefusedError, which says what to do, if the shop still needs the data.
+    """
+    request = ErasePersonalDataRequest(order_id=order_id)
+    try:
+        record: OrderRecord = shop.run(shop.fulfilment.ErasePersonalData, request, timeout=TIMEOUT_S).record
+    except RefusedError as error:
+        raise _explained(get_order(shop, order_id), error) from error
+    return record
 
 
 def _explained(record: OrderRecord, error: RefusedError) -> RefusedError:

@@ -123,6 +123,26 @@ def new_bill(order: QueuedOrder) -> Bill:
     return Bill(order.amount_cents, order.terms.due_at_ms, collecting=collecting, notices=notices)
 
 
+def without_texts(bill: Bill) -> Bill:
+    """Returns the bill without the free text that may be about the customer.
+
+    Only the notice of a failed refund quotes the provider. Other notices keep their text until they are released,
+    because it tells the owner what to do.
+    """
+    failures = {f"{refund.refund_id} failed" for refund in bill.refunds}
+
+    def text_of(notice: Notice) -> str:
+        if notice.key in failures:
+            return "A refund failed."
+        return "This notice was erased with the customer's data." if notice.released else notice.text
+
+    return replace(
+        bill,
+        refunds=tuple(replace(refund, reason="", detail="") for refund in bill.refunds),
+        notices=tuple(replace(notice, text=text_of(notice)) for notice in bill.notices),
+    )
+
+
 def refund_id_of(order_id: str, key: str) -> str:
     return hashlib.sha256(f"{order_id} {key}".encode()).hexdigest()[:32]
 
