@@ -87,7 +87,7 @@ def _guard() -> ResponseReturnValue | None:
         # Otherwise a website could reach the back office through a name of its own (DNS rebinding).
         message = "The back office is not served under this host name. Its address is set by BACK_OFFICE_URL.\n"
         return message, 400, {"Content-Type": "text/plain"}
-    if request.endpoint in ("static", "root"):
+    if request.endpoint in ("static", "root") or not f"{request.path}/".startswith(f"{PREFIX}/"):
         return None
     is_public = request.blueprint == "login"
     if not is_public and not current_user.is_authenticated:

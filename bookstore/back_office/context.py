@@ -1,8 +1,10 @@
 """What a page can use during a request: the shop, its settings, the activity log."""
 
+import contextlib
 import sqlite3
-from dataclasses import dataclass, field
-from typing import cast
+import time
+from dataclasses import dataclass
+from typing import Final, cast
 
 from flask import current_app, g, request
 from flask_login import current_user
@@ -12,10 +14,13 @@ from bookstore.back_office.store import Store
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from bookstore.shop.settings import read_settings
-from utils.domain.settings import ShopSettings
+from utils.domain.settings import DEMONSTRATION, ShopSettings
 from utils.observe.logging import get_logger
 
 log = get_logger()
+
+# After a failed read, pages use the last known settings for this long, instead of each waiting for a timeout.
+_SETTINGS_RETRY_S: Final = 30.0
 
 
 @dataclass
@@ -24,7 +29,8 @@ class Office:
     shop: Shop
     store: Store
     # The settings as they were last read. They let a page show names and amounts while the database is down.
-    last_settings: ShopSettings | None = field(default=None)
+    last_settings: ShopSettings = DEMONSTRATION
+    retry_settings_at_s: float = 0.0
 
 
 def office() -> Office:
@@ -44,8 +50,10 @@ def settings() -> ShopSettings:
     if "settings" not in g:
         try:
             g.settings = office().last_settings = read_settings(shop())
+            office().retry_settings_at_s = 0.0
         except ShopError as error:
             g.settings = error
+            office().retry_settings_at_s = time.monotonic() + _SETTINGS_RETRY_S
     if isinstance(g.settings, ShopError):
         raise g.settings
     return cast("ShopSettings", g.settings)
@@ -53,10 +61,10 @@ def settings() -> ShopSettings:
 
 def display_settings() -> ShopSettings:
     """Returns the current settings, or else the last known ones. Use them only to show things, never to decide."""
-    try:
-        return settings()
-    except ShopError:
-        return office().last_settings or ShopSettings()
+    if time.monotonic() >= office().retry_settings_at_s and not g.get("is_error_page"):
+        with contextlib.suppress(ShopError):
+            return settings()
+    return office().last_settings
 
 
 def operator() -> str:

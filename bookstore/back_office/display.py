@@ -8,9 +8,8 @@ from zoneinfo import ZoneInfo
 from flask import Flask, current_app, request, url_for
 
 from bookstore.back_office import forms
-from bookstore.back_office.context import config, display_settings, office
+from bookstore.back_office.context import config, display_settings
 from utils.domain.money import format_cents
-from utils.domain.settings import ShopSettings
 from utils.money_text import display_amount
 
 # Each entry of the menu has a label, and the blueprints that belong to it. It links to the first one's index.
@@ -31,9 +30,7 @@ def install(app: Flask) -> None:
         app.add_template_filter(function)
     for helper in (forms.open_form, forms.close_form, forms.typed, forms.is_ticked, forms.field_error):
         app.add_template_global(helper)
-    app.jinja_env.globals.update(
-        menu=_menu, known_settings=_known_settings, settings=display_settings, shop_url=shop_url, url_with=url_with
-    )
+    app.jinja_env.globals.update(menu=_menu, settings=display_settings, shop_url=shop_url, url_with=url_with)
 
 
 def money(amount_cents: int, currency: str = "") -> str:
@@ -63,7 +60,7 @@ def count(number: int, singular: str, plural: str = "") -> str:
 
 def shop_url() -> str:
     """Returns the storefront's address without a trailing slash, or "" if it is unknown."""
-    return (config().shop_url or _known_settings().url).rstrip("/")
+    return (config().shop_url or display_settings().url).rstrip("/")
 
 
 def url_with(**changes: object) -> str:
@@ -76,11 +73,6 @@ def url_with(**changes: object) -> str:
 def _local(at_ms: int) -> datetime:
     time_zone = display_settings().time_zone
     return datetime.fromtimestamp(at_ms / 1000, UTC).astimezone(ZoneInfo(time_zone) if time_zone else None)
-
-
-def _known_settings() -> ShopSettings:
-    """Returns the settings without a call to the database, so that the frame of a page never waits for it."""
-    return office().last_settings or ShopSettings()
 
 
 def _menu() -> list[tuple[str, str, bool]]:

@@ -49,7 +49,7 @@ def _defect(error: Exception) -> ResponseReturnValue:
 
 def _page(status: int, message: str, *, may_retry: bool = False) -> ResponseReturnValue:
     """If `may_retry`, the page can send the same form again, so that nothing has to be typed twice."""
-    g.pop("errors", None)
+    g.errors, g.is_error_page = [], True
     # Only a form that passed the login and the CSRF check is offered again.
     fields = list(request.form.items(multi=True)) if may_retry and "form_key" in g and not request.files else None
     title = _TITLES.get(status, "That did not work")

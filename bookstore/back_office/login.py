@@ -22,6 +22,7 @@ from werkzeug import Response
 from bookstore.back_office import forms
 from bookstore.back_office.config import PREFIX
 from bookstore.back_office.context import office, record
+from bookstore.back_office.display import count
 from utils.observe.logging import get_logger
 
 log = get_logger()
@@ -45,7 +46,7 @@ class Person(UserMixin):  # type: ignore[misc]
 
 
 def install(app: Flask) -> None:
-    manager = LoginManager(app)
+    manager = LoginManager(app, add_context_processor=False)
     manager.session_protection = None
     manager.user_loader(lambda token: Person(token, name) if (name := office().store.session_name(token)) else None)
     app.extensions["login_attempts"] = MovingWindowRateLimiter(MemoryStorage())
@@ -60,9 +61,7 @@ def to_login() -> Response:
 
 @blueprint.get("/login")
 def index() -> ResponseReturnValue:
-    if request.method == "GET" and current_user.is_authenticated:
-        return redirect(_next_page(), 303)
-    return render_template("login.html", has_password=bool(office().store.password_hash()))
+    return redirect(_next_page(), 303) if current_user.is_authenticated else _login_page()
 
 
 @blueprint.post("/login")
@@ -71,8 +70,8 @@ def log_in() -> ResponseReturnValue:
     # The attempt is counted before the password is checked, so that concurrent guesses cannot exceed the limit.
     if not attempts.hit(ATTEMPTS, client):
         wait_s = max(1, math.ceil(attempts.get_window_stats(ATTEMPTS, client).reset_time - time.time()))
-        forms.show_error(f"there were too many failed attempts: try again in {math.ceil(wait_s / 60)} min")
-        return index(), 429, {"Retry-After": str(wait_s)}  # type: ignore[return-value]
+        forms.show_error(f"there were too many failed attempts: try again in {count(math.ceil(wait_s / 60), 'minute')}")
+        return _login_page(), 429, {"Retry-After": str(wait_s)}
     with _hashing:
         try:
             is_right = bool(stored := office().store.password_hash()) and _hasher.verify(stored, _password())
@@ -84,7 +83,7 @@ def log_in() -> ResponseReturnValue:
     if not is_right:
         log.warning("a login failed")
         forms.show_error("the password is incorrect", "password")
-        return index()
+        return _login_page()
     record("Logged in.")
     return redirect(_next_page(), 303)
 
@@ -120,6 +119,10 @@ def log_out() -> Response:
     session.clear()
     flash("You are logged out.")
     return redirect(url_for("login.index"), 303)
+
+
+def _login_page() -> str:
+    return render_template("login.html", has_password=bool(office().store.password_hash()))
 
 
 def _password(field: str = "password") -> str:

@@ -13,6 +13,9 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from utils.formats import FormatTooNewError
+
+FORMAT_VERSION: Final = 1
 FILE_NAME: Final = "back_office.sqlite"
 LINK_LIFETIME_S: Final = 3600
 SESSION_LIFETIME_S: Final = 14 * 86_400
@@ -41,12 +44,17 @@ class Store:
     """Thread-safe. Every method can raise sqlite3.Error, for example if the disk is full."""
 
     def __init__(self, directory: Path, clock: Callable[[], float] = time.time) -> None:
+        """Creates the file if it is missing. Raises FormatTooNewError."""
         self._path, self._clock = directory / FILE_NAME, clock
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         if not self._path.exists():
             self._path.touch(mode=0o600)
         with self._transaction() as database:
-            database.executescript(_SCHEMA)
+            (version,) = database.execute("PRAGMA user_version").fetchone()
+            if version > FORMAT_VERSION:
+                raise FormatTooNewError("the back office's data", version, FORMAT_VERSION, str(self._path))
+            if version < FORMAT_VERSION:
+                database.executescript(f"BEGIN IMMEDIATE; {_SCHEMA} PRAGMA user_version = {FORMAT_VERSION}; COMMIT;")
             database.execute("INSERT OR IGNORE INTO secrets VALUES ('cookie key', ?)", (secrets.token_hex(32),))
 
     def cookie_key(self) -> str:

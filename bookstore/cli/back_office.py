@@ -13,6 +13,7 @@ from bookstore.cli.nodes import Commands, is_remote
 from bookstore.launcher.state import read_state
 from bookstore.launcher.system import BACK_OFFICE
 from utils.config import ConfigError, from_environment
+from utils.formats import FormatTooNewError
 
 
 def add_parser(commands: Commands) -> None:
@@ -26,6 +27,8 @@ def _link(data_directory: Path, _: argparse.Namespace) -> None:
     directory, url = _find(data_directory)
     try:
         token = Store(directory).new_link()
+    except FormatTooNewError as error:
+        sys.exit(str(error))
     except sqlite3.Error as error:
         sys.exit(
             f"{directory / FILE_NAME} cannot be used: {error}. If it is damaged, move it away and run this command "
