@@ -8,7 +8,8 @@ crashes in between, the next leader writes the same rows again, which is idempot
 
 An order is evicted once it has been in PostgreSQL for `keys_remembered_s`, or earlier if the queue holds more than
 `remembered_max` completed orders. Age is measured by PostgreSQL's clock, because that clock stays the same when the
-leader changes. A wrong clock only makes eviction happen earlier or later than intended.
+leader changes. A wrong clock only makes eviction happen earlier or later than intended. A live shop evicts by
+age only what a backup has, and no order is evicted before the keeper has seen it in PostgreSQL (archive_keeper.py).
 """
 
 import asyncio
@@ -16,6 +17,7 @@ from typing import Final
 
 import psycopg
 
+from order_queue.archive_keeper import ArchiveKeeper
 from order_queue.commands import Evict, Evicted, MarkRecorded, encode
 from order_queue.queue_machine import QueueMachine
 from order_queue.record_store import RecordStore
@@ -51,6 +53,7 @@ class OrderRecorder:
         backoff_s_max: float,
         keys_remembered_s: float,
         remembered_max: int,
+        keeper: ArchiveKeeper | None = None,
     ) -> None:
         self._node = node
         self._machine = machine
@@ -60,6 +63,7 @@ class OrderRecorder:
         self._backoff_s_max = backoff_s_max
         self._keys_remembered_s = keys_remembered_s
         self._remembered_max = remembered_max
+        self._keeper = keeper
         self._evict_again_at = 0.0
         self._recorded_up_to = 0
 
@@ -70,8 +74,8 @@ class OrderRecorder:
         try:
             # A PostgreSQL error that coincides with a cancellation hides the CancelledError, so check explicitly.
             while not task.cancelling():
-                if not self._node.status.ready:
-                    # Becoming the leader wakes all waiting tasks, so it ends this wait too.
+                if not self._node.status.ready or self._wakeups.is_paused:
+                    # Becoming the leader wakes all waiting tasks, and so does the end of a backup's pause.
                     await self._wakeups.wait(UNRECORDED)
                 elif not self._machine.unrecorded_count:
                     await self._wakeups.wait(UNRECORDED)
@@ -117,6 +121,8 @@ class OrderRecorder:
                 up_to_index, orders_max = self._recorded_up_to, min(surplus, EVICT_BATCH_MAX)
             else:
                 up_to_index, orders_max = await self._store.recorded_before(self._keys_remembered_s), EVICT_BATCH_MAX
+            if up_to_index and self._keeper is not None:
+                up_to_index = await self._keeper.clear_for_eviction(up_to_index, orders_max, is_forced=surplus > 0)
             if up_to_index:
                 command = encode(Evict(up_to_index, orders_max))
                 evicted = await self._node.propose(command, timeout_s=PROPOSE_TIMEOUT_S)

@@ -1,0 +1,131 @@
+"""What endangers the shop: services that are down, an old backup, and orders that exist only once or are lost."""
+
+import asyncio
+import contextlib
+import time
+from dataclasses import dataclass
+from typing import Any, Final, Literal
+
+import msgspec
+from grpc_health.v1 import health_pb2, health_pb2_grpc
+
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import ShopError
+from utils.config import variable
+from utils.pb.archive_pb2 import CheckArchiveRequest, CheckArchiveResponse, RecordBackupRequest
+from utils.rpc.channel import Channel
+from utils.rpc.errors import ServiceError
+
+# A daily backup may be late by a day before the owner is told.
+BACKUP_DAYS_MAX: Final = 2
+_DAY_MS: Final = 86_400_000
+_PROBE_TIMEOUT_S: Final = 2.0
+# The queue may have to write all its orders again.
+_ARCHIVE_TIMEOUT_S: Final = 60.0
+
+
+@dataclass(frozen=True, kw_only=True)
+class Nodes:
+    """The host:port of every process to check. `utils.config.from_environment` can read them."""
+
+    database: tuple[str, ...] = variable("DB_NODES", default=())
+    queue: tuple[str, ...] = variable("ORDER_QUEUE", default=())
+    executors: tuple[str, ...] = variable("ORDER_EXECUTOR", default=())
+    payment: tuple[str, ...] = variable("PAYMENT_SERVICE", default=())
+    verification: tuple[str, ...] = variable("TRANSACTION_VERIFICATION", default=())
+    fraud_detection: tuple[str, ...] = variable("FRAUD_DETECTION", default=())
+    suggestions: tuple[str, ...] = variable("SUGGESTIONS", default=())
+
+
+# For each field of Nodes: what the owner calls the service, and what happens without it.
+_SERVICES: Final = {
+    "database": ("inventory", "Orders wait, and books cannot be changed."),
+    "queue": ("order storage", "Customers cannot order."),
+    "executors": ("order processing", "New orders wait."),
+    "payment": ("payment service", "Payments and refunds wait."),
+    "verification": ("order check", "Customers cannot order."),
+    "fraud_detection": ("fraud check", "Customers cannot order."),
+    "suggestions": ("search service", "Customers can order, but see no covers or recommendations."),
+}
+
+
+class Problem(msgspec.Struct, frozen=True):
+    kind: Literal["node", "backup", "records"]
+    text: str
+
+
+def problems(shop: Shop, nodes: Nodes) -> list[Problem]:
+    """Returns what the owner should know, within a few seconds. A service that does not respond is such a problem."""
+
+    async def ask_all() -> list[Problem]:
+        services = (_service_problems(shop, getattr(nodes, field), *words) for field, words in _SERVICES.items())
+        return [problem for found in await asyncio.gather(*services, _archive_problems(shop)) for problem in found]
+
+    return shop.run(ask_all)
+
+
+def check_archive(shop: Shop, *, thorough: bool = False) -> CheckArchiveResponse:
+    """Has the queue write again what PostgreSQL lacks. Returns what is still missing, and what a backup would cover."""
+    request = CheckArchiveRequest(thorough=thorough)
+    status: CheckArchiveResponse = shop.run(shop.archive.CheckArchive, request, timeout=_ARCHIVE_TIMEOUT_S)
+    return status
+
+
+def record_backup(shop: Shop, recorded_up_to: int) -> None:
+    """Records a finished backup. `recorded_up_to` is from a `check_archive` that returned before the backup began."""
+    shop.run(shop.archive.RecordBackup, RecordBackupRequest(recorded_up_to=recorded_up_to), timeout=_ARCHIVE_TIMEOUT_S)
+
+
+def last_backup_ms(shop: Shop) -> int:
+    """Returns when the last backup finished, in Unix milliseconds, or 0 if none is recorded."""
+    return int(shop.run(shop.archive.CheckArchive, CheckArchiveRequest(), timeout=_PROBE_TIMEOUT_S).last_backup_ms)
+
+
+def archive_problems(status: CheckArchiveResponse) -> list[Problem]:
+    found = []
+    if status.missing:
+        text = f"The order history has lost {_orders(status.missing)}. Restore the history from your last backup."
+        found.append(Problem("records", text))
+    if status.unprotected:
+        text = f"Only one disk has the history of {_orders(status.unprotected)}. Make a backup now."
+        found.append(Problem("records", text))
+    days = int(time.time() * 1_000 - status.last_backup_ms) // _DAY_MS
+    # A demonstration shop that was never backed up has nothing to lose.
+    if not status.last_backup_ms and status.is_live:
+        found.append(Problem("backup", "The shop has no backup yet."))
+    elif status.last_backup_ms and days >= BACKUP_DAYS_MAX:
+        found.append(Problem("backup", f"The last backup is {days} days old."))
+    return found
+
+
+def _orders(count: int) -> str:
+    return "1 older order" if count == 1 else f"{count:,} older orders"
+
+
+async def _archive_problems(shop: Shop) -> list[Problem]:
+    try:
+        return archive_problems(await shop.archive.CheckArchive(CheckArchiveRequest(), timeout=_PROBE_TIMEOUT_S))
+    except (ServiceError, ShopError):
+        return [Problem("records", "The order history is unavailable, so the last backup cannot be checked.")]
+
+
+async def _service_problems(shop: Shop, addresses: tuple[str, ...], name: str, effect: str) -> list[Problem]:
+    # A node of a cluster is healthy only while it knows a leader, so one healthy node means that the cluster works.
+    healthy = await asyncio.gather(*(_is_healthy(shop, address) for address in addresses))
+    down = [address for address, is_healthy in zip(addresses, healthy, strict=True) if not is_healthy]
+    if not down:
+        return []
+    if not any(healthy):
+        return [Problem("node", f"The {name} is down. {effect}")]
+    servers = f"{len(down)} of the {len(addresses)} servers for {name} {'is' if len(down) == 1 else 'are'} down"
+    return [Problem("node", f"{servers} ({', '.join(down)}). The shop still works, but another failure may stop it.")]
+
+
+async def _is_healthy(shop: Shop, address: str) -> bool:
+    async with contextlib.aclosing(Channel(address, shop.credentials)) as channel:
+        stub: Any = health_pb2_grpc.HealthStub(channel)
+        try:
+            response = await stub.Check(health_pb2.HealthCheckRequest(), timeout=_PROBE_TIMEOUT_S)
+        except ServiceError:
+            return False
+    return bool(response.status == health_pb2.HealthCheckResponse.SERVING)

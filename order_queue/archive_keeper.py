@@ -1,0 +1,121 @@
+"""Keeps PostgreSQL complete after it has lost its disk. The keeper runs only on the queue's leader.
+
+| PostgreSQL | the keeper |
+|---|---|
+| is slow or down | clears nothing for eviction, so the orders stay in the queue |
+| has restarted, perhaps empty or from an old copy | compares every order in the queue, and writes those that differ |
+| lacks orders that were evicted | counts them and raises an alarm, until they are restored from a backup |
+
+Writes are idempotent and never replace a newer row, so a deposed leader does no harm.
+"""
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+import psycopg
+
+from order_queue.archive_store import ArchiveStore, LastBackup
+from order_queue.queue_machine import QueueMachine
+from order_queue.wakeups import UNRECORDED, Wakeups
+from utils.domain.order_record import OrderRecord
+from utils.observe.logging import get_logger
+from utils.raft.consensus import Consensus
+
+log = get_logger()
+
+CHECK_INTERVAL_S: Final = 5.0
+# Decoding a batch blocks the event loop.
+_BATCH: Final = 200
+
+
+class ArchiveKeeper:
+    """Every method except `run` may raise psycopg.Error, OSError or TimeoutError."""
+
+    def __init__(self, node: Consensus, machine: QueueMachine, wakeups: Wakeups, store: ArchiveStore) -> None:
+        self._node = node
+        self._machine = machine
+        self._wakeups = wakeups
+        self._store = store
+        self._lock = asyncio.Lock()
+        # The term and PostgreSQL's incarnation in which all orders were last compared.
+        self._compared: tuple[int, str] | None = None
+        # PostgreSQL must have `_expected` orders that were completed up to the log index `_expected_at`.
+        self._expected = self._expected_at = 0
+        # The number of evicted orders that PostgreSQL lacks.
+        self.missing = 0
+
+    async def run(self) -> None:
+        task = asyncio.current_task()
+        assert task is not None
+        try:
+            # A PostgreSQL error that coincides with a cancellation hides the CancelledError, so check explicitly.
+            while not task.cancelling():
+                await asyncio.sleep(CHECK_INTERVAL_S)
+                try:
+                    if self._node.status.ready:
+                        await self.check()
+                except (psycopg.Error, OSError, TimeoutError) as error:
+                    log.info("could not check the order records", error=str(error))
+        finally:
+            await self._store.close()
+
+    async def check(self, *, thorough: bool = False) -> None:
+        """Writes the orders that PostgreSQL may have lost, and updates `missing`."""
+        async with self._lock:
+            now = (self._node.status.term, await self._store.incarnation())
+            if thorough or now != self._compared:
+                await self._store.prepare_last_backup()
+                await self._compare_all()
+            elif not self.missing:
+                return
+            missing = max(0, self._expected - await self._store.count_completed(self._expected_at))
+            if missing > self.missing:
+                log.error("alarm: PostgreSQL has lost order records; restore them from a backup", orders=missing)
+            self._compared, self.missing = now, missing
+
+    async def clear_for_eviction(self, up_to_index: int, orders_max: int, *, is_forced: bool) -> int:
+        """Returns the index up to which orders may be evicted, after making sure that PostgreSQL has them.
+
+        `is_forced` means that the queue is out of memory. A live shop then evicts even what no backup has.
+        """
+        await self.check()
+        backed_up_to = (await self._store.last_backup()).up_to_index
+        if self._machine.is_live and not is_forced:
+            up_to_index = min(up_to_index, backed_up_to)
+        records = await self._repair(self._machine.evictable(up_to_index, orders_max))
+        if unprotected := sum(record.changed_index > backed_up_to for record in records):
+            await self._store.add_unprotected(unprotected)
+            if self._machine.is_live:
+                log.warning("evicting orders that are in no backup", orders=unprotected)
+        return up_to_index if records else 0
+
+    async def last_backup(self) -> LastBackup:
+        last = await self._store.last_backup()
+        evicted = self._machine.completed_count - self._machine.remembered_count
+        return last if last.finished_at_ms else LastBackup(unprotected=max(0, evicted - self.missing))
+
+    async def record_backup(self, up_to_index: int) -> None:
+        await self.check()
+        await self._store.record_backup(up_to_index)
+
+    async def _compare_all(self) -> None:
+        order_ids, expected = self._machine.completed_ids(), self._machine.completed_count
+        # The node's status may lag behind the state machine. The orders of those last entries are still in memory.
+        index = self._node.status.last_applied
+        for start in range(0, len(order_ids), _BATCH):
+            records = await self._repair(order_ids[start : start + _BATCH])
+            index = max([index, *(record.ended_index for record in records)])
+        self._expected, self._expected_at = expected, index
+
+    async def _repair(self, order_ids: Sequence[str]) -> list[OrderRecord]:
+        """Writes those of the orders whose latest change PostgreSQL lacks. Returns the records of all of them."""
+        # A backup needs PostgreSQL to hold nothing that is newer than its capture of the queue.
+        while self._wakeups.is_paused:
+            await self._wakeups.wait(UNRECORDED)
+        records = [record for record in map(self._machine.record, order_ids) if record is not None]
+        stored = await self._store.changed_indexes(order_ids) if records else {}
+        if lacking := [record for record in records if stored.get(record.order_id, 0) < record.changed_index]:
+            await self._store.write(lacking)
+            log.info("wrote order records that PostgreSQL lacked", orders=len(lacking))
+        return records

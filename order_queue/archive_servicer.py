@@ -1,0 +1,67 @@
+"""ArchiveService: the state of the order records in PostgreSQL, for backups and for recovery."""
+
+import contextlib
+from collections.abc import Iterator
+from typing import Any
+
+import psycopg
+
+from order_queue.archive_keeper import ArchiveKeeper
+from order_queue.listing_servicer import ListingServicer
+from order_queue.record_store import RecordStore
+from utils.observe.logging import get_logger
+from utils.pb import archive_pb2 as pb, archive_pb2_grpc, fulfilment_pb2
+from utils.rpc.errors import InvalidArgument, Unavailable
+
+log = get_logger()
+
+
+class ArchiveServicer(ListingServicer, archive_pb2_grpc.ArchiveServiceServicer):
+    def __init__(self, *shared: Any, archive: RecordStore | None, keeper: ArchiveKeeper | None = None) -> None:
+        """Without PostgreSQL there is no keeper. Nothing is evicted then, so nothing can be missing."""
+        super().__init__(*shared, archive=archive)
+        self._keeper = keeper
+
+    async def CheckArchive(self, request: pb.CheckArchiveRequest, context: Any) -> pb.CheckArchiveResponse:
+        await self._confirm_leadership(context)
+        response = pb.CheckArchiveResponse(is_live=self._machine.is_live)
+        if self._keeper is not None:
+            unrecorded = self._machine.first_unrecorded_index
+            response.recorded_up_to = unrecorded - 1 if unrecorded else self._node.status.last_applied
+            with _postgres_errors():
+                await self._keeper.check(thorough=request.thorough)
+                last = await self._keeper.last_backup()
+            response.missing = self._keeper.missing
+            response.unprotected, response.last_backup_ms = last.unprotected, last.finished_at_ms
+        return response
+
+    async def RecordBackup(self, request: pb.RecordBackupRequest, context: Any) -> pb.RecordBackupResponse:
+        await self._confirm_leadership(context)
+        if request.recorded_up_to > self._node.status.last_applied:
+            raise InvalidArgument(f"the queue's log has not reached index {request.recorded_up_to}")
+        if self._keeper is not None:
+            with _postgres_errors():
+                await self._keeper.record_backup(request.recorded_up_to)
+        return pb.RecordBackupResponse()
+
+    async def ListOutcomes(
+        self, request: fulfilment_pb2.ListOrdersRequest, context: Any
+    ) -> fulfilment_pb2.ListOrdersResponse:
+        await self._confirm_leadership(context)
+        if self._keeper is not None and self._machine.completed_count:
+            # A PostgreSQL that has just lost its disk would otherwise pass for a shop without orders.
+            with _postgres_errors():
+                await self._keeper.check()
+        page = await self.ListOrders(fulfilment_pb2.ListOrdersRequest(after=request.after), context)
+        for record in page.orders:
+            record.ClearField("delivery")
+        return page
+
+
+@contextlib.contextmanager
+def _postgres_errors() -> Iterator[None]:
+    try:
+        yield
+    except (psycopg.Error, OSError, TimeoutError) as error:
+        log.warning("cannot check the order records", error=str(error))
+        raise Unavailable("PostgreSQL is unavailable: try again later") from None

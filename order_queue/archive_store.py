@@ -1,0 +1,75 @@
+"""The queries with which the queue checks PostgreSQL, and the record of the last backup."""
+
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from order_queue.record_store import RecordStore
+
+# The table is lost together with the orders, after which the shop acts as if it had no backup. That is the safe side,
+# so the table needs neither a replica nor a place in a backup.
+_LAST_BACKUP: Final = """
+CREATE TABLE IF NOT EXISTS last_backup (
+    is_only_row    boolean PRIMARY KEY DEFAULT true CHECK (is_only_row),
+    finished_at_ms bigint NOT NULL,
+    up_to_index    bigint NOT NULL,
+    unprotected    bigint NOT NULL
+)
+"""
+_RECORD_BACKUP: Final = """
+INSERT INTO last_backup VALUES (true, extract(epoch FROM now()) * 1000, %s, 0) ON CONFLICT (is_only_row) DO UPDATE
+SET finished_at_ms = EXCLUDED.finished_at_ms, up_to_index = EXCLUDED.up_to_index, unprotected = 0
+WHERE last_backup.up_to_index <= EXCLUDED.up_to_index
+"""
+_INCARNATION: Final = "SELECT concat(pg_postmaster_start_time(), pg_relation_filenode('order_records')) AS incarnation"
+_CHANGED: Final = """
+SELECT order_id, greatest(changed_index, ended_index) AS changed_index FROM order_records WHERE order_id = ANY(%s)
+"""
+
+
+class LastBackup(msgspec.Struct, frozen=True):
+    # 0 if no backup is recorded.
+    finished_at_ms: int = 0
+    # The backup has every change up to this index of the queue's log.
+    up_to_index: int = 0
+    # The number of orders that were evicted with a later change.
+    unprotected: int = 0
+
+
+class ArchiveStore(RecordStore):
+    async def incarnation(self) -> str:
+        """Returns a value that changes whenever the server restarts, or the table is replaced or truncated."""
+        async with self._cursor() as cursor:
+            (row,) = await (await cursor.execute(_INCARNATION)).fetchall()
+        return str(row["incarnation"])
+
+    async def changed_indexes(self, order_ids: Sequence[str]) -> dict[str, int]:
+        """Returns the log index of the latest stored change, for each of these orders that PostgreSQL has."""
+        async with self._cursor() as cursor:
+            rows = await (await cursor.execute(_CHANGED, (list(order_ids),))).fetchall()
+        return {row["order_id"]: row["changed_index"] for row in rows}
+
+    async def count_completed(self, up_to_index: int) -> int:
+        async with self._cursor() as cursor:
+            query = "SELECT count(*) FROM order_records WHERE ended_index <= %s"
+            (row,) = await (await cursor.execute(query, (up_to_index,))).fetchall()
+        return int(row["count"])
+
+    async def prepare_last_backup(self) -> None:
+        """Creates the table that the remaining methods need."""
+        async with self._cursor() as cursor:
+            await cursor.execute(_LAST_BACKUP)
+
+    async def last_backup(self) -> LastBackup:
+        async with self._cursor() as cursor:
+            row = await (await cursor.execute("SELECT * FROM last_backup")).fetchone()
+        return msgspec.convert(row or {}, LastBackup)
+
+    async def record_backup(self, up_to_index: int) -> None:
+        async with self._cursor() as cursor:
+            await cursor.execute(_RECORD_BACKUP, (up_to_index,))
+
+    async def add_unprotected(self, orders: int) -> None:
+        async with self._cursor() as cursor:
+            await cursor.execute("UPDATE last_backup SET unprotected = unprotected + %s", (orders,))
