@@ -4,6 +4,7 @@ import asyncio
 from functools import partial
 from pathlib import Path
 
+from order_executor.backup_capture import capture_decisions
 from order_executor.bills import Bills
 from order_executor.bully.election import BullyElection
 from order_executor.bully.fenced_log_client import FencedLogClient
@@ -16,9 +17,11 @@ from order_executor.queue_client import OrderQueueClient
 from order_executor.retry_policy import OPERATION_TIMEOUT_S
 from order_executor.rotation import rotate_after
 from order_executor.servicer import ExecutorServicer
+from utils.backup_service import BackupServicer
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.engines import claim, consensus_node
 from utils.observe import metrics
+from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.billing_pb2_grpc import BillServiceStub, ProviderServiceStub
 from utils.pb.order_executor_pb2_grpc import add_OrderExecutorServiceServicer_to_server
 from utils.pb.story_pb2_grpc import add_StoryServiceServicer_to_server
@@ -77,10 +80,11 @@ class ExecutorNode:
         metrics.watch("bookstore.orders.in_flight", lambda: self.executor.orders_in_flight)
         self._server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
         self._member.add_to(self._server)
-        servicer = ExecutorServicer(self.election, self.executor)
+        servicer = ExecutorServicer(self.election, self.executor, ArchiveServiceStub(queue))  # type: ignore[arg-type]
         add_CoordinatorServiceServicer_to_server(servicer, self._server)  # type: ignore[arg-type]
         add_OrderExecutorServiceServicer_to_server(servicer, self._server)  # type: ignore[arg-type]
         add_StoryServiceServicer_to_server(servicer, self._server)  # type: ignore[arg-type]
+        BackupServicer(partial(capture_decisions, self.election)).add_to(self._server)
 
     async def run(self, stopping: asyncio.Event) -> None:
         """Runs until `stopping` is set. Raises LogDamagedError, and RuntimeError if the port is in use."""

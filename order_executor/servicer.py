@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from order_executor.commits import list_commits
 from order_executor.executor import Executor
 from order_executor.ports import Election
 from utils.pb import order_executor_pb2, story_pb2, two_phase_commit_pb2
@@ -10,14 +11,21 @@ from utils.pb.story_pb2_grpc import StoryServiceServicer
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceServicer
 from utils.rpc.convert import history_to_proto, order_id_from_proto
 from utils.rpc.errors import InvalidArgument
-from utils.two_phase_commit.convert import attempt_from_proto, attempt_to_proto, resolution_to_proto
+from utils.two_phase_commit.convert import (
+    attempt_from_proto,
+    attempt_to_proto,
+    position_from_proto,
+    resolution_to_proto,
+)
 
 # The maximum number of two-phase commit attempts in one Resolve request. Participants send smaller batches.
 ATTEMPTS_MAX = 1_024
 
 
 class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer, StoryServiceServicer):
-    def __init__(self, election: Election, executor: Executor) -> None:
+    def __init__(self, election: Election, executor: Executor, archive: Any = None) -> None:
+        """`archive` is a stub of the queue's ArchiveService, which only ListCommits needs."""
+        self._archive = archive
         self._election = election
         self._executor = executor
 
@@ -31,6 +39,12 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
         self._check_leads()
         resolutions = [resolution_to_proto(self._executor.resolve(attempt)) for attempt in attempts]
         return two_phase_commit_pb2.ResolveResponse(resolutions=resolutions)
+
+    async def ListCommits(
+        self, request: two_phase_commit_pb2.ListCommitsRequest, context: Any
+    ) -> two_phase_commit_pb2.ListCommitsResponse:
+        self._check_leads()
+        return await list_commits(self._archive, self._election, position_from_proto(request.after))
 
     async def GetExecutorStatus(
         self, request: order_executor_pb2.GetExecutorStatusRequest, context: Any

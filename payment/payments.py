@@ -69,7 +69,10 @@ class PaymentState(enum.StrEnum):
 
 
 class Payment(msgspec.Struct, frozen=True):
-    """An order's payment. `attempt` is the attempt that produced the current state."""
+    """An order's payment. `attempt` is the attempt that produced the current state.
+
+    Its epoch and number are 0 if the payment was rebuilt after the decision log had evicted the order.
+    """
 
     attempt: Attempt
     state: PaymentState

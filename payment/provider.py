@@ -23,6 +23,25 @@ class EventPage(msgspec.Struct, frozen=True):
     next: str = ""
 
 
+class LedgerLine(msgspec.Struct, frozen=True):
+    """See utils/pb/billing.proto."""
+
+    payment_id: str
+    amount_cents: int
+    currency: str
+    is_refund: bool = False
+    order_id: str = ""
+    order_number: str = ""
+    shop_name: str = ""
+
+
+class LedgerPage(msgspec.Struct, frozen=True):
+    lines: tuple[LedgerLine, ...] = ()
+    # The cursor of the next page. Empty on the last page.
+    next: str = ""
+    is_sandbox: bool = False
+
+
 class Provider(Protocol):
     """Performs the steps of utils/domain/bill_steps.py. A step returns None if there is nothing new.
 
@@ -43,6 +62,10 @@ class Provider(Protocol):
 
     async def events(self, since_ms: int, after: str = "") -> EventPage:
         """Lists what has happened at the provider. An event may be listed more than once."""
+
+    async def ledger(self, after: str = "") -> LedgerPage:
+        """Lists all payments, and all refunds that have not failed. A provider without records lists none."""
+        return LedgerPage()
 
     async def check(self, amount_cents: int, currency: str) -> None:
         """Raises FailedPrecondition, with a message for the customer, if the provider does not take the amount."""

@@ -7,6 +7,8 @@ import asyncio
 from collections.abc import Awaitable, Mapping
 from typing import Any, Final, TypeVar
 
+import msgspec
+
 from payment.provider import BilledOrder, ManualProvider, Provider
 from utils.domain.bill_events import Report
 from utils.domain.bill_steps import Step, StepKind
@@ -15,7 +17,7 @@ from utils.domain.order_number import order_number
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb, billing_pb2_grpc
 from utils.rpc.convert import order_record_from_proto, payment_method_from_proto
-from utils.rpc.errors import InvalidArgument, Unavailable
+from utils.rpc.errors import FailedPrecondition, InvalidArgument, Unavailable
 from utils.rpc.mirror import event_to_proto, struct_from_proto
 
 log = get_logger()
@@ -53,6 +55,11 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
             for order_id, event in page.entries:
                 response.entries.add(order_id=order_id, event=event_to_proto(event))
         return response
+
+    async def ListLedger(self, request: pb.ListLedgerRequest, context: Any) -> pb.ListLedgerResponse:
+        if (stripe := self._providers[PaymentMethod.STRIPE]) is None:
+            raise FailedPrecondition("STRIPE_SECRET_KEY is not set")
+        return pb.ListLedgerResponse(**msgspec.to_builtins(await _in_time(stripe.ledger(request.after))))
 
     async def CheckProvider(self, request: pb.CheckProviderRequest, context: Any) -> pb.CheckProviderResponse:
         provider = self._provider(payment_method_from_proto(request.method))

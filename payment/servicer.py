@@ -1,5 +1,6 @@
 """PaymentService: read-only queries for one order's payment and for the list of captures."""
 
+from collections.abc import Callable
 from typing import Any
 
 from payment.payments import Charge, Payments, PaymentState
@@ -15,7 +16,14 @@ _STATES = {state: pb.GetPaymentResponse.State.Value(f"STATE_{state.name}") for s
 
 
 class PaymentServicer(payment_pb2_grpc.PaymentServiceServicer):
-    def __init__(self, participant: JournalledParticipant[Charge], payments: Payments) -> None:
+    def __init__(
+        self,
+        participant: JournalledParticipant[Charge],
+        payments: Payments,
+        is_rebuilding: Callable[[], bool] = lambda: False,
+    ) -> None:
+        self._in_doubt = participant.in_doubt
+        self._is_rebuilding = is_rebuilding
         self._ask = participant.ask
         self._payments = payments
 
@@ -29,12 +37,15 @@ class PaymentServicer(payment_pb2_grpc.PaymentServiceServicer):
             state=_STATES[payment.state],
             amount_cents=payment.charge.amount_cents,
             confirmation_code=payment.confirmation_code,
-            attempt=attempt_to_proto(payment.attempt),
+            # A rebuilt payment may not know its attempt.
+            attempt=attempt_to_proto(payment.attempt) if payment.attempt.epoch else None,
             refund_code=payment.refund_code,
         )
 
     async def ListCaptures(self, request: pb.ListCapturesRequest, context: Any) -> pb.ListCapturesResponse:
         captures_max = min(request.max_captures or CAPTURES_MAX, CAPTURES_MAX)
+        is_rebuilding = self._is_rebuilding()
+        held = [] if request.after_order_id else [attempt.order_id for attempt in await self._in_doubt()]
         payments = await self._ask(lambda: self._payments.captures(request.after_order_id, captures_max))
         captures = [
             pb.Capture(
@@ -45,4 +56,4 @@ class PaymentServicer(payment_pb2_grpc.PaymentServiceServicer):
             )
             for payment in payments
         ]
-        return pb.ListCapturesResponse(captures=captures)
+        return pb.ListCapturesResponse(captures=captures, held_order_ids=held, is_rebuilding=is_rebuilding)

@@ -11,9 +11,10 @@ from stripe.params import EventListParams, RefundCreateParams, RefundListParams
 from stripe.params.checkout import SessionCreateParams
 
 from payment.config import StripeConfig
-from payment.provider import BilledOrder, EventPage, Provider, owed
+from payment.provider import BilledOrder, EventPage, LedgerPage, Provider, owed
 from payment.stripe_amounts import payable_units, to_units
 from payment.stripe_api import REQUEST_TIMEOUT_S, Refused, StoredFailure, StripeApi, UnknownId
+from payment.stripe_ledger import ledger_page
 from payment.stripe_objects import EVENT_SUBJECTS, Dispute, Event, Page, PaymentIntent, Refund, Session
 from utils.domain.bill import BillRefund, RefundState
 from utils.domain.bill_events import Expired, NotOpened, Opened, Report
@@ -160,6 +161,10 @@ class StripeProvider(Provider):
                 break
         # The oldest event comes first, so that a payment precedes its refund.
         return EventPage(tuple(reversed(entries)), cursor)
+
+    async def ledger(self, after: str = "") -> LedgerPage:
+        lines, cursor = await ledger_page(self._api, after, PAGE_SIZE)
+        return LedgerPage(lines, cursor, is_sandbox=not self._is_live)
 
     async def _entry(self, subject: Session | Refund | Dispute, order_ids: dict[str, str]) -> tuple[str, Report] | None:
         """Returns None for another program's object. `order_ids` caches the order of each payment that was read."""

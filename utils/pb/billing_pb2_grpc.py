@@ -349,6 +349,11 @@ class ProviderServiceStub:
                 request_serializer=utils_dot_pb_dot_billing__pb2.CheckProviderRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_billing__pb2.CheckProviderResponse.FromString,
                 _registered_method=True)
+        self.ListLedger = channel.unary_unary(
+                '/bookstore.v1.ProviderService/ListLedger',
+                request_serializer=utils_dot_pb_dot_billing__pb2.ListLedgerRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_billing__pb2.ListLedgerResponse.FromString,
+                _registered_method=True)
 
 
 class ProviderServiceServicer:
@@ -379,6 +384,13 @@ class ProviderServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ListLedger(self, request, context):
+        """Lists all payments and refunds at the provider. Fails with FAILED_PRECONDITION if no provider is configured.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_ProviderServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -396,6 +408,11 @@ def add_ProviderServiceServicer_to_server(servicer, server):
                     servicer.CheckProvider,
                     request_deserializer=utils_dot_pb_dot_billing__pb2.CheckProviderRequest.FromString,
                     response_serializer=utils_dot_pb_dot_billing__pb2.CheckProviderResponse.SerializeToString,
+            ),
+            'ListLedger': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListLedger,
+                    request_deserializer=utils_dot_pb_dot_billing__pb2.ListLedgerRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_billing__pb2.ListLedgerResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -481,6 +498,33 @@ class ProviderService:
             '/bookstore.v1.ProviderService/CheckProvider',
             utils_dot_pb_dot_billing__pb2.CheckProviderRequest.SerializeToString,
             utils_dot_pb_dot_billing__pb2.CheckProviderResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListLedger(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.ProviderService/ListLedger',
+            utils_dot_pb_dot_billing__pb2.ListLedgerRequest.SerializeToString,
+            utils_dot_pb_dot_billing__pb2.ListLedgerResponse.FromString,
             options,
             channel_credentials,
             insecure,

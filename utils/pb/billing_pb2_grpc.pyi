@@ -100,6 +100,8 @@ class ProviderServiceStub:
     """Checks that a new bill could be collected. Fails with FAILED_PRECONDITION, and a message for the customer, if the
     provider does not take the amount.
     """
+    ListLedger: _aio.UnaryUnaryMultiCallable[_billing_pb2.ListLedgerRequest, _billing_pb2.ListLedgerResponse]
+    """Lists all payments and refunds at the provider. Fails with FAILED_PRECONDITION if no provider is configured."""
 
 class ProviderServiceServicer(metaclass=_abc_1.ABCMeta):
     """Served by the payment service, which alone has the provider's key and keeps no state about bills. Every method fails
@@ -133,5 +135,13 @@ class ProviderServiceServicer(metaclass=_abc_1.ABCMeta):
         """Checks that a new bill could be collected. Fails with FAILED_PRECONDITION, and a message for the customer, if the
         provider does not take the amount.
         """
+
+    @_abc_1.abstractmethod
+    def ListLedger(
+        self,
+        request: _billing_pb2.ListLedgerRequest,
+        context: _aio.ServicerContext[_billing_pb2.ListLedgerRequest, _abc.Awaitable[_billing_pb2.ListLedgerResponse]],
+    ) -> _abc.Awaitable[_billing_pb2.ListLedgerResponse]:
+        """Lists all payments and refunds at the provider. Fails with FAILED_PRECONDITION if no provider is configured."""
 
 def add_ProviderServiceServicer_to_server(servicer: ProviderServiceServicer, server: _aio.Server) -> None: ...

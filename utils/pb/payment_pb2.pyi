@@ -157,16 +157,26 @@ class ListCapturesResponse(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     CAPTURES_FIELD_NUMBER: _builtins.int
+    HELD_ORDER_IDS_FIELD_NUMBER: _builtins.int
+    IS_REBUILDING_FIELD_NUMBER: _builtins.int
+    is_rebuilding: _builtins.bool
+    """True while a new journal is being filled from the order records, so that captures may be missing."""
     @_builtins.property
     def captures(self) -> _containers.RepeatedCompositeFieldContainer[Global___Capture]: ...
+    @_builtins.property
+    def held_order_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The orders that are prepared and wait for a decision. Only the first page has them."""
+
     def __init__(
         self,
         *,
         captures: _abc.Iterable[Global___Capture] | None = ...,
+        held_order_ids: _abc.Iterable[_builtins.str] | None = ...,
+        is_rebuilding: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["captures", b"captures"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["captures", b"captures", "held_order_ids", b"held_order_ids", "is_rebuilding", b"is_rebuilding"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

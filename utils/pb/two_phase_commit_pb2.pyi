@@ -501,3 +501,104 @@ class Resolution(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___Resolution: _TypeAlias = Resolution  # noqa: Y015
+
+@_typing.final
+class ListCommitsRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    AFTER_FIELD_NUMBER: _builtins.int
+    after: _builtins.int
+    """The page starts after this index of the queue's log."""
+    def __init__(
+        self,
+        *,
+        after: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after", b"after"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListCommitsRequest: _TypeAlias = ListCommitsRequest  # noqa: Y015
+
+@_typing.final
+class CommittedOrder(_message.Message):
+    """A committed order, as the queue and the decision log know it."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ORDER_ID_FIELD_NUMBER: _builtins.int
+    POSITION_FIELD_NUMBER: _builtins.int
+    AMOUNT_CENTS_FIELD_NUMBER: _builtins.int
+    INSTRUMENT_FIELD_NUMBER: _builtins.int
+    ATTEMPT_FIELD_NUMBER: _builtins.int
+    CONFIRMATION_CODE_FIELD_NUMBER: _builtins.int
+    REFUND_CODE_FIELD_NUMBER: _builtins.int
+    order_id: _builtins.str
+    position: _builtins.int
+    amount_cents: _builtins.int
+    confirmation_code: _builtins.str
+    """Empty until the order is completed."""
+    refund_code: _builtins.str
+    """Empty until a refund is complete."""
+    @_builtins.property
+    def instrument(self) -> _order_pb2.PaymentInstrument: ...
+    @_builtins.property
+    def attempt(self) -> Global___Attempt:
+        """Absent once the decision log has evicted the decision."""
+
+    def __init__(
+        self,
+        *,
+        order_id: _builtins.str = ...,
+        position: _builtins.int = ...,
+        amount_cents: _builtins.int = ...,
+        instrument: _order_pb2.PaymentInstrument | None = ...,
+        attempt: Global___Attempt | None = ...,
+        confirmation_code: _builtins.str = ...,
+        refund_code: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["attempt", b"attempt", "instrument", b"instrument"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "attempt", b"attempt", "confirmation_code", b"confirmation_code", "instrument", b"instrument", "order_id", b"order_id", "position", b"position", "refund_code", b"refund_code"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CommittedOrder: _TypeAlias = CommittedOrder  # noqa: Y015
+
+@_typing.final
+class ListCommitsResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ORDERS_FIELD_NUMBER: _builtins.int
+    UNSETTLED_FIELD_NUMBER: _builtins.int
+    NEXT_FIELD_NUMBER: _builtins.int
+    FINISHED_BELOW_FIELD_NUMBER: _builtins.int
+    next: _builtins.int
+    """The `after` for the next page, or 0 if this is the last page."""
+    finished_below: _builtins.int
+    """See PrepareRequest."""
+    @_builtins.property
+    def orders(self) -> _containers.RepeatedCompositeFieldContainer[Global___CommittedOrder]: ...
+    @_builtins.property
+    def unsettled(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """The positions of this page's orders that are undecided or are being refunded. Their outcome may still depend on a
+        response that the participant gave earlier.
+        """
+
+    def __init__(
+        self,
+        *,
+        orders: _abc.Iterable[Global___CommittedOrder] | None = ...,
+        unsettled: _abc.Iterable[_builtins.int] | None = ...,
+        next: _builtins.int = ...,
+        finished_below: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["finished_below", b"finished_below", "next", b"next", "orders", b"orders", "unsettled", b"unsettled"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListCommitsResponse: _TypeAlias = ListCommitsResponse  # noqa: Y015

@@ -202,6 +202,11 @@ class CoordinatorServiceStub:
                 request_serializer=utils_dot_pb_dot_two__phase__commit__pb2.ResolveRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_two__phase__commit__pb2.ResolveResponse.FromString,
                 _registered_method=True)
+        self.ListCommits = channel.unary_unary(
+                '/bookstore.v1.CoordinatorService/ListCommits',
+                request_serializer=utils_dot_pb_dot_two__phase__commit__pb2.ListCommitsRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_two__phase__commit__pb2.ListCommitsResponse.FromString,
+                _registered_method=True)
 
 
 class CoordinatorServiceServicer:
@@ -215,6 +220,13 @@ class CoordinatorServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ListCommits(self, request, context):
+        """Lets a participant that has lost its disk rebuild its records. UNAVAILABLE while the queue cannot list its orders.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_CoordinatorServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -222,6 +234,11 @@ def add_CoordinatorServiceServicer_to_server(servicer, server):
                     servicer.Resolve,
                     request_deserializer=utils_dot_pb_dot_two__phase__commit__pb2.ResolveRequest.FromString,
                     response_serializer=utils_dot_pb_dot_two__phase__commit__pb2.ResolveResponse.SerializeToString,
+            ),
+            'ListCommits': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListCommits,
+                    request_deserializer=utils_dot_pb_dot_two__phase__commit__pb2.ListCommitsRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_two__phase__commit__pb2.ListCommitsResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -252,6 +269,33 @@ class CoordinatorService:
             '/bookstore.v1.CoordinatorService/Resolve',
             utils_dot_pb_dot_two__phase__commit__pb2.ResolveRequest.SerializeToString,
             utils_dot_pb_dot_two__phase__commit__pb2.ResolveResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListCommits(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.CoordinatorService/ListCommits',
+            utils_dot_pb_dot_two__phase__commit__pb2.ListCommitsRequest.SerializeToString,
+            utils_dot_pb_dot_two__phase__commit__pb2.ListCommitsResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -54,6 +54,8 @@ class CoordinatorServiceStub:
     def __init__(self, channel: _aio.Channel) -> None: ...
     Resolve: _aio.UnaryUnaryMultiCallable[_two_phase_commit_pb2.ResolveRequest, _two_phase_commit_pb2.ResolveResponse]
     """Tells a participant in doubt how its attempts were decided."""
+    ListCommits: _aio.UnaryUnaryMultiCallable[_two_phase_commit_pb2.ListCommitsRequest, _two_phase_commit_pb2.ListCommitsResponse]
+    """Lets a participant that has lost its disk rebuild its records. UNAVAILABLE while the queue cannot list its orders."""
 
 class CoordinatorServiceServicer(metaclass=_abc_1.ABCMeta):
     """Served by the leader of the executors. A follower returns NotLeader."""
@@ -65,5 +67,13 @@ class CoordinatorServiceServicer(metaclass=_abc_1.ABCMeta):
         context: _aio.ServicerContext[_two_phase_commit_pb2.ResolveRequest, _abc.Awaitable[_two_phase_commit_pb2.ResolveResponse]],
     ) -> _abc.Awaitable[_two_phase_commit_pb2.ResolveResponse]:
         """Tells a participant in doubt how its attempts were decided."""
+
+    @_abc_1.abstractmethod
+    def ListCommits(
+        self,
+        request: _two_phase_commit_pb2.ListCommitsRequest,
+        context: _aio.ServicerContext[_two_phase_commit_pb2.ListCommitsRequest, _abc.Awaitable[_two_phase_commit_pb2.ListCommitsResponse]],
+    ) -> _abc.Awaitable[_two_phase_commit_pb2.ListCommitsResponse]:
+        """Lets a participant that has lost its disk rebuild its records. UNAVAILABLE while the queue cannot list its orders."""
 
 def add_CoordinatorServiceServicer_to_server(servicer: CoordinatorServiceServicer, server: _aio.Server) -> None: ...

@@ -32,6 +32,9 @@ _T = TypeVar("_T")
 # An SQL function that a schema migration can call.
 Function = Callable[[bytes], bytes | int | None]
 
+# This file lies beside a journal that may still lack records, because it is being rebuilt after the loss of its disk.
+REBUILDING_FILE = "rebuilding"
+
 # The first migration, which creates the participant's tables. Do not edit it: released versions have already run it.
 RECORDS = """
 CREATE TABLE records (order_id TEXT PRIMARY KEY, record BLOB NOT NULL, prepared INTEGER NOT NULL) WITHOUT ROWID;
@@ -170,14 +173,15 @@ class JournalledParticipant(Generic[Work]):
         """
         self._journal = journal
         self._resource_manager = business
-        self._records = StoredRecords(journal.database, record)
-        self._core = ParticipantCore(business, self._records, host=host)
+        # Use the records only inside `ask`.
+        self.records = StoredRecords(journal.database, record)
+        self._core = ParticipantCore(business, self.records, host=host)
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="journal")
         self._requests: Batcher[Callable[[], Any], Any] = Batcher(self._run_batch, items_max=1_024, calls_max=1)
 
     async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
         def vote() -> list[Vote]:
-            self._records.finish_below(finished_below)
+            self.records.finish_below(finished_below)
             return [
                 self._core.prepare(one.attempt, one.position, self._resource_manager.work(one), one.clock)
                 for one in transactions
@@ -192,10 +196,10 @@ class JournalledParticipant(Generic[Work]):
         return await self.ask(lambda: self._resource_manager.compensate(compensation))
 
     async def in_doubt(self) -> Sequence[Attempt]:
-        return await self.ask(self._records.in_doubt)
+        return await self.ask(self.records.in_doubt)
 
     async def story(self, order_id: str) -> EventHistory:
-        record = await self.ask(lambda: self._records.get(order_id))
+        record = await self.ask(lambda: self.records.get(order_id))
         return record.story if record is not None else ()
 
     async def ask(self, question: Callable[[], _T]) -> _T:
@@ -204,6 +208,10 @@ class JournalledParticipant(Generic[Work]):
         if isinstance(result, ServiceError):
             raise result
         return result
+
+    async def between_transactions(self, use: Callable[[sqlite3.Connection], _T]) -> _T:
+        """Calls `use` in the journal's thread while no transaction is open. Its errors go to the caller."""
+        return await asyncio.get_running_loop().run_in_executor(self._thread, use, self._journal.database)
 
     async def close(self) -> None:
         await self._requests.close()

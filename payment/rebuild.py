@@ -1,0 +1,130 @@
+"""Rebuilds a lost journal from the order records and the decision log.
+
+The service cannot tell a new shop from a lost disk, so it fills every new journal, and in a new shop finds nothing to
+add. It serves meanwhile: a new order needs no old record, and the coordinator retries a commit or a refund that finds
+none. A lost vote needs no repair unless it led to a commit.
+
+| what happens | the result |
+|---|---|
+| The executors, the queue or PostgreSQL is slow or down. | The page is requested again. |
+| This process crashes. | The marker file is still there, so the rebuild starts over. Every step is idempotent. |
+| A vote or a refund from the lost journal takes effect later. | Unsettled orders are read again until they settle. |
+"""
+
+import asyncio
+import contextlib
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from payment.payments import Charge, Payment, Payments, PaymentState
+from payment.simulated_gateway import SimulatedGateway
+from utils.durable_files import sync_directory, write_durably
+from utils.observe.logging import get_logger
+from utils.pb import two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
+from utils.rpc.cluster import ClusterChannel
+from utils.rpc.convert import instrument_from_proto
+from utils.rpc.errors import ServiceError
+from utils.rpc.transport import backoff_s
+from utils.two_phase_commit.convert import attempt_from_proto
+from utils.two_phase_commit.io.journal import REBUILDING_FILE, JournalledParticipant
+from utils.two_phase_commit.messages import Attempt
+from utils.two_phase_commit.participant import Phase, Record
+
+log = get_logger()
+
+_TIMEOUT_S: Final = 15.0
+_PAUSE_S_MAX: Final = 1.0
+
+
+def mark_if_new(journal: Path) -> Path:
+    """Call this before opening the journal. Returns the marker file, which exists until a new journal is complete."""
+    marker = journal.with_name(REBUILDING_FILE)
+    if not journal.exists() or not journal.stat().st_size:
+        journal.parent.mkdir(parents=True, exist_ok=True)
+        write_durably(marker, "")
+    return marker
+
+
+class Rebuild:
+    def __init__(
+        self, participant: JournalledParticipant[Charge], payments: Payments, gateway: SimulatedGateway
+    ) -> None:
+        self._participant = participant
+        self._payments = payments
+        self._gateway = gateway
+        self._restored = 0
+
+    async def run_if_marked(self, marker: Path, executors: Sequence[str]) -> None:
+        if not await asyncio.to_thread(marker.exists):
+            return
+        async with contextlib.aclosing(ClusterChannel(executors)) as channel:
+            await self.run(two_phase_commit_pb2_grpc.CoordinatorServiceStub(channel))  # type: ignore[arg-type]
+        await asyncio.to_thread(marker.unlink)
+        await asyncio.to_thread(sync_directory, marker.parent)
+
+    async def run(self, coordinator: Any) -> None:
+        """Returns once the journal has every committed order. `coordinator` is a stub of CoordinatorService."""
+        page = await self._restore_page(coordinator, 0)
+        unsettled = set(page.unsettled)
+        while page.next:
+            page = await self._restore_page(coordinator, page.next)
+            unsettled.update(page.unsettled)
+        # Later orders are not followed, because this journal has had their votes from the start.
+        while waiting := sorted(unsettled):
+            await asyncio.sleep(_PAUSE_S_MAX)
+            while waiting:
+                page = await self._restore_page(coordinator, waiting[0] - 1)
+                read = {position for position in waiting if not page.next or position <= page.next}
+                unsettled -= read - set(page.unsettled)
+                waiting = waiting[len(read) :]
+        log.info("the journal is complete", restored=self._restored)
+
+    async def _restore_page(self, coordinator: Any, after: int) -> pb.ListCommitsResponse:
+        tries = 0
+        while True:
+            try:
+                page = await coordinator.ListCommits(pb.ListCommitsRequest(after=after), timeout=_TIMEOUT_S)
+                restored = await self._participant.ask(lambda: self._restore_all(page))  # noqa: B023 - awaited here
+                break
+            except ServiceError as error:
+                tries += 1
+                if tries.bit_count() == 1:
+                    log.info("the new journal cannot be compared with the orders yet", error=str(error), tries=tries)
+            await asyncio.sleep(backoff_s(tries, _PAUSE_S_MAX))
+        if restored and not self._restored:
+            log.error("alarm: the journal was lost, and is being rebuilt from the order records")
+        self._restored += restored
+        return page  # type: ignore[no-any-return]
+
+    def _restore_all(self, page: pb.ListCommitsResponse) -> int:
+        self._participant.records.finish_below(page.finished_below)
+        return sum(self._restore(order) for order in page.orders)
+
+    def _restore(self, order: pb.CommittedOrder) -> bool:
+        """Returns whether the journal lacked anything."""
+        records, is_changed = self._participant.records, False
+        # The attempt of an evicted decision is unknown. Such an order is never prepared again, so it needs no record.
+        attempt, code = Attempt(order.order_id, 0, 0), order.confirmation_code
+        if order.HasField("attempt"):
+            attempt = attempt_from_proto(order.attempt)
+            code = code or self._gateway.confirmation_code(attempt)
+            record = records.get(order.order_id)
+            if record is not None and (record.attempt, record.phase) == (attempt, Phase.PREPARED):
+                # This journal has the vote, and the decision is on its way.
+                return False
+            if is_changed := record is None or record.phase is not Phase.COMMITTED:
+                records.put(Record(attempt, Phase.COMMITTED, order.position, confirmation_code=code))
+        charge = Charge(order.amount_cents, instrument_from_proto(order.instrument))
+        if not charge.instrument.method.is_simulated:
+            return is_changed
+        payment = before = self._payments.get(order.order_id)
+        if payment is None or not payment.was_captured:
+            payment = Payment(attempt, PaymentState.CAPTURED, charge, code)
+        if order.refund_code:
+            payment = replace(payment, state=PaymentState.REFUNDED, refund_code=order.refund_code)
+        if payment != before:
+            self._payments.put(payment)
+        return is_changed or payment != before
