@@ -217,7 +217,7 @@ class VerificationClient:
         return Finding(
             _outcome(Service.FRAUD_DETECTION, response.outcome),
             risk_score=response.risk_score,
-            review_reasons=tuple(map(convert.reason_from_proto, response.signals)) if response.review else (),
+            review_reasons=_review_reasons(response),
         )
 
     async def _suggest_books(self, order: PricedCheckout, run: VerificationRun) -> Finding:
@@ -262,6 +262,12 @@ class VerificationClient:
 
 def _run_id(run: VerificationRun) -> verification_pb2.RunId:
     return verification_pb2.RunId(order_id=run.order_id, run=run.run)
+
+
+def _review_reasons(response: fraud_detection_pb2.DetectFraudResponse) -> tuple[Reason, ...]:
+    """The owner reads these reasons, so any advice to the customer is left out."""
+    signals = response.signals if response.review else ()
+    return tuple(Reason(signal.code, signal.message.partition("; please ")[0], signal.field) for signal in signals)
 
 
 def _outcome(service: Service, message: verification_pb2.RunOutcome) -> ServiceResult:

@@ -112,3 +112,17 @@ async def test_a_bad_message_holds_up_neither_the_others_nor_shutdown(
             await outbox_becomes(queue, 11, "skipped", "skipped")
             await outbox_becomes(queue, 12, "sent", "skipped")
             await outbox_becomes(queue, 2, "waiting", "waiting")
+
+
+async def test_a_message_that_is_always_refused_becomes_undeliverable_but_an_outage_loses_none(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(mailer, "REFUSED_S_MAX", 0.001)
+    with MailServer() as server:
+        server.refusals["blocked@example.org"] = "554 5.7.1 Access denied"
+        server.fail_once(MailFault.ACCEPT_AND_DROP, MailFault.ACCEPT_AND_DROP)
+        async with local_queue(tmp_path) as queue, mailing(queue, server):
+            await sell(queue, 1, "blocked@example.org")
+            await sell(queue, 2, "ann@example.org")
+            await outbox_becomes(queue, 1, "undeliverable", "skipped")
+            await outbox_becomes(queue, 2, "sent", "skipped")

@@ -191,3 +191,22 @@ def _start(variables: dict[str, str]) -> "subprocess.CompletedProcess[str]":
         timeout=100,
         check=False,
     )
+
+
+def test_the_reasons_for_a_fraud_review_reach_the_queue_but_not_the_customer(
+    http: httpx.Client, cluster: Cluster
+) -> None:
+    reviews = [True, False]
+
+    async def suspect(_request: Any) -> Any:
+        signal = {"code": "random_contact", "message": "the email address looks random; please use another one"}
+        passed = outcome(transaction_verification=3, fraud_detection=2)
+        return fraud.DetectFraudResponse(outcome=passed, signals=[signal], review=reviews.pop(0))
+
+    cluster.hooks["DetectFraud"] = suspect
+    for _ in range(2):
+        response = http.post("/checkout", json=body())
+        assert response.json()["status"] == "Order Approved"
+        assert "random" not in response.text
+    reasons = [[reason.message for reason in sent.order.review_reasons] for sent in cluster.requests["Enqueue"]]
+    assert reasons == [["the email address looks random"], []]

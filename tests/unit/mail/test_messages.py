@@ -11,7 +11,7 @@ from tests.unit.mail.examples import DAY_MS, DELIVERY, ORDER_ID, ORDERED_AT_MS, 
 from utils.domain import bill_events as events
 from utils.domain.bill import RefundState
 from utils.domain.mail import Mail, MailKind, MailState
-from utils.domain.order import Address, Customer, PaymentMethod
+from utils.domain.order import Address, Customer, PaymentMethod, Reason
 from utils.domain.order_record import OrderRecord, Sent
 from utils.domain.settings import ShopSettings
 
@@ -258,3 +258,20 @@ def test_a_message_id_depends_only_on_the_message_and_hides_the_order_id() -> No
     assert mail_about(record, MailKind.RECEIPT, ShopSettings(), "smtp://localhost?from=a@b.example").message_id == first
     assert mail_about(replace(record, mails=(Mail(MailKind.RECEIPT),)), MailKind.RECEIPT).message_id != first
     assert ORDER_ID[:8] not in first
+
+
+def test_the_shipping_message_has_the_tracking_link() -> None:
+    link = 'https://post.example/track?a=1&b="><b>'
+    mail = mail_about(replace(record_of(CARD), sent=replace(SENT, tracking_url=link)), MailKind.SHIPPED)
+    assert link in mail.text.splitlines()
+    assert html.unescape(re.findall(r'href="([^"]*)"[^>]*>Track your parcel', mail.html)[0]) == link
+
+
+def test_only_the_owner_hears_of_a_fraud_review() -> None:
+    usual = record_of(STRIPE, *PAID)
+    order = replace(usual.order, review_reasons=(Reason("random_name", "the name looks random"),))
+    flagged = replace(usual, order=order, bill=replace(usual.bill, notices=events.new_bill(order).notices))
+    mail = mail_about(flagged, MailKind.NEW_ORDER)
+    assert mail.subject == "New order 001-041 needs a fraud review"
+    expect(mail, "will not be packed until you release it", "the name looks random")
+    assert mail_about(flagged, MailKind.RECEIPT).text == mail_about(usual, MailKind.RECEIPT).text

@@ -26,3 +26,14 @@ def test_a_command_that_carries_a_new_field_has_version_7(field: str) -> None:
     ]
     assert [encode(command)[0] for command in commands] == [7, 7]
     assert [COMMAND.decode(encode(command)) for command in commands] == commands
+
+
+def test_only_the_features_of_version_9_need_it() -> None:
+    released = read(GOLDEN / "order_queue_commands-8.json")
+    assert encode(QUEUE_COMMANDS["Enqueue with a bill"]) == released["Enqueue with a bill"]
+    newest = {name for name, command in QUEUE_COMMANDS.items() if encode(command)[0] == 9}
+    assert newest == {"Enqueue for review", "CorrectDelivery", "MarkSent with a tracking link", "EraseWithTexts"}
+    flagged, tracked = QUEUE_COMMANDS["Enqueue for review"].order, QUEUE_COMMANDS["MarkSent with a tracking link"].sent
+    archived = words.request_refund(1, archived=True).archived
+    for record in (replace(archived, order=flagged), replace(archived, sent=tracked)):
+        assert encode(replace(words.request_refund(1), archived=record))[0] == 9

@@ -1,0 +1,149 @@
+"""Tracking links, corrected addresses and the erasure of free text, in the state machine and the service."""
+
+from typing import Any
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from order_queue import commands
+from order_queue.fulfilment_servicer import FulfilmentServicer
+from tests.unit.order_queue import words
+from tests.unit.order_queue.harness import Context
+from tests.unit.order_queue.test_bills import ERASE, FIRST, OPENED, PAID, Queue
+from utils.domain import bill_events as events
+from utils.domain.bill import REVIEW, RefundState
+from utils.domain.mail import MailState
+from utils.domain.order import QueuedOrder, Reason
+from utils.pb import fulfilment_pb2 as pb
+from utils.raft.errors import OutcomeUnknownError
+from utils.rpc.errors import FailedPrecondition, InvalidArgument, Unavailable
+
+LINK = "https://post.example/track?parcel=Lovelace"
+REFUND = replace(words.request_refund(1), reason="Ms Lovelace has moved.")
+
+
+class Owner(Queue):
+    def __init__(self, order: QueuedOrder | None = None) -> None:
+        super().__init__(order or replace(words.order(1), notify=True))
+        self.fulfilment = FulfilmentServicer(*self.shared, archive=self.archive)
+
+    async def ship(self, link: str = "", packing_list: str = "monday") -> Any:
+        request = pb.MarkSentRequest(order_id=FIRST, operator="ada", packing_list=packing_list, tracking_url=link)
+        return (await self.fulfilment.MarkSent(request, Context())).record.sent
+
+    async def correct(self, before: bytes, after: bytes) -> bytes:
+        request = pb.CorrectDeliveryRequest(order_id=FIRST, operator="ada", before=before, after=after)
+        return (await self.fulfilment.CorrectDelivery(request, Context())).record.delivery
+
+    def send_mail(self) -> None:
+        self.commit(*(commands.FinishMail(FIRST, number, MailState.SENT) for number in range(len(self.record.mails))))
+
+    def spy_on_log(self) -> list[bytes]:
+        log, apply = [], self.machine.apply
+        self.machine.apply = lambda index, command: log.append(command) or apply(index, command)
+        return log
+
+
+async def test_a_new_tracking_link_keeps_the_mark_and_is_emailed_once() -> None:
+    queue = Owner()
+    await queue.ship()
+    queue.send_mail()
+    shipped_index = queue.record.changed_index
+    for link in ("https://post.example/typo", LINK, LINK, ""):
+        sent = await queue.ship(link, "tuesday")
+    assert (sent.packing_list, sent.tracking_url) == ("monday", LINK)
+    assert queue.record.changed_index > shipped_index
+    assert [mail.state for mail in queue.record.mails if mail.kind == "shipped"] == ["sent", "skipped", "waiting"]
+
+
+@pytest.mark.parametrize(
+    "link",
+    [
+        "javascript:alert(1)",
+        "post.example/1",
+        "https://",
+        "https://post.example@other.example/",
+        "https://post.example/a\nb",
+        "https://post.example/\0",
+        "https://post.example/" + "1" * 1_000,
+    ],
+)
+async def test_a_tracking_link_must_be_a_web_address(link: str) -> None:
+    with pytest.raises(InvalidArgument, match="tracking_url must be an http or https address"):
+        await Owner().ship(link)
+
+
+async def test_a_correction_can_be_retried_but_overwrites_no_other() -> None:
+    queue = Owner()
+    queue.send_mail()
+    queue.evict_all()
+    queue.consensus.failures = [OutcomeUnknownError("lost")]
+    with pytest.raises(Unavailable):
+        await queue.correct(b"sealed", b"first")
+    assert await queue.correct(b"sealed", b"first") == await queue.correct(b"sealed", b"first") == b"first"
+    with pytest.raises(FailedPrecondition):
+        await queue.correct(b"sealed", b"second")
+    assert [record.delivery for record in queue.machine.first_unrecorded(9)] == [b"first"]
+
+
+async def test_a_shipped_or_erased_order_gets_no_new_address() -> None:
+    queue = Owner()
+    await queue.ship()
+    with pytest.raises(FailedPrecondition):
+        await queue.correct(b"sealed", b"late")
+    await queue.fulfilment.erase(FIRST)
+    with pytest.raises(FailedPrecondition):
+        await queue.correct(b"", b"late")
+    with pytest.raises(FailedPrecondition):
+        await queue.ship(LINK)
+
+
+async def test_erasing_removes_all_free_text_but_keeps_amounts_and_open_warnings() -> None:
+    queue = Owner(replace(words.billed(1), review_reasons=(Reason("odd_name", "Lovelace is unusual"),)))
+    refund_id = events.refund_id_of(FIRST, "part")
+    queue.happen(OPENED, PAID, events.Noticed("seen", "Lovelace called."), events.Release((REVIEW, "seen")))
+    await queue.ship(LINK)
+    queue.happen(
+        events.Refund("part", "ada", "Ms Lovelace complained.", amount_cents=500),
+        events.RefundReported(RefundState.FAILED, refund_id, "re_1", 500, "Lovelace closed the card."),
+        events.Repaid((refund_id,)),
+        events.Noticed("dp_1", "Respond to dp_1 in Stripe."),
+    )
+    await queue.fulfilment.erase(FIRST)
+    assert b"Lovelace" not in queue.machine.snapshot()
+    bill = queue.record.bill
+    assert (bill.received_cents, bill.refunded_cents) == (2_999, 500)
+    assert [notice.text for notice in bill.open_notices] == ["A refund failed.", "Respond to dp_1 in Stripe."]
+    assert {mail.kind for mail in queue.record.mails if mail.state is MailState.WAITING} == {"attention"}
+
+
+@pytest.mark.parametrize("earlier", [(), (ERASE,)], ids=["not erased", "erased by an earlier version"])
+async def test_the_text_of_an_evicted_order_is_erased_without_entering_the_log(earlier: tuple[Any, ...]) -> None:
+    queue = Owner(words.order(1))
+    queue.commit(REFUND, commands.CompleteRefund(FIRST, "REF-1"), *earlier)
+    queue.evict_all()
+    stored, log = queue.archive.records[FIRST], queue.spy_on_log()
+    assert stored.refund.reason == REFUND.reason
+    await queue.fulfilment.erase(FIRST)
+    (rewritten,) = queue.machine.first_unrecorded(9)
+    assert rewritten.changed_index > stored.changed_index
+    assert len(log) == 1
+    assert b"Lovelace" not in log[0] + msgspec.msgpack.encode(rewritten)
+    assert not (await queue.fulfilment.erase(FIRST)).is_new
+
+
+async def test_an_erasure_is_readable_by_older_nodes_unless_a_refund_overtakes_it() -> None:
+    queue = Owner(words.order(1))
+    await queue.ship()
+    log, propose = queue.spy_on_log(), queue.consensus.propose
+
+    async def overtaken(command: bytes, **options: Any) -> Any:
+        if not log:
+            queue.commit(REFUND)
+        return await propose(command, **options)
+
+    queue.consensus.propose = overtaken
+    await queue.fulfilment.erase(FIRST)
+    assert [command[0] for command in log] == [6, 6, 9]
+    assert queue.record.refund.reason == ""
