@@ -6,6 +6,9 @@ from pathlib import Path
 from typing import Any
 
 from order_queue import measures
+from order_queue.archive_keeper import ArchiveKeeper
+from order_queue.archive_servicer import ArchiveServicer
+from order_queue.archive_store import ArchiveStore
 from order_queue.backup_servicer import QueueBackupServicer
 from order_queue.bill_servicer import BillServicer
 from order_queue.claims import Claims
@@ -23,6 +26,7 @@ from order_queue.servicer import OrderQueueServicer
 from order_queue.wakeups import Wakeups, WakingMachine
 from utils.engines import claim, consensus_node
 from utils.observe.logging import get_logger
+from utils.pb.archive_pb2_grpc import add_ArchiveServiceServicer_to_server
 from utils.pb.billing_pb2_grpc import add_BillServiceServicer_to_server
 from utils.pb.fulfilment_pb2_grpc import add_FulfilmentServiceServicer_to_server
 from utils.pb.order_queue_pb2_grpc import add_OrderQueueServiceServicer_to_server
@@ -67,6 +71,11 @@ class QueueNode:
         add_RefundServiceServicer_to_server(RefundServicer(*shared, archive=self._archive), self._server)  # type: ignore[arg-type]
         add_FulfilmentServiceServicer_to_server(self._fulfilment, self._server)  # type: ignore[arg-type]
         QueueBackupServicer(self.consensus, self.machine, self.wakeups).add_to(self._server)
+        self._keeper: ArchiveKeeper | None = None
+        if config.database_url:
+            self._keeper = ArchiveKeeper(self.consensus, self.machine, self.wakeups, ArchiveStore(config.database_url))
+        archive = ArchiveServicer(*shared, archive=self._archive, keeper=self._keeper)
+        add_ArchiveServiceServicer_to_server(archive, self._server)  # type: ignore[arg-type]
         self._tasks: list[asyncio.Task[None]] = []
         self.failed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
@@ -75,7 +84,8 @@ class QueueNode:
         await self.consensus.start()
         await self._server.start()
         self._run_in_background(self._follow_leadership())
-        if self._archive is not None:
+        if self._archive is not None and self._keeper is not None:
+            self._run_in_background(self._keeper.run())
             self._run_in_background(
                 OrderRecorder(
                     self.consensus,
@@ -86,6 +96,7 @@ class QueueNode:
                     backoff_s_max=self._config.record_backoff_ms_max / 1_000,
                     keys_remembered_s=self._config.keys_remembered_s,
                     remembered_max=self._config.remembered_max,
+                    keeper=self._keeper,
                 ).run()
             )
             if self._config.personal_data_days:

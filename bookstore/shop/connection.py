@@ -16,11 +16,13 @@ from bookstore.shop.errors import (
 )
 from utils.db_client.client import DatabaseClient
 from utils.pb import (
+    archive_pb2_grpc,
     billing_pb2_grpc,
     covers_pb2_grpc,
     fulfilment_pb2_grpc,
     introspection_pb2_grpc,
     order_queue_pb2_grpc,
+    payment_pb2_grpc,
     refund_pb2_grpc,
 )
 from utils.rpc.blocking import BlockingRuntime
@@ -58,9 +60,9 @@ class Shop:
     """A connection to a shop, which every operation needs. Create one per process, after any fork. Thread-safe.
 
     Addresses are host:port. Pass only the services that you use: `database_nodes` for books, `queue_nodes` for orders,
-    and `suggestions_node` for the search index and covers. `credentials` default to the process's TLS credentials. An
-    operation raises NotConfiguredError if it needs a service that you did not pass, or if it needs the secret keys and
-    you did not pass `customers`.
+    `suggestions_node` for the search index and covers, and `payment_node` for the payment provider and the audit.
+    `credentials` default to the process's TLS credentials. An operation raises NotConfiguredError if it needs a service
+    that you did not pass, or if it needs the secret keys and you did not pass `customers`.
     """
 
     def __init__(
@@ -69,21 +71,26 @@ class Shop:
         database_nodes: Sequence[str] = (),
         queue_nodes: Sequence[str] = (),
         suggestions_node: str = "",
+        payment_node: str = "",
         customers: CustomerData | None = None,
         credentials: Credentials | None = None,
     ) -> None:
         self.customers = customers
+        self.credentials = credentials
         # These are placeholders. `_connect` creates a real client for each service whose address was given.
         self.database = cast("DatabaseClient", _MissingClient("database_nodes"))
         self.queue: Any = _MissingClient("queue_nodes")
         self.fulfilment: Any = _MissingClient("queue_nodes")
         self.refunds: Any = _MissingClient("queue_nodes")
         self.bills: Any = _MissingClient("queue_nodes")
+        self.archive: Any = _MissingClient("queue_nodes")
+        self.payments: Any = _MissingClient("payment_node")
+        self.provider: Any = _MissingClient("payment_node")
         self.suggestions: Any = _MissingClient("suggestions_node")
         self.covers: Any = _MissingClient("suggestions_node")
         self._runtime = BlockingRuntime()
         self._clients = contextlib.AsyncExitStack()
-        self._runtime.run(self._connect(database_nodes, queue_nodes, suggestions_node, credentials))
+        self._runtime.run(self._connect(database_nodes, queue_nodes, suggestions_node, payment_node))
 
     def __enter__(self) -> Self:
         return self
@@ -111,9 +118,8 @@ class Shop:
             raise _not_configured("customers")
         return self.customers
 
-    async def _connect(
-        self, database: Sequence[str], queue: Sequence[str], suggestions: str, credentials: Credentials | None
-    ) -> None:
+    async def _connect(self, database: Sequence[str], queue: Sequence[str], suggestions: str, payment: str) -> None:
+        credentials = self.credentials
         if database:
             self.database = DatabaseClient(database, credentials=credentials)
             self._clients.push_async_callback(self.database.aclose)
@@ -124,6 +130,12 @@ class Shop:
             self.fulfilment = fulfilment_pb2_grpc.FulfilmentServiceStub(channel)
             self.refunds = refund_pb2_grpc.RefundServiceStub(channel)
             self.bills = billing_pb2_grpc.BillServiceStub(channel)
+            self.archive = archive_pb2_grpc.ArchiveServiceStub(channel)
+        if payment:
+            channel = Channel(payment, credentials)
+            self._clients.push_async_callback(channel.aclose)
+            self.payments = payment_pb2_grpc.PaymentServiceStub(channel)
+            self.provider = billing_pb2_grpc.ProviderServiceStub(channel)
         if suggestions:
             channel = Channel(suggestions, credentials)
             self._clients.push_async_callback(channel.aclose)

@@ -24,6 +24,7 @@ SERVED = {
     "bookstore.v1.OrderQueueService": ("order_queue",),
     "bookstore.v1.RefundService": ("order_queue",),
     "bookstore.v1.FulfilmentService": ("order_queue",),
+    "bookstore.v1.ArchiveService": ("order_queue",),
     "bookstore.v1.BillService": ("order_queue",),
     "bookstore.v1.OutboxService": ("order_queue",),
     "bookstore.v1.ProviderService": ("payment",),

@@ -69,17 +69,23 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "CorrectDelivery": _OWNER,
         "ErasePersonalData": _OWNER,
     },
+    "bookstore.v1.ArchiveService": {
+        "CheckArchive": _OWNER,
+        "RecordBackup": (OPERATOR,),
+        "ListOutcomes": (ORDER_EXECUTOR,),
+    },
     "bookstore.v1.BillService": {
         "ChangeBill": _OWNER,
         "SetLive": _OWNER,
         "WithdrawOrder": (ORCHESTRATOR,),
         "PollBills": (ORDER_EXECUTOR,),
         "ReportBill": (ORDER_EXECUTOR,),
-        "MarkEventsRead": (ORDER_EXECUTOR,),
+        "MarkEventsRead": (ORDER_EXECUTOR, OPERATOR),
     },
     "bookstore.v1.ProviderService": {
         "PerformStep": (ORDER_EXECUTOR,),
-        "ListProviderEvents": (ORDER_EXECUTOR,),
+        "ListProviderEvents": (ORDER_EXECUTOR, OPERATOR),
+        "ListLedger": (OPERATOR,),
         "CheckProvider": (ORCHESTRATOR, BACK_OFFICE),
     },
     "bookstore.v1.OutboxService": {"PollMail": (ORCHESTRATOR,), "ReportMail": (ORCHESTRATOR,)},
@@ -88,8 +94,8 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "Decide": (ORDER_EXECUTOR,),
         "Compensate": (ORDER_EXECUTOR,),
     },
-    # Participants call this method to resolve transactions that are in doubt.
-    "bookstore.v1.CoordinatorService": {"Resolve": (DB_NODE, *PARTICIPANTS)},
+    # Participants call these methods to resolve transactions that are in doubt, and to rebuild a lost journal.
+    "bookstore.v1.CoordinatorService": {"Resolve": (DB_NODE, *PARTICIPANTS), "ListCommits": (PAYMENT,)},
     "bookstore.v1.OrderExecutorService": {"GetExecutorStatus": (ORCHESTRATOR, OPERATOR, LAB)},
     "bookstore.v1.PaymentService": {"GetPayment": (OPERATOR, LAB), "ListCaptures": (OPERATOR,)},
     "bookstore.v1.DatabaseService": {
