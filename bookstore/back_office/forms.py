@@ -68,7 +68,7 @@ def error_text(error: ShopError) -> str:
 
 
 def status_of(error: ShopError) -> int:
-    return next((status for kind, status in _STATUSES.items() if isinstance(error, kind)), 503)
+    return next((_STATUSES[kind] for kind in type(error).__mro__ if kind in _STATUSES), 503)
 
 
 def text(name: str) -> str:
