@@ -37,6 +37,7 @@ def connect(config: BackOfficeConfig) -> Shop:
         database_nodes=config.db_nodes,
         queue_nodes=config.order_queue,
         suggestions_node=config.suggestions,
+        payment_node=config.payment_service,
         customers=CustomerData(config.order_id_key, config.delivery_key),
     )
 

@@ -94,10 +94,10 @@ class Gateway:
         except OSError:
             body.is_complete = True
             return _plain(408, "The request did not arrive completely, and nothing was changed.")
-        length = dict(scope["headers"]).get(b"content-length", b"").decode("latin-1")
+        length = dict(scope["headers"]).get(b"content-length")
         variables = environ(scope, b"") | {
             "REMOTE_ADDR": self._proxies.client(scope["client"][0], scope["headers"]),
-            "CONTENT_LENGTH": length,
+            "CONTENT_LENGTH": length and length.decode("latin-1"),
             "wsgi.input": body,
         }
         return await asyncio.get_running_loop().run_in_executor(self._threads, self._run, variables)

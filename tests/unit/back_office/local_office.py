@@ -18,6 +18,7 @@ from bookstore.back_office.app import connect, create_app
 from bookstore.back_office.config import BackOfficeConfig
 from bookstore.back_office.store import Store
 from bookstore.shop import connection
+from order_queue.archive_servicer import ArchiveServicer
 from tests.unit.bookstore.local_database import LocalDatabase
 from tests.unit.bookstore.local_queue import KEY, LocalQueue
 
@@ -143,6 +144,7 @@ class LocalOffice:
 def local_office(folder: Path, **settings: Any) -> Iterator[LocalOffice]:
     """Yields a back office in which nobody is logged in. `settings` are fields of BackOfficeConfig."""
     database, queue, nodes = LocalDatabase(), LocalQueue(folder), ("127.0.0.1:1",)
+    queue._servicers += (ArchiveServicer(*queue.harness.shared, archive=None),)
     config = BackOfficeConfig(data_dir=str(folder), order_id_key=KEY, db_nodes=nodes, order_queue=nodes, **settings)
     with (
         mock.patch.object(connection, "DatabaseClient", database.client),
