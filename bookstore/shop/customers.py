@@ -24,9 +24,13 @@ class CustomerData:
     def sealed(self, delivery: Delivery, order_id: str) -> bytes:
         return self._sealer.seal(delivery.encoded(), order_id)
 
+    def hash_of(self, contact: str) -> str:
+        """Returns the `customer_hash` of orders that were placed with this email address or phone number."""
+        return self._identities.customer_hash(spelling.code(contact))
+
     def was_placed_by(self, record: OrderRecord, contact: str) -> bool:
         """Returns whether the order belongs to the customer with this email address or phone number."""
-        if record.order.customer_hash == self._identities.customer_hash(spelling.code(contact)):
+        if record.order.customer_hash == self.hash_of(contact):
             return True
         # The same phone number has a different hash if it is spaced differently, so also compare the decrypted number.
         delivery = None if "@" in contact else self.delivery(record)
