@@ -12,6 +12,7 @@ from lab.customers import Customers, Purchase
 from lab.timing import now_ms
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import STOCK_PREFIX, stock_key
+from utils.domain.audit import Sale, check_captures
 from utils.pb import payment_pb2, payment_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.errors import NotFound, ServiceError
@@ -103,15 +104,14 @@ class Promises:
         return Promise(figures, ", ".join(self._wrongly_charged))
 
     def _count(self, purchase: Purchase, charge: payment_pb2.GetPaymentResponse) -> None:
-        is_captured = charge.state == payment_pb2.GetPaymentResponse.STATE_CAPTURED
+        sale = None
         if purchase.state == "approved":
             self._charged += 1
-            expected = (True, purchase.amount_cents, purchase.confirmation_code)
-            is_right = (is_captured, charge.amount_cents, charge.confirmation_code) == expected
+            sale = Sale(purchase.amount_cents, purchase.confirmation_code)
         else:
             self._uncharged += 1
-            is_right = not is_captured
-        if not is_right:
+        is_captured = charge.state == payment_pb2.GetPaymentResponse.STATE_CAPTURED
+        if any(check_captures(sale, [charge] if is_captured else [])):
             self._wrongly_charged.append(purchase.order_id)
 
 

@@ -11,8 +11,9 @@ from functools import cached_property
 
 import msgspec
 
-from tests.chaos.evidence import Evidence
+from tests.chaos.evidence import Capture, Evidence
 from tests.chaos.history import APPROVED, PENDING, REJECTED, Exchange, History, PaymentMethod, Route
+from utils.domain import audit
 
 END_S_MAX = 30.0
 
@@ -33,16 +34,16 @@ class Rule(enum.StrEnum):
     WRONGLY_APPROVED = "an order was approved that should have been rejected"
     OVERSOLD = "more copies were sold than there were"
     STOCK = "the stock is not the initial stock minus sales plus restocked copies"
-    RESERVED = "a reservation is left"
-    HELD = "a hold is left"
-    NOT_CHARGED = "an approved order has no capture"
-    CHARGED_TWICE = "an order was captured more than once"
-    CHARGED_WRONGLY = "a capture differs from its order"
-    CHARGED_FOR_NOTHING = "a capture has no approved order"
-    NOT_REFUNDED = "a refund was requested but not completed"
-    REFUNDED_FOR_NOTHING = "an order was refunded without a request"
-    REFUND_CONTRADICTED = "a refund was reported with two codes"
-    NOT_RECORDED = "a completed order has no record"
+    RESERVED = audit.Rule.RESERVED
+    HELD = audit.Rule.HELD
+    NOT_CHARGED = audit.Rule.NOT_CHARGED
+    CHARGED_TWICE = audit.Rule.CHARGED_TWICE
+    CHARGED_WRONGLY = audit.Rule.CHARGED_WRONGLY
+    CHARGED_FOR_NOTHING = audit.Rule.CHARGED_FOR_NOTHING
+    NOT_REFUNDED = audit.Rule.NOT_REFUNDED
+    REFUNDED_FOR_NOTHING = audit.Rule.REFUNDED_FOR_NOTHING
+    REFUND_CONTRADICTED = audit.Rule.REFUND_CONTRADICTED
+    NOT_RECORDED = audit.Rule.NOT_RECORDED
     RECORDED_WRONGLY = "a record differs from its order"
     UNKNOWN_RECORD = "a record belongs to an order that no client knows"
     OVERTAKEN = "an order was handed out before one with a higher priority"
@@ -272,42 +273,27 @@ def _nothing_is_left_undecided(case: _Case) -> Iterator[Violation]:
 
 
 def _each_approved_order_is_charged_once(case: _Case) -> Iterator[Violation]:
-    approved = {end.order_id: (key, end) for key, end in case.approved()}
-    times = Counter(capture.order_id for capture in case.evidence.captures)
-    for order_id in approved.keys() - times.keys():
-        yield Violation(Rule.NOT_CHARGED, order_id)
-    for order_id, count in times.items():
-        if count > 1:
-            yield Violation(Rule.CHARGED_TWICE, order_id, f"{count} captures")
+    sales = {
+        end.order_id: audit.Sale(case.history.purchases[key].amount_cents, end.confirmation_code)
+        for key, end in case.approved()
+    }
+    captures: dict[str, list[Capture]] = defaultdict(list)
     for capture in case.evidence.captures:
-        if capture.order_id not in approved:
-            known = "rejected or open" if capture.order_id in case.keys else "no client was told of it"
-            yield Violation(Rule.CHARGED_FOR_NOTHING, capture.order_id, known)
-            continue
-        key, end = approved[capture.order_id]
-        amount_cents = case.history.purchases[key].amount_cents
-        if capture.amount_cents != amount_cents:
-            detail = f"{capture.amount_cents} cents instead of {amount_cents}"
-            yield Violation(Rule.CHARGED_WRONGLY, capture.order_id, detail)
-        if capture.confirmation_code != end.confirmation_code:
-            detail = f"{capture.confirmation_code}, and the client has {end.confirmation_code}"
-            yield Violation(Rule.CHARGED_WRONGLY, capture.order_id, detail)
+        captures[capture.order_id].append(capture)
+    for order_id in sorted(sales.keys() | captures.keys()):
+        for rule, detail in audit.check_captures(sales.get(order_id), captures[order_id]):
+            yield Violation(Rule(rule), order_id, detail)
 
 
 def _refunds_are_done_once(case: _Case) -> Iterator[Violation]:
     """Checks the refund codes. A separate stock check verifies that refunded copies are restocked only once."""
-    refunds = case.history.refunds
-    for capture in case.evidence.captures:
-        if capture.refund_code and capture.order_id not in refunds:
-            yield Violation(Rule.REFUNDED_FOR_NOTHING, capture.order_id, capture.refund_code)
-    done = {capture.order_id: capture.refund_code for capture in case.evidence.captures}
+    made = {capture.order_id: capture.refund_code for capture in case.evidence.captures}
     recorded = {record.order_id: record.refund_code for record in case.evidence.records}
-    for order_id, refund in refunds.items():
-        codes = {done.get(order_id, ""), recorded.get(order_id, ""), *refund.codes}
-        if not refund.codes or "" in codes:
-            yield Violation(Rule.NOT_REFUNDED, order_id, ", ".join(sorted(codes)))
-        elif len(codes) > 1:
-            yield Violation(Rule.REFUND_CONTRADICTED, order_id, ", ".join(sorted(codes)))
+    for order_id in sorted(made.keys() | case.history.refunds.keys()):
+        refund = case.history.refunds.get(order_id)
+        reported = None if refund is None else [*(refund.codes or [""]), recorded.get(order_id, "")]
+        for rule, detail in audit.check_refund(reported, made.get(order_id, "")):
+            yield Violation(Rule(rule), order_id, detail)
 
 
 def _records_agree(case: _Case) -> Iterator[Violation]:

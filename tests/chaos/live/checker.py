@@ -15,7 +15,8 @@ from tests.chaos.history import APPROVED, REJECTED, Exchange, History, PaymentMe
 from tests.chaos.inventory import PLENTIFUL
 from tests.chaos.live.journal import Account, Outcome
 from tests.support.fake_stripe import Entry
-from utils.domain.bill import Bill, BillRefund, BillState, Closing, RefundState
+from utils.domain import audit
+from utils.domain.bill import REVIEW, Bill, BillRefund, BillState, Closing, RefundState
 from utils.domain.bill_events import WHOLE, Refund, refund_id_of
 from utils.domain.bill_steps import next_step
 from utils.domain.mail import MailKind, MailState
@@ -29,14 +30,14 @@ _MAY_BE_SKIPPED = (MailKind.INSTRUCTIONS, MailKind.SHIPPED, MailKind.REFUNDED, M
 class LiveRule(enum.StrEnum):
     """The kinds of violation that only a live shop can have."""
 
-    LEDGER = "the provider's ledger differs from the shop's"
+    LEDGER = audit.Rule.LEDGER
     TWO_LINKS = "an order showed more than one payment page"
-    WRONGLY_PAID = "a bill was called paid without its money"
+    WRONGLY_PAID = audit.Rule.WRONGLY_PAID
     PAYMENT_IGNORED = "a bill that was paid in full is still due"
-    SHIPPED_UNPAID = "an order was shipped unpaid"
+    SHIPPED_UNPAID = audit.Rule.SHIPPED_UNPAID
     MONEY_KEPT = "money was kept without an order, or for a closed one"
     REFUNDED_TWICE = "a refund was made more than once"
-    REFUNDED_TOO_MUCH = "more money was returned than was paid"
+    REFUNDED_TOO_MUCH = audit.Rule.REFUNDED_TOO_MUCH
     UNSETTLED = "a bill has not settled"
     DISPUTE_MISSED = "a dispute is not shown beside its order"
     MAIL_LOST = "an email never arrived"
@@ -93,17 +94,7 @@ def check_live(history: History, outcome: Outcome) -> list[Violation]:
     ]
 
 
-def through_stripe(record: OrderRecord) -> tuple[int, int]:
-    """Returns the money that Stripe has received and returned, according to the shop."""
-    if record.bill is None or not record.order.instrument.method.is_hosted:
-        return 0, 0
-    made = (RefundState.PENDING, RefundState.SUCCEEDED)
-    return record.bill.received_cents, sum(it.amount_cents for it in record.bill.refunds if it.state in made)
-
-
 def _charged_once(order: _Order) -> Iterator[Violation]:
-    if len(order.entry.payments) > 1:
-        yield order.violation(Rule.CHARGED_TWICE, str(order.entry.payments))
     if wrong := set(order.entry.payments) - {order.purchase.amount_cents}:
         yield order.violation(Rule.CHARGED_WRONGLY, f"{wrong} instead of {order.purchase.amount_cents}")
     if len(links := {order.bill.url, *(exchange.bill_url for exchange in order.exchanges)} - {""}) > 1:
@@ -112,11 +103,12 @@ def _charged_once(order: _Order) -> Iterator[Violation]:
 
 def _ledgers_agree(order: _Order) -> Iterator[Violation]:
     bill, account = order.bill, order.account
-    received, refunded = through_stripe(order.record)
+    received, refunded = audit.through_provider(order.record)
+    with_stripe = audit.check_ledger((received, refunded), order.entry.payments, order.entry.refunded)
+    for rule, detail in (*with_stripe, *audit.check_bill(order.record)):
+        yield order.violation(LiveRule(rule) if rule.name in LiveRule.__members__ else Rule(rule), detail)
     repaid = sum(refund.amount_cents for refund in bill.refunds if refund.state is RefundState.REPAID)
     for what, ours, theirs in (
-        ("paid through Stripe", received, order.entry.paid),
-        ("refunded through Stripe", refunded, order.entry.refunded),
         ("paid by hand", bill.received_cents - received, account.received_cents),
         ("repaid by hand", repaid, account.repaid_cents),
     ):
@@ -132,7 +124,7 @@ def _paid_means_paid(order: _Order) -> Iterator[Violation]:
     if order.paid_cents == amount_cents and not (bill.is_paid or bill.closing):
         yield order.violation(LiveRule.PAYMENT_IGNORED)
     then_cents = order.account.paid_when_packed_cents
-    if (order.record.is_sent and not bill.is_paid) or (then_cents is not None and then_cents < amount_cents):
+    if then_cents is not None and then_cents < amount_cents:
         yield order.violation(LiveRule.SHIPPED_UNPAID, f"{then_cents} of {amount_cents}")
 
 
@@ -226,7 +218,7 @@ def _outbox_is_complete(order: _Order) -> Iterator[Violation]:
         MailKind.SHIPPED: (order.record.is_sent,) * 2,
         MailKind.LAPSED: (bill.closing not in (None, Closing.WITHDRAWN),) * 2,
         MailKind.REFUNDED: (returned, 2 * len(bill.refunds)),
-        MailKind.ATTENTION: (bool(bill.notices), len(bill.notices) + len(bill.refunds)),
+        MailKind.ATTENTION: (any(it.key != REVIEW for it in bill.notices), len(bill.notices) + len(bill.refunds)),
     }
     found = Counter(mail.kind for mail in order.record.mails)
     for kind, (least, most) in expected.items():

@@ -14,7 +14,7 @@ import msgspec
 
 from tests.chaos.checker import Violation, check_orders
 from tests.chaos.history import APPROVED, PENDING, REJECTED, History, PaymentMethod
-from tests.chaos.live.checker import OWNER_EMAIL, check_live, through_stripe
+from tests.chaos.live.checker import OWNER_EMAIL, check_live
 from tests.chaos.live.customer import Customer
 from tests.chaos.live.journal import Account, Deed, Deeds, Letter, Outcome, ProviderRefund
 from tests.chaos.live.owner import Desk, Owner
@@ -29,6 +29,7 @@ from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
 from tests.support.speed import PATIENCE
 from tests.support.waiting import eventually
+from utils.domain.audit import through_provider
 from utils.domain.order import UnpaidLimits
 from utils.domain.order_record import OrderRecord
 from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe
@@ -182,7 +183,7 @@ def _with_figures(verdict: Verdict, history: History, outcome: Outcome, provider
     kinds = sorted(Kind, key=len, reverse=True)
     faults = Counter(next(kind for kind in kinds if fault.what.startswith(kind)) for fault in history.disturbances)
     states = Counter(f"{it.order.instrument.method} {it.bill.state}" for it in records if it.bill is not None)
-    ours = [sum(through_stripe(record)[column] for record in records) for column in (0, 1)]
+    ours = [sum(through_provider(record)[column] for record in records) for column in (0, 1)]
     theirs = [sum(entry.paid for entry in entries), sum(entry.refunded for entry in entries)]
     distinct = len({letter.message_id for letter in outcome.letters})
     details = (

@@ -1,0 +1,87 @@
+"""Reads what the audit compares with the orders: captures, reservations and the payment provider's records."""
+
+import time
+from collections import Counter, defaultdict
+from typing import Final
+
+import msgspec
+
+from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.errors import RefusedError, UnavailableError
+from utils.domain.bill_events import BillEvent
+from utils.pb.billing_pb2 import LedgerLine, ListLedgerRequest, ListProviderEventsRequest
+from utils.pb.payment_pb2 import Capture, ListCapturesRequest
+from utils.rpc.errors import ServiceError
+from utils.rpc.mirror import event_from_proto
+
+_PROVIDER_TIMEOUT_S: Final = 16.0
+# The shop reads the provider's events at least once a day.
+_UNREAD_MS_MAX: Final = 25 * 3_600_000
+
+
+class Journal(msgspec.Struct, frozen=True):
+    """The payment service's simulated payments, by order id."""
+
+    captures: dict[str, Capture]
+    held: set[str]
+    is_rebuilding: bool
+
+
+class Ledger(msgspec.Struct, frozen=True):
+    """The provider's payments by order id, and the refunded amounts by payment id."""
+
+    payments: dict[str, list[LedgerLine]]
+    refunded_cents: Counter[str]
+    is_sandbox: bool
+
+
+def read_journal(shop: Shop) -> Journal:
+    page = shop.run(shop.payments.ListCaptures, ListCapturesRequest(), timeout=TIMEOUT_S)
+    journal = Journal({}, set(page.held_order_ids), page.is_rebuilding)
+    while page.captures:
+        journal.captures.update((capture.order_id, capture) for capture in page.captures)
+        request = ListCapturesRequest(after_order_id=page.captures[-1].order_id)
+        page = shop.run(shop.payments.ListCaptures, request, timeout=TIMEOUT_S)
+    return journal
+
+
+def read_reservations(shop: Shop) -> set[str]:
+    """Returns the ids of the orders that have reserved copies."""
+    statuses = shop.run(shop.database.node_statuses, timeout_s=TIMEOUT_S).values()
+    if not (primaries := [it for it in statuses if not isinstance(it, ServiceError) and it.is_primary]):
+        raise UnavailableError("the database has no primary")
+    return {reservation.order_id for reservation in max(primaries, key=lambda it: it.term).reservations}
+
+
+def read_ledger(shop: Shop) -> Ledger | None:
+    """Returns None if the shop has no key for the provider."""
+    payments: dict[str, list[LedgerLine]] = defaultdict(list)
+    refunded_cents: Counter[str] = Counter()
+    request = ListLedgerRequest()
+    while True:
+        try:
+            page = shop.run(shop.provider.ListLedger, request, timeout=_PROVIDER_TIMEOUT_S)
+        except RefusedError:
+            return None
+        for line in page.lines:
+            if line.is_refund:
+                refunded_cents[line.payment_id] += line.amount_cents
+            else:
+                payments[line.order_id].append(line)
+        if not page.next:
+            return Ledger(dict(payments), refunded_cents, page.is_sandbox)
+        request.after = page.next
+
+
+def read_recent_events(shop: Shop) -> dict[str, list[BillEvent]]:
+    """Returns the provider's events that the shop may not have read yet, by order id."""
+    events: dict[str, list[BillEvent]] = defaultdict(list)
+    request = ListProviderEventsRequest(since_ms=int(time.time() * 1_000) - _UNREAD_MS_MAX)
+    while True:
+        page = shop.run(shop.provider.ListProviderEvents, request, timeout=_PROVIDER_TIMEOUT_S)
+        for entry in page.entries:
+            if (event := event_from_proto(entry.event)) is not None:
+                events[entry.order_id].append(event)
+        if not page.next:
+            return events
+        request.after = page.next
