@@ -80,7 +80,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "WithdrawOrder": (ORCHESTRATOR,),
         "PollBills": (ORDER_EXECUTOR,),
         "ReportBill": (ORDER_EXECUTOR,),
-        "MarkEventsRead": (ORDER_EXECUTOR, OPERATOR),
+        "MarkEventsRead": (ORDER_EXECUTOR,),
     },
     "bookstore.v1.ProviderService": {
         "PerformStep": (ORDER_EXECUTOR,),
