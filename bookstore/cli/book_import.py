@@ -113,10 +113,7 @@ def _show_preview(preview: imports.ImportPreview, limit: int | None, *, is_encod
         notes[0] += " (--encoding)"
     print_first(notes, limit, "notes", indent="")
     print_first(preview.changes, limit, "changes", describe_change)
-    new = sum(change.is_new for change in preview.changes)
-    withdrawn = sum(change.is_withdrawal for change in preview.changes)
-    counts = f"{new:,} new, {len(preview.changes) - new - withdrawn:,} changed, {preview.unchanged:,} unchanged"
-    console.print(f"{counts}, {withdrawn:,} withdrawn from sale." if withdrawn else f"{counts}.")
+    console.print(preview.counts())
     for warning in preview.warnings:
         console.print(warning, style="yellow")
     if rows := len({problem.row for problem in preview.problems}):

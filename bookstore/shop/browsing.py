@@ -8,7 +8,6 @@ from typing import Final, Literal
 import msgspec
 
 from bookstore.shop import catalogue_cache, lookup
-from bookstore.shop.book_lists import names
 from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotFoundError
@@ -76,10 +75,8 @@ def identify(shop: Shop, code: str, *, is_sale: bool) -> Scan:
     """
     code = spelling.line(code)
     isbn = lookup.isbn_in(found[1] if (found := _WITH_ADD_ON.fullmatch(code)) else code)
-    sku = names.sku_key(code)
     with catalogue_cache.current(shop) as cache:
-        books = cache.books()
-    items = [b for b in books if b.details.isbn == isbn or (b.details.sku and names.sku_key(b.details.sku) == sku)]
+        items = cache.with_codes(code, isbn or "")
     items.sort(key=lambda book: (not book.copies, -book.price_cents, book.key))
     on_sale = [book for book in items if not book.details.removed]
     likely = ([book for book in on_sale if book.copies] if is_sale else []) or on_sale

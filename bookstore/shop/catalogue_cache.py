@@ -15,6 +15,7 @@ from typing import Final
 from sortedcontainers import SortedList
 
 from bookstore.shop import lookup, storage
+from bookstore.shop.book_lists import names
 from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import UnavailableError
@@ -37,6 +38,8 @@ class CatalogueCache:
         self.rows: SortedList[Row] = SortedList()
         self._rows_by_key: dict[str, Row] = {}
         self._keys_by_id: dict[str, str] = {}
+        # Several books can share an ISBN. An SKU is in the form of `names.sku_key`.
+        self._keys_by_code: dict[str, tuple[str, ...]] = {}
         self._changed: set[str] = set()
         self._built_with: tuple[str, bool] | None = None
 
@@ -46,6 +49,11 @@ class CatalogueCache:
     def with_id(self, book_id: str) -> ShopBook | None:
         key = self._keys_by_id.get(book_id)
         return None if key is None else self._rows_by_key[key][2]
+
+    def with_codes(self, *codes: str) -> list[ShopBook]:
+        """Returns the books that have one of these ISBNs or SKUs."""
+        keys = {key for code in codes for key in self._keys_by_code.get(names.sku_key(code), ())}
+        return [self._rows_by_key[key][2] for key in keys]
 
     def catch_up(self, shop: Shop, revision: int, currency: str) -> None:
         deadline = time.monotonic() + storage.READ_ALL_TIMEOUT_S
@@ -73,9 +81,17 @@ class CatalogueCache:
         if old := self._rows_by_key.get(book.key):
             self.rows.remove(old)
             del self._keys_by_id[old[2].book_id]
+            for code in _codes(old[2]):
+                self._keys_by_code[code] = tuple(key for key in self._keys_by_code[code] if key != book.key)
         row = self._rows_by_key[book.key] = (lookup.search_text(book), book.key, book)
         self._keys_by_id[book.book_id] = book.key
+        for code in _codes(book):
+            self._keys_by_code[code] = (*self._keys_by_code.get(code, ()), book.key)
         self.rows.add(row)
+
+
+def _codes(book: ShopBook) -> set[str]:
+    return {book.details.isbn, names.sku_key(book.details.sku)} - {""}
 
 
 _caches: Final[weakref.WeakKeyDictionary[Shop, CatalogueCache]] = weakref.WeakKeyDictionary()

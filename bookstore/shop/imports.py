@@ -16,6 +16,7 @@ import msgspec
 from bookstore.shop import catalogue, catalogue_cache, storage
 from bookstore.shop.book_lists.changes import Comparison
 from bookstore.shop.book_lists.currencies import prices_in
+from bookstore.shop.book_lists.outline import Outline, outline_of
 from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.rows import BookRow, BookRows, read_rows
 from bookstore.shop.book_lists.shop_book import Change
@@ -70,6 +71,13 @@ class ImportPreview(msgspec.Struct, frozen=True):
     needs_again: bool
     plan: _Plan
 
+    def counts(self) -> str:
+        """Returns a summary such as "2 new, 1 changed, 0 unchanged."."""
+        new = sum(change.is_new for change in self.changes)
+        withdrawn = sum(change.is_withdrawal for change in self.changes)
+        counts = f"{new:,} new, {len(self.changes) - new - withdrawn:,} changed, {self.unchanged:,} unchanged"
+        return f"{counts}, {withdrawn:,} withdrawn from sale." if withdrawn else f"{counts}."
+
 
 def read_list(
     file: IO[bytes],
@@ -79,14 +87,19 @@ def read_list(
     columns: Mapping[str, str] | None = None,
     defaults: Mapping[str, str] | None = None,
     currency: str = CURRENCY_CODE,
+    on_outline: Callable[[Outline], None] | None = None,
 ) -> BookRows:
     """Parses a CSV, TSV, Excel, JSON or ONIX file. Raises InvalidInputError if the file as a whole is unusable.
 
     `columns` maps a field to the header to use, and `defaults` maps a field to the text for its empty cells. `currency`
-    must be the shop's: `read_settings(shop).currency`.
+    must be the shop's: `read_settings(shop).currency`. `on_outline` receives the file's sheets and columns, even if
+    the columns are then refused as unclear.
     """
     with prices_in(currency):
-        return read_rows(read_tables(file, encoding), sheet, columns=columns or {}, defaults=defaults or {})
+        tables = read_tables(file, encoding)
+        if on_outline:
+            on_outline(outline_of(tables, sheet))
+        return read_rows(tables, sheet, columns=columns or {}, defaults=defaults or {})
 
 
 def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: bool = False) -> ImportPreview:

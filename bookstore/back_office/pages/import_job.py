@@ -1,0 +1,95 @@
+"""Previews and applies an uploaded book list in a thread, because a long list takes longer than a request may.
+
+| what happens | outcome |
+|---|---|
+| The browser is closed. | The job goes on, and the Import page links to it. |
+| The database fails, or a book changes after the preview. | The job stops. A new preview resumes the import. |
+| The back office restarts. | The upload is gone. Uploading the same list resumes the import. |
+"""
+
+import io
+import secrets
+import threading
+import traceback
+from collections.abc import Callable, Mapping
+from typing import Literal
+
+import msgspec
+
+from bookstore.shop import imports
+from bookstore.shop.book_lists.outline import Outline
+from bookstore.shop.book_lists.rows import BookRows
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import ShopError
+from bookstore.shop.settings import read_settings
+from utils.observe.logging import get_logger
+
+log = get_logger()
+
+
+class Options(msgspec.Struct, frozen=True):
+    """The arguments of `imports.read_list` and `imports.preview_import`."""
+
+    sheet: str | None = None
+    encoding: str | None = None
+    columns: Mapping[str, str] = {}
+    defaults: Mapping[str, str] = {}
+    again: bool = False
+    restore: bool = False
+
+
+class ImportJob:
+    """One preview of one file. Other options make a new job, so a form that names the `id` applies what it showed."""
+
+    def __init__(self, shop: Shop, name: str, content: bytes, options: Options) -> None:
+        self.id = secrets.token_hex(8)
+        self.name, self.content, self.options = name, content, options
+        self.step: Literal["preview", "apply"] = "preview"
+        self.outline = Outline()
+        self.rows: BookRows | None = None
+        self.preview: imports.ImportPreview | None = None
+        self.books_changed = 0
+        self.error: ShopError | None = None
+        # The fields above are final for the current step once this is set.
+        self.is_idle = threading.Event()
+        self._shop = shop
+        self._start(self._read)
+
+    def apply(self, preview: imports.ImportPreview) -> None:
+        def count(books_changed: int) -> None:
+            self.books_changed = books_changed
+
+        self.is_idle.clear()
+        self.step = "apply"
+        self._start(lambda: imports.apply_import(self._shop, preview, skip_problems=True, on_progress=count))
+
+    def _read(self) -> None:
+        options, file = self.options, io.BytesIO(self.content)
+        # A name such as "delivery.csv" tells what the quantities mean.
+        file.name = self.name
+        self.rows = imports.read_list(
+            file,
+            sheet=options.sheet,
+            encoding=options.encoding,
+            columns=options.columns,
+            defaults=options.defaults,
+            currency=read_settings(self._shop).currency,
+            on_outline=lambda outline: setattr(self, "outline", outline),
+        )
+        self.preview = imports.preview_import(self._shop, self.rows, again=options.again, restore=options.restore)
+
+    def _start(self, work: Callable[[], None]) -> None:
+        def run() -> None:
+            try:
+                work()
+            except ShopError as error:
+                self.error = error
+            except Exception as error:
+                # The exception's message is left out, because it may quote the file.
+                stack = "".join(traceback.format_tb(error.__traceback__))
+                log.error("an import failed", step=self.step, error=type(error).__name__, stack=stack)
+                self.error = ShopError("something went wrong in the back office. Its log has the details")
+            finally:
+                self.is_idle.set()
+
+        threading.Thread(target=run, name="import", daemon=True).start()

@@ -1,0 +1,146 @@
+"""The Import pages: upload a book list, correct its columns in a preview, apply it and watch the progress.
+
+The back office holds one list at a time, in memory.
+"""
+
+import re
+import threading
+from typing import Final
+
+from flask import Blueprint, abort, current_app, flash, redirect, render_template, request, url_for
+from flask.typing import ResponseReturnValue
+from msgspec.structs import replace
+
+from bookstore.back_office import forms
+from bookstore.back_office.context import record, shop
+from bookstore.back_office.pages import books
+from bookstore.back_office.pages.import_job import ImportJob, Options
+from bookstore.shop import imports
+from bookstore.shop.book_lists.layouts import FIELDS
+from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
+
+blueprint = Blueprint("imports", __name__, url_prefix="/imports")
+FILE_BYTES_MAX: Final = 200_000_000
+_LABELS: Final = dict.fromkeys(FIELDS, "") | books.LABELS | {
+    "received": "Copies received", "status": "Status", "id": "Book id",
+}  # fmt: skip
+_DEFAULTED: Final = ("price", "copies", "received", "condition", "format", "language", "location")
+# A short list is ready within this time, so its preview appears without a progress page.
+_WAIT_S: Final = 1.0
+# The library's messages name the options of the command. These are the page's names for them.
+_WORDING: Final = {
+    " (--restore)": "",
+    " (--again)": "",
+    "confirm with --again": "tick “Apply the quantities again”",
+    "with `books edit`": "on the Books page",
+    ". Nothing is lost: repeat the command to resume": "",
+    ", but without --again": "",
+    "another command": "someone else",
+}
+_CHOICE: Final = re.compile(rf'\b({"|".join(FIELDS)})="([^"]*)"')
+# Guards the start of a job or a step, so that only one runs.
+_lock = threading.Lock()
+
+
+@blueprint.get("/")
+def index() -> str:
+    return render_template("imports/index.html", job=_current(), megabytes=FILE_BYTES_MAX // 1_000_000)
+
+
+@blueprint.post("/")
+@forms.upload_limit(FILE_BYTES_MAX)
+def upload() -> ResponseReturnValue:
+    try:
+        if not (file := request.files.get("file")):
+            raise InvalidInputError("choose a file")
+        return _start((file.filename or "")[-200:], file.read(), Options())
+    except ShopError as error:
+        forms.show_error(error, "file")
+        return index()
+
+
+@blueprint.get("/<job_id>")
+def show(job_id: str) -> str:
+    job = _job(job_id)
+    is_idle = job.is_idle.wait(_WAIT_S)
+    template = "preview" if is_idle and job.step == "preview" else "progress"
+    return render_template(
+        f"imports/{template}.html",
+        job=job,
+        is_idle=is_idle,
+        problem=_problem(job.error) if is_idle and job.error else "",
+        counts=job.preview.counts() if is_idle and job.preview else None,
+        labels=_LABELS,
+        defaulted=_DEFAULTED,
+        reworded=_reworded,
+    )
+
+
+@blueprint.post("/<job_id>/preview")
+def preview(job_id: str) -> ResponseReturnValue:
+    job = _job(job_id)
+    # A column's value has a prefix, so that no heading can be mistaken for "automatic" or for "do not import".
+    chosen = {name: forms.text(f"column_{name}") for name in FIELDS}
+    options = Options(
+        sheet=request.form.get("sheet") or None,
+        encoding=forms.text("encoding") or None,
+        columns={name: value.removeprefix("=") for name, value in chosen.items() if value},
+        defaults={name: value for name in _DEFAULTED if (value := forms.text(f"default_{name}"))},
+        again="again" in request.form,
+        restore="restore" in request.form,
+    )
+    if job.step == "apply":
+        # A resumed import remembers `again`. Passing it once more would apply a list twice if the import had completed.
+        options = replace(job.options, again=False)
+    try:
+        return _start(job.name, job.content, options)
+    except ShopError as error:
+        forms.show_error(error)
+        return show(job_id)
+
+
+@blueprint.post("/<job_id>/apply")
+def apply(job_id: str) -> ResponseReturnValue:
+    with _lock:
+        job = _job(job_id)
+        if job.step == "preview" and job.is_idle.is_set() and job.preview:
+            try:
+                imports.check_import(job.preview, skip_problems="skip_problems" in request.form)
+            except ShopError as error:
+                forms.show_error(error)
+                return show(job_id)
+            job.apply(job.preview)
+            record(f"Started the import of “{job.name}”: {job.preview.counts()}", url_for("books.index"))
+    return redirect(url_for(".show", job_id=job_id), 303)
+
+
+def _current() -> ImportJob | None:
+    job: ImportJob | None = current_app.extensions.get("import_job")
+    return job
+
+
+def _job(job_id: str) -> ImportJob:
+    job = _current()
+    if job is None or job.id != job_id:
+        flash("That preview is no longer available. An interrupted import resumes if you upload its file.", "notice")
+        abort(redirect(url_for(".index"), 303))
+    return job
+
+
+def _start(name: str, content: bytes, options: Options) -> ResponseReturnValue:
+    with _lock:
+        if (running := _current()) and not running.is_idle.is_set():
+            raise RefusedError(f"wait until “{running.name}” is finished")
+        job = current_app.extensions["import_job"] = ImportJob(shop(), name, content, options)
+    return redirect(url_for(".show", job_id=job.id), 303)
+
+
+def _problem(error: ShopError) -> str:
+    return forms.UNAVAILABLE if isinstance(error, UnavailableError) else forms.error_text(ShopError(_reworded(error)))
+
+
+def _reworded(message: object) -> str:
+    text = str(message)
+    for old, new in _WORDING.items():
+        text = text.replace(old, new)
+    return _CHOICE.sub(lambda found: f"“{found[2] or 'Do not import'}” for {_LABELS[found[1]]}", text)

@@ -1,0 +1,114 @@
+"""Tests the Books pages as the owner uses them."""
+
+import io
+from typing import Any
+from unittest import mock
+
+import pytest
+from PIL import Image
+
+from bookstore.back_office.pages import books
+from bookstore.shop import catalogue
+from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.unit.bookstore.local_database import import_text, lose_response
+from tests.unit.bookstore.test_books import HOBBIT, add
+from utils.pb.covers_pb2 import GetCoverResponse
+
+MARKUP = '"><script>alert(1)</script>'
+
+
+def kelp(office: LocalOffice, **fields: str) -> Page:
+    """Adds a book with 5 copies at 12.50, and opens its page."""
+    return office.get(f"/office/books/{add(office.shop, **fields)}")
+
+
+def stored(office: LocalOffice) -> dict[str, str]:
+    return catalogue.get_book(office.shop, "Kelp").as_typed()
+
+
+def test_the_list_is_searched_filtered_and_paged(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert "Add your first books" in office.get("/office/books").text
+    monkeypatch.setattr(books, "PAGE_BOOKS", 2)
+    import_text(office.shop, "Title,Author,Price,Copies\nEden,Lem,5,9\nFiasco,Lem,6,9\nSolaris,Lem,7,0\nDune,,8,9")
+    page = office.get("/office/books", q="lem", page=2)
+    assert "Solaris Lem €7.00 Sold out 3 to 3 of 3 books Previous" in page.text
+    assert "Sold out 1 book" in office.get("/office/books", show="low").text
+    assert office.get("/office/books/export.csv").html.count("Lem") == 3
+
+
+def test_an_invalid_book_keeps_what_was_typed_and_markup_stays_text(office: LocalOffice) -> None:
+    texts = dict.fromkeys(("title", "author", "sku", "format", "condition", "publisher", "location"), MARKUP)
+    form = office.get("/office/books/new")
+    page = office.submit(form, "Add book", **texts, price="cheap", isbn="9780261102218", description="One.\r\n\r\nTwo.")
+    assert (page.status, page.value("title"), page.value("price")) == (422, MARKUP, "cheap")
+    assert 'id="price-error"' in page.html
+    assert 'id="isbn-error"' in page.html
+    page = office.submit(page, "Add book", price="12,50", isbn=HOBBIT)
+    assert (page.value("price"), page.value("description")) == ("12.50", "One. Two.")
+    assert office.activity() == [f"Added “{MARKUP}”, with 1 in stock."]
+    for shown in (page, office.get("/office/books"), office.get("/office/counter", code="script")):
+        assert MARKUP in shown.text
+        assert "<script>alert" not in shown.html
+
+
+def test_a_stale_form_keeps_a_sale_and_a_change_to_another_field(office: LocalOffice) -> None:
+    page = kelp(office)
+    office.database.sell("Kelp")
+    catalogue.edit_book(office.shop, "Kelp", price="9")
+    page = office.submit(page, "Save", author="Ada", copies="8")
+    assert "Saved “Kelp”: Author. Changed the stock of “Kelp” by +3 to 7." in page.text
+    assert [page.value(name) for name in ("author", "price", "copies")] == ["Ada", "9.00", "7"]
+
+
+def test_a_newer_value_of_the_same_field_is_replaced_only_on_purpose(office: LocalOffice) -> None:
+    page = kelp(office)
+    catalogue.edit_book(office.shop, "Kelp", price="9", author="Ada")
+    page = office.submit(page, "Save", price="11", copies="6")
+    assert "Price was changed to “9.00” while you were editing" in page.text
+    assert (page.status, stored(office)["price"], stored(office)["copies"]) == (409, "9.00", "5")
+    office.submit(page, "Save")
+    assert [stored(office)[name] for name in ("price", "copies", "author")] == ["11.00", "6", "Ada"]
+
+
+def test_saving_again_after_a_lost_response_changes_the_stock_once(office: LocalOffice) -> None:
+    page = kelp(office)
+    office.database.faults = [lose_response]
+    page = office.submit(page, "Save", copies="8")
+    assert page.status == 503
+    assert office.submit(page, "Save").value("copies") == "8"
+
+
+def test_a_refused_stock_change_says_which_fields_were_saved(office: LocalOffice) -> None:
+    page = kelp(office)
+    office.database.reserve("Kelp", 2)
+    page = office.submit(page, "Save", author="Ada", copies="1")
+    assert "Saved “Kelp”: Author. “Kelp” has too few copies" in page.text
+    assert (page.value("copies"), office.activity()) == ("1", ["Saved “Kelp”: Author."])
+
+
+def test_a_book_is_removed_and_put_back(office: LocalOffice) -> None:
+    page = office.submit(kelp(office), "Remove from sale")
+    assert catalogue.list_books(office.shop) == []
+    assert "Kelp" in office.get("/office/books", show="removed").text
+    assert "Kelp On sale" in office.submit(page, "Put back on sale").text
+
+
+def test_a_cover_is_uploaded_shown_and_removed(office: LocalOffice) -> None:
+    images: dict[str, bytes] = {}
+
+    async def put(request: Any, timeout: float) -> None:
+        images[request.digest] = request.image
+
+    async def get(request: Any, timeout: float) -> GetCoverResponse:
+        return GetCoverResponse(image=images[request.digest])
+
+    office.shop.covers, png = mock.Mock(PutCover=put, GetCover=get), io.BytesIO()
+    Image.new("RGB", (20, 30)).save(png, "PNG")
+    stale = kelp(office)
+    page = office.submit(office.get(stale.path), "Upload cover", image=(io.BytesIO(b"<svg/>"), "a.svg"))
+    assert "is not a JPEG, PNG" in page.text
+    page = office.submit(page, "Upload cover", image=(io.BytesIO(png.getvalue()), "a.png"))
+    (digest,) = images
+    assert office.get(f"/office/books/covers/{digest}.webp").response.data == images[digest]
+    assert "The cover has changed" in office.submit(stale, "Upload cover", image=(io.BytesIO(b"x"), "b.png")).text
+    assert digest not in office.submit(page, "Remove cover").html

@@ -1,0 +1,86 @@
+"""Tests the Counter page: selling, receiving, choosing among copies, and undoing."""
+
+import html
+import re
+
+import pytest
+
+from bookstore.shop import catalogue
+from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.unit.bookstore.local_database import lose_response
+from tests.unit.bookstore.test_books import HOBBIT, add, after
+from utils.db_client.keys import stock_key
+
+
+def scan(office: LocalOffice, code: str = HOBBIT, **fields: str) -> Page:
+    return office.submit(office.get("/office/counter"), "Enter", code=code, **fields)
+
+
+def copies(office: LocalOffice) -> object:
+    return office.database.value(stock_key("Kelp"))
+
+
+def test_a_scan_sells_or_receives_and_leaves_the_form_ready_for_the_next(office: LocalOffice) -> None:
+    add(office.shop, isbn=HOBBIT)
+    assert "Sold 1 copy of “Kelp” at the counter. 4 in stock." in scan(office).text
+    page = scan(office, mode="receive", copies="10")
+    assert "Received 10 copies of “Kelp” at the counter. 14 in stock." in page.text
+    assert [page.value(name) for name in ("mode", "copies", "code")] == ["receive", "1", ""]
+
+
+def test_a_scan_and_its_undo_each_count_once(office: LocalOffice) -> None:
+    add(office.shop, isbn=HOBBIT)
+    office.database.faults = [lose_response]
+    failed = scan(office)
+    assert (failed.status, failed.value("code")) == (503, HOBBIT)
+    office.submit(failed, "Enter")
+    page = office.submit(failed, "Enter")
+    assert copies(office) == 4
+    other_tab = office.get("/office/counter")
+    office.database.faults = [lose_response]
+    assert office.submit(page, "Undo Kelp").status == 503
+    assert "Undid the sale of 1 copy of “Kelp”" in office.submit(other_tab, "Undo Kelp").text
+    assert "already undone" in office.submit(page, "Undo Kelp").text
+    assert copies(office) == 5
+
+
+def test_copies_that_share_an_isbn_are_offered_until_only_one_is_left(office: LocalOffice) -> None:
+    add(office.shop, isbn=HOBBIT)
+    add(office.shop, isbn=HOBBIT, condition="Good", price="4", copies="1")
+    page = scan(office)
+    assert "Which copy?" in page.text
+    assert "0 in stock" in office.submit(page, "Sell 1 of Kelp, Good").text
+    assert "4 in stock" in scan(office).text
+    assert "Add as a separate item" in scan(office, mode="receive").text
+
+
+def test_a_title_or_a_removed_book_is_never_sold_without_a_choice(office: LocalOffice) -> None:
+    add(office.shop, isbn=HOBBIT)
+    assert "Books that match “kel”" in scan(office, "kel").text
+    catalogue.remove_book(office.shop, "Kelp")
+    assert "Kelp Removed" in scan(office).text
+    assert copies(office) == 5
+
+
+def test_an_unknown_isbn_leads_to_adding_the_book_and_back(office: LocalOffice) -> None:
+    link = re.search(r'href="([^"]+)">Add this book', scan(office, "0261102214", mode="receive", copies="3").html)
+    assert link
+    page = office.submit(office.get(html.unescape(link[1])), "Add book", title="Kelp", price="5")
+    assert (page.path, page.value("mode"), copies(office)) == ("/office/counter/", "receive", 3)
+    assert catalogue.get_book(office.shop, HOBBIT).title == "Kelp"
+
+
+@pytest.mark.parametrize("website", ["reserves first", "buys first", "comes second"])
+def test_the_counter_and_the_website_never_both_sell_the_last_copy(office: LocalOffice, website: str) -> None:
+    add(office.shop, isbn=HOBBIT, copies="1")
+    database = office.database
+    if website == "comes second":
+        assert "Sold 1 copy" in scan(office).text
+        assert database.reserve("Kelp") is None
+        return
+    # The order arrives after the counter has seen the copy in stock, and before the counter takes it.
+    database.faults = [after(lambda: (database.reserve if website == "reserves first" else database.sell)("Kelp"))]
+    page = scan(office)
+    assert (page.status, office.activity()) == (409, [])
+    assert "“Kelp” has too few copies" in page.text
+    assert copies(office) == (1 if website == "reserves first" else 0)

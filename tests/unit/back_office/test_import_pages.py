@@ -1,0 +1,122 @@
+"""Tests the upload of a book list, its preview and its progress."""
+
+import asyncio
+import io
+import threading
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+import pytest
+from openpyxl import Workbook
+
+from bookstore.back_office.pages import imports
+from bookstore.shop import catalogue, storage
+from tests.support.speed import PATIENCE
+from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.unit.bookstore.local_database import lose_response, no_fault
+from tests.unit.bookstore.test_books import add
+
+TIMEOUT_S = 30 * PATIENCE
+LIST = "Title,Price,Copies\nKelp,5,1\nDulse,6,2\n"
+
+
+@pytest.fixture(autouse=True)
+def _wait_for_each_step(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(imports, "_WAIT_S", TIMEOUT_S)
+    monkeypatch.setattr(storage, "_BATCH_BOOKS", 1)
+
+
+def upload(office: LocalOffice, content: str | bytes = LIST, name: str = "list.csv") -> Page:
+    file = io.BytesIO(content.encode() if isinstance(content, str) else content)
+    return office.submit(office.get("/office/imports"), "Upload and preview", file=(file, name))
+
+
+def inventory(office: LocalOffice) -> dict[str, tuple[int, int]]:
+    return {book.title: (book.price_cents, book.copies) for book in catalogue.list_books(office.shop)}
+
+
+def test_unclear_columns_are_corrected_in_the_preview(office: LocalOffice) -> None:
+    page = upload(office, "Stock list\nTitle;Price;RRP\n<b>Kelp;5;7\n")
+    assert "both look like the price: choose one, as in “Price” for Price." in page.text
+    assert "RRP (7)" in page.text
+    assert "<b>" not in page.html
+    page = office.submit(page, "Update preview", column_price="=RRP", default_copies="3")
+    assert ("€7.00, 3 copies" in page.text, inventory(office)) == (True, {})
+    assert "Import finished 1 new, 0 changed" in office.submit(page, "Import 1 change").text
+    assert list(inventory(office).values()) == [(700, 3)]
+    assert office.activity() == ["Started the import of “list.csv”: 1 new, 0 changed, 0 unchanged."]
+
+
+def test_a_sheet_is_chosen(office: LocalOffice) -> None:
+    workbook, content = Workbook(), io.BytesIO()
+    for name in ("Kelp", "Dulse"):
+        sheet = workbook.create_sheet(name)
+        sheet.append(["Title", "Price", "Copies"])
+        sheet.append([name, 5, 1])
+    workbook.save(content)
+    page = upload(office, content.getvalue(), "list.xlsx")
+    assert '<option value="Dulse">' in page.html
+    assert "Dulse New €5.00" in office.submit(page, "Update preview", sheet="Dulse").text
+
+
+def test_rows_with_problems_are_skipped_only_on_request(office: LocalOffice) -> None:
+    page = office.submit(upload(office, LIST + "Nori,cheap,1"), "Import 2 changes")
+    assert (page.status, inventory(office)) == (409, {})
+    assert "Row 4, Price:" in page.text
+    office.submit(page, "Import 2 changes", skip_problems="on")
+    assert len(inventory(office)) == 2
+
+
+def test_an_older_preview_is_not_applied(office: LocalOffice) -> None:
+    older = upload(office)
+    office.submit(older, "Update preview", default_condition="Good")
+    assert "no longer available" in office.submit(older, "Import 2 changes").text
+    assert inventory(office) == {}
+
+
+def test_a_preview_overwrites_neither_a_later_edit_nor_a_sale(office: LocalOffice) -> None:
+    add(office.shop)
+    page = upload(office, "Title,Price,Received\nKelp,5,2")
+    catalogue.edit_book(office.shop, "Kelp", price="9")
+    page = office.submit(page, "Import 1 change")
+    assert "Someone else changed the catalogue at the same time. Nothing is lost." in page.text
+    page = office.submit(page, "Preview the rest")
+    assert "Price: 9.00 → 5.00" in page.text
+    office.database.sell("Kelp")
+    office.submit(page, "Import 1 change")
+    assert inventory(office) == {"Kelp": (500, 6)}
+
+
+def test_a_repeated_delivery_needs_consent_and_counts_once_if_its_last_response_is_lost(office: LocalOffice) -> None:
+    delivery = "Title,Price,Received\nKelp,5,2"
+    office.submit(upload(office, delivery), "Import 1 change")
+    page = upload(office, delivery)
+    assert "Import 1 change" not in page.text
+    office.database.faults = [no_fault, lose_response]
+    page = office.submit(office.submit(page, "Update preview", again="on"), "Import 1 change")
+    page = office.submit(page, "Preview the rest")
+    assert "already imported" in page.text
+    assert "Import 1 change" not in page.text
+    assert inventory(office) == {"Kelp": (500, 4)}
+
+
+def test_a_running_import_shows_its_progress_and_blocks_another(
+    office: LocalOffice, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    is_held, may_go_on = threading.Event(), threading.Event()
+
+    async def hold(apply: Callable[[], Awaitable[Any]]) -> Any:
+        is_held.set()
+        await asyncio.to_thread(may_go_on.wait, TIMEOUT_S)
+        return await apply()
+
+    page = upload(office)
+    office.database.faults = [no_fault, hold]
+    monkeypatch.setattr(imports, "_WAIT_S", 0)
+    path = office.submit(page, "Import 2 changes").path
+    assert is_held.wait(TIMEOUT_S)
+    assert "1 of 2 books" in office.get(path).text
+    assert "Wait until “list.csv” is finished" in upload(office).text
+    may_go_on.set()
+    monkeypatch.setattr(imports, "_WAIT_S", TIMEOUT_S)
+    assert "Import finished" in office.get(path).text
