@@ -46,7 +46,9 @@ class RefundServicer(NodeServicer, refund_pb2_grpc.RefundServiceServicer):
         deadline = poll_deadline(request.wait_ms, context)
         while True:
             self._leading_term()
-            unfinished = [] if self._wakeups.is_paused else self._machine.unfinished_refunds(refunds_max, excluding=held)
+            unfinished = (
+                [] if self._wakeups.is_paused else self._machine.unfinished_refunds(refunds_max, excluding=held)
+            )
             if unfinished or (left_s := remaining_s(deadline)) <= 0:
                 return pb.PollRefundsResponse(refunds=[_unfinished(record) for record in unfinished])
             await self._wakeups.wait(REFUNDS, left_s)

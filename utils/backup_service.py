@@ -26,7 +26,7 @@ BARRIER_TIMEOUT_S: Final = 5.0
 
 @dataclass(frozen=True)
 class Capture:
-    """`content` is called at most once, in another thread. backup.proto describes the other fields."""
+    """`content` runs in another thread, so it may be slow. backup.proto describes the other fields."""
 
     content: Callable[[], IO[bytes]]
     index: int = 0
@@ -67,20 +67,26 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
         )
 
     async def ReadCapture(self, request: pb.ReadCaptureRequest, context: Any) -> pb.ReadCaptureResponse:
-        if self._capture is None or request.capture_id != self._capture_id:
-            raise NotFound("this node does not have the capture: it has restarted, or another backup has begun")
+        taken = self._current(request.capture_id)
         self._keep()
         if self._content is None:
-            self._content = asyncio.ensure_future(asyncio.to_thread(self._capture.content))
+            self._content = asyncio.ensure_future(asyncio.to_thread(taken.content))
         content = await asyncio.shield(self._content)
+        # Another backup may have replaced the capture meanwhile.
+        self._current(request.capture_id)
         content.seek(request.offset)
         data = content.read(PIECE_BYTES)
-        if not data and request.capture_id == self._capture_id:
+        if not data:
             self._drop()
         return pb.ReadCaptureResponse(data=data)
 
     async def ResumeWork(self, request: pb.ResumeWorkRequest, context: Any) -> pb.ResumeWorkResponse:
         raise Unimplemented("only the queue pauses for a backup")
+
+    def _current(self, capture_id: str) -> Capture:
+        if self._capture is None or capture_id != self._capture_id:
+            raise NotFound("a node no longer has its capture: it has restarted, or another backup has begun")
+        return self._capture
 
     def _keep(self) -> None:
         if self._expiry is not None:
@@ -88,4 +94,7 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
         self._expiry = asyncio.get_running_loop().call_later(KEPT_S, self._drop)
 
     def _drop(self) -> None:
+        if self._capture is not None and self._capture.file_name:
+            # Closing the unlinked copy of a journal frees its disk space.
+            self._capture.content().close()
         self._capture_id, self._capture, self._content = "", None, None

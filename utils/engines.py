@@ -14,6 +14,8 @@ from utils.raft.state_machine import StateMachine
 RAFT: Final = "raft"
 ETCD: Final = "etcd"
 ENGINES: Final = (RAFT, ETCD)
+# `bookstore restore` keeps a file of this name in each node's data directory until all data is written.
+UNFINISHED_RESTORE: Final = "unfinished-restore"
 
 
 def consensus_node(engine: str, config: EtcdConfig, machine: StateMachine) -> ConsensusNode:
@@ -30,6 +32,8 @@ def claim(data_dir: Path, file: str, variable: str, kind: str, advice: str) -> N
     One engine cannot read another's state, so the setting must not change by accident. If the node later starts with a
     different `kind`, this function raises a ConfigError whose message includes `advice` for the operator.
     """
+    if (data_dir / UNFINISHED_RESTORE).exists():
+        raise ConfigError(f"DATA_DIR: the restore into {data_dir} did not finish: run the restore again")
     path = data_dir / file
     has_log = (data_dir / "raft").exists()
     # The file may be empty after a power cut.

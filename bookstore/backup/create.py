@@ -1,0 +1,140 @@
+"""Writes a backup of a running shop, and removes old backups."""
+
+import contextlib
+import functools
+import glob
+import sqlite3
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import IO, Any, Final
+
+from bookstore.backup import archive, tables
+from bookstore.backup.cut import download, take_cut
+from bookstore.shop import health
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import ShopError, UnavailableError
+from utils.identity.permissions import ORDER_EXECUTOR, ORDER_QUEUE
+from utils.pb.backup_pb2_grpc import BackupServiceStub
+from utils.rpc.cluster import ClusterChannel
+
+# These files are copied from the data directory. A part has the name of its file.
+ORDER_ID_KEY: Final = "secrets/order_id_key"
+KEYS: Final = (ORDER_ID_KEY, "secrets/fraud_key")
+BACK_OFFICE: Final = "back_office/back_office.sqlite"
+ATTEMPTS: Final = 4
+# The orders that waited for a failed attempt run during this time, so no order waits for two attempts.
+RETRY_AFTER_S: Final = 3.0
+_STAMP: Final = "%Y%m%dT%H%M%SZ"
+_STAMP_PATTERN: Final = f"{'[0-9]' * 8}T{'[0-9]' * 6}Z"
+
+
+@dataclass(frozen=True)
+class Source:
+    """A running shop. `addresses` has the nodes of the three clusters and of each participant, by name."""
+
+    data_directory: Path
+    addresses: Mapping[str, Sequence[str]]
+    database_url: str = field(repr=False)
+    sample_books: str
+
+
+@dataclass(frozen=True)
+class Backup:
+    path: Path
+    # The number of old orders that PostgreSQL has lost. Only an earlier backup has them.
+    missing_orders: int
+    # Why the shop could not be told about this backup, or "".
+    not_recorded: str = ""
+
+
+def back_up(source: Source, path: Path, recipients: Sequence[Any] = (), *, is_dated: bool = False) -> Backup:
+    """Replaces the file atomically. Raises ShopError or OSError, and the file is then unchanged.
+
+    With `is_dated`, the time is added to the file's name. `recipients` are the public keys to encrypt for.
+    """
+    partial = path.with_name(f"{path.name}.partial")
+    if is_dated:
+        path = path.with_stem(f"{path.stem}-{datetime.now(UTC).strftime(_STAMP)}")
+    # The shop closes first, which stops any task that still writes to the file.
+    with contextlib.ExitStack() as stack, Shop(queue_nodes=source.addresses[ORDER_QUEUE]) as shop:
+        file = stack.enter_context(archive.replacing(path, partial))
+        for attempt in range(1, ATTEMPTS + 1):
+            try:
+                status = health.check_archive(shop)
+                shop.run(_write, source, file, recipients)
+                break
+            except ShopError as error:
+                if attempt == ATTEMPTS or error.code in ("permission_denied", "unimplemented"):
+                    raise
+            file.seek(0)
+            file.truncate()
+            time.sleep(RETRY_AFTER_S)
+        stack.close()
+        try:
+            health.record_backup(shop, status.recorded_up_to)
+        except ShopError as error:
+            return Backup(path, status.missing, str(error))
+    return Backup(path, status.missing)
+
+
+def dated_backups(path: Path) -> list[Path]:
+    """Returns the files that `back_up` wrote for `path` with `is_dated`, oldest first."""
+    return sorted(path.parent.glob(f"{glob.escape(path.stem)}-{_STAMP_PATTERN}{glob.escape(path.suffix)}"))
+
+
+def remove_old(path: Path, keep: int, newest: Path) -> list[Path]:
+    """Removes dated backups until `keep` are left, and returns them. `newest` stays even if the clock was set back."""
+    others = [other for other in dated_backups(path) if other != newest]
+    old = others[: max(0, len(others) + 1 - keep)]
+    for file in old:
+        file.unlink()
+    return old
+
+
+async def _write(source: Source, file: IO[bytes], recipients: Sequence[Any]) -> None:
+    files = _read_files(source.data_directory)
+    async with contextlib.AsyncExitStack() as stack:
+        postgres = await stack.enter_async_context(tables.connect(source.database_url))
+        stubs: dict[str, Any] = {}
+        for name, nodes in source.addresses.items():
+            channel: Any = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(nodes)))
+            stubs[name] = BackupServiceStub(channel)
+        cut = await take_cut(stubs, postgres)
+        manifest = archive.Manifest(
+            created_at=datetime.now(UTC),
+            sample_books=source.sample_books,
+            clusters={name: archive.Position(c.index, c.term) for name, c in cut.captures.items() if c.index},
+            journals={name: c.file_name for name, c in cut.captures.items() if c.file_name},
+            tables=cut.tables,
+        )
+        writer = stack.enter_context(archive.writing(file, manifest, recipients))
+        for name, data in {**files, ORDER_EXECUTOR: cut.decisions}.items():
+            writer.add(name, data)
+        for name, capture in cut.captures.items():
+            if name != ORDER_EXECUTOR:
+                async for piece in download(stubs[name], capture):
+                    writer.add(name, piece)
+        for name, table in cut.tables.items():
+            await tables.dump(postgres, name, table, functools.partial(writer.add, name))
+
+
+def _read_files(data_directory: Path) -> dict[str, bytes]:
+    files = {name: (data_directory / name).read_bytes() for name in KEYS}
+    if (path := data_directory / BACK_OFFICE).exists():
+        try:
+            with (
+                contextlib.closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True)) as database,
+                contextlib.closing(sqlite3.connect(":memory:")) as copy,
+            ):
+                # Reading first waits for a writer with a timeout. The copy alone would wait for ever.
+                database.executescript("BEGIN; SELECT count(*) FROM sqlite_schema;")
+                database.backup(copy)
+                # A restore must not revive a session or a login link that has ended since.
+                copy.executescript("DELETE FROM tokens; VACUUM;")
+                files[BACK_OFFICE] = copy.serialize()
+        except sqlite3.Error as error:
+            raise UnavailableError(f"{path} cannot be read: {error}") from error
+    return files

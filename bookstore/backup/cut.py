@@ -1,0 +1,92 @@
+"""Captures a consistent cut of a running shop: a state of every service from which all unfinished work completes.
+
+1. The queue is captured, and pauses (order_queue/backup_servicer.py). Whatever the queue knows to be done is in all
+   later captures. Whatever the other services do from now on is unfinished work in the queue's capture, so a restored
+   shop repeats it, and every such step is idempotent.
+2. The participants are captured between two captures of the decision log. If those two are equal, each commit decision
+   has its prepared participants, and each committed participant has its decision. Otherwise the step is repeated,
+   which ends as soon as the orders in flight are decided.
+3. PostgreSQL's snapshot is taken. It has every record that the queue has evicted, and the cover of every captured book.
+4. The queue resumes, and confirms that its pause was never interrupted.
+
+| what happens | the result |
+|---|---|
+| A service is down or slow. | The pause expires, and this attempt fails. |
+| The queue's leader changes, or an old one comes back. | Step 4 fails. |
+| Another cluster's leader changes. | The new leader is captured. If the old one had a capture, its download fails. |
+| This process dies. | The pause expires, and the services drop their captures later. |
+"""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from bookstore.backup import tables
+from bookstore.backup.archive import Table
+from order_queue.backup_servicer import PAUSE_S_MAX
+from utils.identity.permissions import ORDER_EXECUTOR, ORDER_QUEUE
+from utils.pb import backup_pb2 as pb
+from utils.rpc.errors import ServiceError, Unavailable
+
+_TIMEOUT_S: Final = 10.0
+# The first piece waits until the whole capture is encoded.
+_READ_TIMEOUT_S: Final = 60.0
+
+
+@dataclass(frozen=True)
+class Cut:
+    """`captures` are by service. The decision log is already downloaded, as `decisions`."""
+
+    captures: dict[str, pb.CaptureStateResponse]
+    decisions: bytes
+    tables: dict[str, Table]
+
+
+async def take_cut(stubs: Mapping[str, Any], postgres: tables.Connection) -> Cut:
+    """`stubs` has a stub of BackupService for each service. Raises ServiceError or psycopg.Error."""
+    queue = await _capture(stubs, ORDER_QUEUE)
+    request = pb.ResumeWorkRequest(capture_id=queue.capture_id)
+    try:
+        async with asyncio.timeout(PAUSE_S_MAX):
+            captures, decisions = await _capture_others(stubs)
+            described = await tables.take_snapshot(postgres)
+    except BaseException as error:
+        with contextlib.suppress(ServiceError):
+            await stubs[ORDER_QUEUE].ResumeWork(request, timeout=1.0)
+        if isinstance(error, TimeoutError):
+            raise Unavailable(f"a service is down, or was not captured within {PAUSE_S_MAX:g} s") from None
+        raise
+    await stubs[ORDER_QUEUE].ResumeWork(request, timeout=_TIMEOUT_S)
+    return Cut({ORDER_QUEUE: queue, **captures}, decisions, described)
+
+
+async def download(stub: Any, capture: pb.CaptureStateResponse) -> AsyncIterator[bytes]:
+    """Raises ServiceError."""
+    request = pb.ReadCaptureRequest(capture_id=capture.capture_id)
+    while data := (await stub.ReadCapture(request, timeout=_READ_TIMEOUT_S)).data:
+        request.offset += len(data)
+        yield data
+
+
+async def _capture_others(stubs: Mapping[str, Any]) -> tuple[dict[str, pb.CaptureStateResponse], bytes]:
+    captures: dict[str, pb.CaptureStateResponse] = {}
+    participants = [name for name in stubs if name not in (ORDER_QUEUE, ORDER_EXECUTOR)]
+    before = None
+    while True:
+        # The last capture's term is at least the epoch of any attempt that a captured participant has seen.
+        captures[ORDER_EXECUTOR] = await _capture(stubs, ORDER_EXECUTOR)
+        decisions = b"".join([piece async for piece in download(stubs[ORDER_EXECUTOR], captures[ORDER_EXECUTOR])])
+        if decisions == before:
+            return captures, decisions
+        before = decisions
+        for name in participants:
+            captures[name] = await _capture(stubs, name)
+
+
+async def _capture(stubs: Mapping[str, Any], name: str) -> pb.CaptureStateResponse:
+    try:
+        return await stubs[name].CaptureState(pb.CaptureStateRequest(), timeout=_TIMEOUT_S)  # type: ignore[no-any-return]
+    except ServiceError as error:
+        raise type(error)(f"{name}: {error.message}") from error

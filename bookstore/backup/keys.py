@@ -1,0 +1,44 @@
+"""The keys of encrypted backups, in the formats of age (https://age-encryption.org).
+
+A backup needs only the public key, so the secret key can stay away from the shop's machine.
+"""
+
+import os
+from pathlib import Path
+from typing import Any
+
+import pyrage
+
+from bookstore.shop.errors import InvalidInputError
+from utils import portability
+
+
+def create_key(path: Path) -> str:
+    """Writes a new secret key as age-keygen does, and returns its public key. Raises OSError if the file exists."""
+    identity = pyrage.x25519.Identity.generate()
+    with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:
+        file.write(f"# public key: {identity.to_public()}\n{identity}\n")
+        file.flush()
+        portability.sync(file.fileno())
+    return str(identity.to_public())
+
+
+def parse_recipients(text: str) -> list[Any]:
+    """Parses public keys that are separated by commas or spaces. Raises InvalidInputError."""
+    try:
+        return [pyrage.x25519.Recipient.from_str(key) for key in text.replace(",", " ").split()]
+    except pyrage.RecipientError:
+        # The text is not repeated, because it may be a secret key.
+        raise InvalidInputError("a public key starts with age1 and has 62 characters", argument="encrypt_to") from None
+
+
+def read_identities(path: Path) -> list[Any]:
+    """Reads the secret keys in a key file. Raises InvalidInputError or OSError."""
+    with path.open(encoding="utf-8", errors="replace") as file:
+        words = file.read(64 * 1024).split()
+    try:
+        if keys := [pyrage.x25519.Identity.from_str(word) for word in words if word.startswith("AGE-SECRET-KEY-")]:
+            return keys
+    except pyrage.IdentityError:
+        pass
+    raise InvalidInputError(f"{path} has no valid secret key", argument="identity")

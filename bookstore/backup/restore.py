@@ -1,0 +1,152 @@
+"""Makes a new shop from a backup, or puts a backup's order records and covers into a running shop."""
+
+import asyncio
+import contextlib
+import os
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final
+
+from bookstore.backup import archive, tables
+from bookstore.backup.create import BACK_OFFICE, KEYS, ORDER_ID_KEY
+from bookstore.backup.target import Target
+from bookstore.shop.errors import InvalidInputError, RefusedError
+from db_node.database_machine import DatabaseMachine
+from order_queue import commands
+from order_queue.queue_machine import QueueMachine
+from utils import portability
+from utils.domain.mail import MailState
+from utils.domain.order_number import order_number
+from utils.durable_files import sync_directory
+from utils.formats import FormatTooNewError
+from utils.identity.permissions import DB_NODE, ORDER_QUEUE
+from utils.raft.core.messages import LogBase, RaftSnapshot
+from utils.raft.core.ready import HardState
+from utils.raft.io.log_file import StorageFullError
+from utils.raft.io.storage import FileStorage
+from utils.topology import NODE_PREFIXES, PARTICIPANTS
+from utils.two_phase_commit.decision_log import DecisionLog
+
+# An order's number is its index in the queue's log. Customers still have the numbers of the orders that are newer than
+# the backup, and may quote one in a bank transfer. The restored log skips this many indexes, so that none is reused.
+SKIPPED_INDEXES: Final = 100_000
+
+
+@dataclass
+class Restored:
+    manifest: archive.Manifest
+    is_live: bool = False
+    # The numbers of the orders whose waiting email was dropped.
+    dropped_mail: list[str] = field(default_factory=list)
+
+
+def verify(path: Path, identities: Sequence[Any] = ()) -> archive.Manifest:
+    """Reads the whole archive, and changes nothing. Raises InvalidInputError or OSError."""
+    with archive.reading(path, identities) as (manifest, parts):
+        names = {name for name, _ in parts}
+    is_expected = (
+        manifest.clusters.keys() == NODE_PREFIXES.keys()
+        and manifest.journals.keys() <= PARTICIPANTS.keys()
+        and all(name == Path(name).name and name.endswith(".sqlite") for name in manifest.journals.values())
+        and names - {BACK_OFFICE, *manifest.tables} == {*KEYS, *manifest.clusters, *manifest.journals}
+    )
+    if not is_expected:
+        raise InvalidInputError(f"{path} does not have the parts that this program needs")
+    return manifest
+
+
+def restore(path: Path, target: Target, identities: Sequence[Any] = ()) -> Restored:
+    """Raises ShopError or OSError, and then leaves no shop behind."""
+    manifest = verify(path, identities)
+    with target.claimed(manifest.sample_books) as database_url:
+        try:
+            return asyncio.run(_restore(path, target, database_url, identities))
+        except FormatTooNewError as error:
+            raise InvalidInputError(f"{path} has {error.what} of format {error.version}: use a later version") from None
+        except StorageFullError as error:
+            raise RefusedError(str(error)) from error
+
+
+def restore_records(
+    path: Path, data_directory: Path, database_url: str, identities: Sequence[Any] = ()
+) -> dict[str, int]:
+    """Adds the rows that a running shop's PostgreSQL lacks, and returns their number by table. Raises ShopError."""
+    verify(path, identities)
+
+    async def load() -> dict[str, int]:
+        counts: dict[str, int] = {}
+        async with tables.connect(database_url) as postgres:
+            await tables.create(postgres)
+            with archive.reading(path, identities) as (manifest, parts):
+                for name, pieces in parts:
+                    if name == ORDER_ID_KEY and b"".join(pieces) != (data_directory / name).read_bytes():
+                        raise RefusedError(f"{path} is a backup of another shop")
+                    if name in manifest.tables:
+                        counts[name] = await tables.load(postgres, name, manifest.tables[name], pieces)
+            await tables.commit(postgres)
+        return counts
+
+    return asyncio.run(load())
+
+
+async def _restore(path: Path, target: Target, database_url: str, identities: Sequence[Any]) -> Restored:
+    async with tables.connect(database_url) as postgres:
+        if await tables.create(postgres):
+            raise RefusedError("PostgreSQL has the orders or covers of a shop, and a restore never overwrites a shop")
+        with archive.reading(path, identities) as (manifest, parts):
+            restored = Restored(manifest)
+            for name, pieces in parts:
+                if name in manifest.clusters:
+                    _write_cluster(target, name, b"".join(pieces), restored)
+                elif name in manifest.tables:
+                    await tables.load(postgres, name, manifest.tables[name], pieces)
+                elif name in manifest.journals:
+                    _write_file(target.directory / name / manifest.journals[name], pieces)
+                elif name in (*KEYS, BACK_OFFICE):
+                    _write_file(target.directory / name, pieces)
+        await tables.commit(postgres)
+    return restored
+
+
+def _write_cluster(target: Target, cluster: str, state: bytes, restored: Restored) -> None:
+    """Gives every node the same snapshot. It has no configuration, so the peers come from the nodes' settings."""
+    position = restored.manifest.clusters[cluster]
+    index, term = position.index, position.term
+    if cluster == ORDER_QUEUE:
+        machine = QueueMachine()
+        machine.restore(state)
+        index = _drop_waiting_mail(machine, index, restored) + SKIPPED_INDEXES
+        state, restored.is_live = machine.snapshot(), machine.is_live
+    else:
+        # Find out now if the nodes could not read the snapshot.
+        (DatabaseMachine() if cluster == DB_NODE else DecisionLog()).restore(state)
+    for node in target.nodes(cluster):
+        with contextlib.closing(
+            FileStorage(target.directory / node / "raft", cluster_id=cluster, node_id=node)
+        ) as disk:
+            disk.open()
+            disk.save_snapshot(RaftSnapshot(index, term, b"", state))
+            # The first leader gets a higher term, so its epoch fences every attempt that the participants have seen.
+            disk.begin_log(LogBase(index, term), HardState(term), ())
+
+
+def _drop_waiting_mail(machine: QueueMachine, index: int, restored: Restored) -> int:
+    """The shop went on after the backup and sent these messages, so they would arrive twice. Returns the new index."""
+    while waiting := list(machine.work.mails()):
+        for order_id, number in waiting:
+            index += 1
+            result = machine.apply(index, commands.encode(commands.FinishMail(order_id, number, MailState.SKIPPED)))
+            assert isinstance(result, commands.Changed)
+            restored.dropped_mail.append(order_number(result.record.position))
+    restored.dropped_mail = sorted(set(restored.dropped_mail))
+    return index
+
+
+def _write_file(path: Path, pieces: Iterable[bytes]) -> None:
+    path.parent.mkdir(exist_ok=True, mode=0o700)
+    with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
+        file.writelines(pieces)
+        file.flush()
+        portability.sync(file.fileno())
+    sync_directory(path.parent)

@@ -1,0 +1,107 @@
+"""Dumps and loads the PostgreSQL tables that hold original data.
+
+The rows are in the text format of COPY, which does not depend on PostgreSQL's version. The search index is left out,
+because the suggestions service rebuilds it from the catalogue.
+"""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Callable, Iterable
+from typing import Any, Final, TypeAlias
+
+import psycopg
+from psycopg.sql import SQL, Identifier
+
+from bookstore.backup.archive import Table
+from bookstore.shop.errors import InvalidInputError, UnavailableError
+from order_queue import record_store
+from suggestions import cover_store
+from utils.schema import migrate
+
+Connection: TypeAlias = psycopg.AsyncConnection[Any]
+
+# Each table has the same name as its component in utils.schema.
+_STEPS: Final = {record_store.COMPONENT: record_store.STEPS, cover_store.COMPONENT: cover_store.STEPS}
+_TIMEOUT_S: Final = 10
+# A statement that copies a whole table gets this long.
+_TABLE_TIMEOUT_S: Final = 3_600
+_COLUMNS: Final = """
+SELECT attname FROM pg_attribute
+WHERE attrelid = to_regclass(%s) AND attnum > 0 AND NOT attisdropped AND attgenerated = '' ORDER BY attnum
+"""
+
+
+@contextlib.asynccontextmanager
+async def connect(database_url: str) -> AsyncIterator[Connection]:
+    """Rolls back what the block has not committed. Turns PostgreSQL's errors and timeouts into UnavailableError."""
+    try:
+        connection = await psycopg.AsyncConnection.connect(
+            database_url, connect_timeout=_TIMEOUT_S, client_encoding="UTF8", options="-c DateStyle=ISO"
+        )
+        try:
+            yield connection
+        finally:
+            await connection.close()
+    except (psycopg.Error, TimeoutError) as error:
+        # Only the first line is shown, because the following ones may quote a row.
+        cause = str(error).partition("\n")[0] or "it does not respond"
+        raise UnavailableError(f"PostgreSQL: {cause}") from error
+
+
+async def take_snapshot(connection: Connection) -> dict[str, Table]:
+    """Fixes the state that `dump` reads, and describes the tables that exist in it."""
+    tables: dict[str, Table] = {}
+    async with asyncio.timeout(_TIMEOUT_S):
+        await connection.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
+        for name in _STEPS:
+            if columns := await _values(connection, _COLUMNS, name):
+                versions = await _values(connection, "SELECT version FROM schema_versions WHERE component = %s", name)
+                tables[name] = Table(max(versions, default=0), tuple(columns))
+    return tables
+
+
+async def dump(connection: Connection, name: str, table: Table, write: Callable[[memoryview], None]) -> None:
+    statement = SQL("COPY {} ({}) TO STDOUT").format(Identifier(name), _listed(table))
+    async with asyncio.timeout(_TABLE_TIMEOUT_S), connection.cursor().copy(statement) as copy:
+        async for row in copy:
+            write(memoryview(row))
+
+
+async def create(connection: Connection) -> bool:
+    """Creates or migrates the tables, and commits that. Returns whether they have any rows."""
+    async with asyncio.timeout(_TABLE_TIMEOUT_S):
+        for name, steps in _STEPS.items():
+            await migrate(connection, name, steps)
+        return any([await _values(connection, SQL("SELECT 1 FROM {} LIMIT 1").format(Identifier(n))) for n in _STEPS])
+
+
+async def load(connection: Connection, name: str, table: Table, pieces: Iterable[bytes]) -> int:
+    """Inserts the rows that the table lacks, and returns their number. The caller commits.
+
+    Rows of an earlier schema fit, because the previous version of the program must work after each migration.
+    """
+    if table.schema_version > len(_STEPS.get(name, ())):
+        raise InvalidInputError(f"the backup's table {name} is newer than this program: use a later version")
+    names = {"table": Identifier(name), "columns": _listed(table)}
+    async with asyncio.timeout(_TABLE_TIMEOUT_S), connection.cursor() as cursor:
+        await cursor.execute(SQL("CREATE TEMP TABLE loaded AS SELECT {columns} FROM {table} LIMIT 0").format(**names))
+        async with cursor.copy("COPY loaded FROM STDIN") as copy:
+            for piece in pieces:
+                await copy.write(piece)
+        insert = SQL("INSERT INTO {table} ({columns}) SELECT * FROM loaded ON CONFLICT DO NOTHING").format(**names)
+        count = (await cursor.execute(insert)).rowcount
+        await cursor.execute(SQL("DROP TABLE loaded; ANALYZE {table}").format(**names))
+    return count
+
+
+async def commit(connection: Connection) -> None:
+    async with asyncio.timeout(_TABLE_TIMEOUT_S):
+        await connection.commit()
+
+
+def _listed(table: Table) -> Any:
+    return SQL(", ").join(map(Identifier, table.columns))
+
+
+async def _values(connection: Connection, query: Any, *parameters: str) -> list[Any]:
+    return [row[0] for row in await (await connection.execute(query, parameters)).fetchall()]

@@ -1,0 +1,125 @@
+"""The place into which a backup is restored: a new data directory, or the empty volumes of containers.
+
+Volumes cannot be renamed into place. So every node's directory has a marker until the restore is complete. A node with
+the marker refuses to start, and the next restore may delete what a killed one has left.
+"""
+
+import contextlib
+import shutil
+import signal
+import subprocess
+import time
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+
+import psycopg
+
+from bookstore.launcher import postgres, state
+from bookstore.launcher.postgres_programs import PostgresError
+from bookstore.launcher.system import POSTGRES, free_ports
+from bookstore.shop.errors import RefusedError, UnavailableError
+from utils.durable_files import sync_directory, write_durably
+from utils.engines import UNFINISHED_RESTORE
+from utils.identity.permissions import BACK_OFFICE
+from utils.topology import CLUSTER_NODES, NODE_PREFIXES, PARTICIPANTS, nodes_of
+
+_POSTGRES_TIMEOUT_S: Final = 120.0
+_POLL_S: Final = 0.1
+
+
+@dataclass(frozen=True)
+class Target:
+    """In containers, `database_url` names an empty PostgreSQL, and `sample_books` is the services' SAMPLE_BOOKS."""
+
+    directory: Path
+    cluster_nodes: int = CLUSTER_NODES
+    database_url: str = field(default="", repr=False)
+    sample_books: str = ""
+
+    def nodes(self, cluster: str) -> tuple[str, ...]:
+        return nodes_of(cluster, self.cluster_nodes)
+
+    @contextlib.contextmanager
+    def claimed(self, sample_books: str) -> Iterator[str]:
+        """Yields PostgreSQL's URL. If the block fails, the target is emptied again. Raises ShopError or OSError."""
+        if self.database_url and self.sample_books != sample_books:
+            raise RefusedError(
+                f"this shop runs with SAMPLE_BOOKS={sample_books}: set that for the restore and the shop"
+            )
+        nodes = [self.directory / node for cluster in NODE_PREFIXES for node in self.nodes(cluster)]
+        volumes = [*(self.directory / name for name in (*PARTICIPANTS, BACK_OFFICE)), *nodes]
+        # Check before taking the lock too, because the lock file marks a directory that `reset` may delete.
+        self._check_unused(nodes, volumes)
+        if (lock := state.lock(self.directory)) is None:
+            raise RefusedError(f"a bookstore or another restore runs in {self.directory}")
+        with lock:
+            self._check_unused(nodes, volumes)
+            try:
+                for node in nodes:
+                    node.mkdir(exist_ok=True)
+                    write_durably(node / UNFINISHED_RESTORE, "")
+                _delete(path for path in _contents(volumes) if path.name != UNFINISHED_RESTORE)
+                if self.database_url:
+                    yield self.database_url
+                else:
+                    write_durably(self.directory / "sample_books", sample_books)
+                    write_durably(self.directory / "cluster_nodes", str(self.cluster_nodes))
+                    with _local_postgres(self.directory) as database_url:
+                        yield database_url
+                sync_directory(self.directory)
+            except BaseException:
+                # The markers go last, in case this process is killed meanwhile.
+                _delete(path for path in _contents(volumes) if path.name != UNFINISHED_RESTORE)
+                _delete(sorted(self._used(volumes), key=lambda path: path in nodes))
+                raise
+            for node in nodes:
+                (node / UNFINISHED_RESTORE).unlink()
+                sync_directory(node)
+
+    def _check_unused(self, nodes: list[Path], volumes: list[Path]) -> None:
+        used = [node for node in nodes if _contents([node])]
+        is_unfinished = used and all((node / UNFINISHED_RESTORE).exists() for node in used)
+        if not is_unfinished and (found := self._used(volumes)):
+            raise RefusedError(f"{found[0]} exists, and a restore never overwrites anything: use an empty directory")
+
+    def _used(self, volumes: list[Path]) -> list[Path]:
+        return _contents(volumes if self.database_url else [self.directory])
+
+
+def _contents(folders: Iterable[Path]) -> list[Path]:
+    ignored = ("lost+found", state.LOCK_FILE)
+    return [path for folder in folders if folder.exists() for path in folder.iterdir() if path.name not in ignored]
+
+
+def _delete(paths: Iterable[Path]) -> None:
+    for path in paths:
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path)
+        else:
+            path.unlink()
+
+
+@contextlib.contextmanager
+def _local_postgres(directory: Path) -> Iterator[str]:
+    port = free_ports([POSTGRES])[POSTGRES]
+    try:
+        spec = postgres.prepare(directory, port)
+    except PostgresError as error:
+        raise UnavailableError(str(error)) from error
+    database_url, deadline = postgres.database_url(directory, port), time.monotonic() + _POSTGRES_TIMEOUT_S
+    server = subprocess.Popen(spec.command, env=spec.environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    try:
+        while True:
+            try:
+                psycopg.connect(database_url, connect_timeout=2).close()
+                break
+            except psycopg.OperationalError as error:
+                if server.poll() is not None or time.monotonic() > deadline:
+                    raise UnavailableError(f"PostgreSQL did not start in {directory}: {error}") from error
+                time.sleep(_POLL_S)
+        yield database_url
+    finally:
+        server.send_signal(signal.SIGINT)
+        server.wait(_POSTGRES_TIMEOUT_S)

@@ -1,0 +1,193 @@
+"""`python -m bookstore backup`: writes the whole shop into one file, while it keeps selling.
+
+    python -m bookstore backup /mnt/backup/shop.backup
+    python -m bookstore backup /mnt/backup/shop.backup --every 6h --keep 28 --encrypt-to age1...
+    python -m bookstore --data-dir NEW restore /mnt/backup/shop.backup
+
+A backup includes the key to your customers' addresses. Encrypt it, or store it where nobody else can read it.
+"""
+
+import argparse
+import contextlib
+import re
+import signal
+import sys
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import timedelta
+from pathlib import Path
+from typing import Any, Final
+
+from bookstore.backup import create, keys, restore
+from bookstore.backup.target import Target
+from bookstore.cli import hints
+from bookstore.cli.nodes import Commands, addressed_nodes, error_text, is_remote
+from bookstore.launcher import postgres
+from bookstore.launcher.state import read_state
+from bookstore.launcher.system import POSTGRES
+from bookstore.shop.errors import ShopError
+from utils.config import ConfigError, from_environment, variable
+from utils.topology import CLUSTER_NODES, CLUSTER_NODES_MAX, NODE_PREFIXES, PARTICIPANTS
+
+_UNITS_S: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
+# After a failure, a schedule tries again this soon.
+_RETRY_S: Final = 300
+
+
+@dataclass(frozen=True)
+class _Settings:
+    encrypt_to: str = variable("BACKUP_ENCRYPT_TO", default="")
+    cluster_nodes: int = variable("CLUSTER_NODES", default=CLUSTER_NODES, minimum=1, maximum=CLUSTER_NODES_MAX)
+
+
+@dataclass(frozen=True)
+class _RemoteSettings:
+    database_url: str = variable("DATABASE_URL", secret=True)
+    sample_books: str = variable("SAMPLE_BOOKS", default="on", choices=("on", "off"))
+
+
+def add_parser(commands: Commands) -> None:
+    described: dict[str, Any] = {
+        "description": hints.description(__doc__),
+        "formatter_class": argparse.RawDescriptionHelpFormatter,
+    }
+    parser = commands.add_parser("backup", help="write the running shop into one file", **described)
+    parser.set_defaults(run=_back_up)
+    parser.add_argument("file", type=Path)
+    parser.add_argument("--encrypt-to", metavar="KEY", help="public keys from `backup-key`, separated by commas")
+    parser.add_argument("--every", type=_interval_s, metavar="TIME", help="repeat until stopped: 30m, 6h or 1d")
+    parser.add_argument(
+        "--keep", type=_count, metavar="N", help="add the time to the name, and keep the N newest files"
+    )
+    parser = commands.add_parser("backup-key", help="make a key for encrypted backups")
+    parser.set_defaults(run=_make_key, uses_shop=False)
+    parser.add_argument("file", type=Path, help="the new file for the secret key")
+    parser = commands.add_parser("restore", help="make a new shop from a backup", **described)
+    parser.set_defaults(run=_restore)
+    parser.add_argument("file", type=Path)
+    parser.add_argument("--identity", type=Path, metavar="FILE", help="the secret key of an encrypted backup")
+    only = parser.add_mutually_exclusive_group()
+    only.add_argument("--check", action="store_true", help="only verify the file")
+    only.add_argument("--records", action="store_true", help="only add lost orders and covers to the running shop")
+
+
+def _interval_s(text: str) -> int:
+    if not (match := re.fullmatch(r"([1-9][0-9]{0,3})([smhd])", text)):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a time such as 30m, 6h or 1d")
+    return int(match[1]) * _UNITS_S[match[2]]
+
+
+def _count(text: str) -> int:
+    if not re.fullmatch(r"[1-9][0-9]{0,5}", text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number from 1 to 999999")
+    return int(text)
+
+
+@contextlib.contextmanager
+def _exit_on_error(outcome: str) -> Iterator[None]:
+    try:
+        yield
+    except ShopError as error:
+        sys.exit(f"{outcome}: {error_text(error)}")
+    except (ConfigError, OSError) as error:
+        sys.exit(f"{outcome}: {error}")
+
+
+def _make_key(_: Path, arguments: argparse.Namespace) -> None:
+    print(f"Encrypt backups with: --encrypt-to {keys.create_key(arguments.file)}")
+    print(f"Keep {arguments.file} away from the shop's machine. Without it, nobody can restore those backups.")
+
+
+def _back_up(data_directory: Path, arguments: argparse.Namespace) -> None:
+    # Both signals unwind the stack, which removes the partial file.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    with _exit_on_error("No backup was written"):
+        recipients = keys.parse_recipients(arguments.encrypt_to or from_environment(_Settings).encrypt_to)
+    if not arguments.file.name or not arguments.file.parent.is_dir():
+        sys.exit(f"No backup was written: {arguments.file} is not a file in an existing directory")
+    if not arguments.every:
+        _back_up_once(data_directory, arguments, recipients)
+        return
+    with contextlib.suppress(KeyboardInterrupt):
+        # A schedule that is restarted again and again must not replace all older backups with new ones.
+        earlier = create.dated_backups(arguments.file) if arguments.keep else []
+        age_s = time.time() - earlier[-1].stat().st_mtime if earlier else arguments.every
+        wait_s = min(arguments.every, arguments.every - age_s)
+        while True:
+            if wait_s >= 1:
+                print(f"The next backup is in {timedelta(seconds=round(wait_s))}.", flush=True)
+                time.sleep(wait_s)
+            try:
+                _back_up_once(data_directory, arguments, recipients)
+                wait_s = arguments.every
+            except SystemExit as failure:
+                print(failure, file=sys.stderr, flush=True)
+                wait_s = min(arguments.every, _RETRY_S)
+
+
+def _back_up_once(data_directory: Path, arguments: argparse.Namespace, recipients: list[Any]) -> None:
+    addresses = {name: addressed_nodes(data_directory, arguments, name) for name in (*NODE_PREFIXES, *PARTICIPANTS)}
+    with _exit_on_error("No backup was written"):
+        if is_remote():
+            sample_books = from_environment(_RemoteSettings).sample_books
+        else:
+            sample_books = (data_directory / "sample_books").read_text()
+        source = create.Source(data_directory, addresses, _database_url(data_directory), sample_books)
+        backup = create.back_up(source, arguments.file, recipients, is_dated=bool(arguments.keep))
+    size = f"{backup.path.stat().st_size / 1e6:,.1f} MB"
+    print(f"Wrote {backup.path} ({size}, {'encrypted' if recipients else 'not encrypted'}).", flush=True)
+    if backup.not_recorded:
+        print(f"The shop does not know of this backup: {backup.not_recorded}", file=sys.stderr)
+    if backup.missing_orders:
+        print(
+            f"PostgreSQL has lost {backup.missing_orders} old orders, so this backup lacks them. No earlier backup is "
+            "removed until you run `restore --records` with one that has them.",
+            file=sys.stderr,
+        )
+    elif arguments.keep:
+        with _exit_on_error("An old backup was not removed"):
+            for old in create.remove_old(arguments.file, arguments.keep, backup.path):
+                print(f"Removed {old}.", flush=True)
+
+
+def _restore(data_directory: Path, arguments: argparse.Namespace) -> None:
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    with _exit_on_error("Nothing was restored"):
+        identities = keys.read_identities(arguments.identity) if arguments.identity else []
+        if arguments.check:
+            manifest = restore.verify(arguments.file, identities)
+            print(f"The backup of {manifest.created_at:%Y-%m-%d %H:%M} UTC is complete and undamaged.")
+        elif arguments.records:
+            counts = restore.restore_records(arguments.file, data_directory, _database_url(data_directory), identities)
+            print(f"Added {counts.get('order_records', 0)} orders and {counts.get('covers', 0)} covers.")
+        else:
+            _show(data_directory, restore.restore(arguments.file, _target(data_directory), identities))
+
+
+def _target(data_directory: Path) -> Target:
+    cluster_nodes = from_environment(_Settings).cluster_nodes
+    if not is_remote():
+        return Target(data_directory, cluster_nodes)
+    remote = from_environment(_RemoteSettings)
+    return Target(data_directory, cluster_nodes, remote.database_url, remote.sample_books)
+
+
+def _show(data_directory: Path, restored: restore.Restored) -> None:
+    print(f"Restored the shop as it was on {restored.manifest.created_at:%Y-%m-%d at %H:%M} UTC.")
+    if numbers := restored.dropped_mail:
+        print(f"Email about these orders was waiting then, and is not sent again: {', '.join(numbers)}")
+    start = "docker compose up -d" if is_remote() else hints.command(data_directory, "up")
+    audit = "docker compose run --rm operator audit" if is_remote() else hints.command(data_directory, "audit")
+    print(f"Stop the old shop if it still runs, and then start this one: {start}")
+    if restored.is_live:
+        print(f"Customers may have paid since the backup. This command then lists those payments: {audit}")
+
+
+def _database_url(data_directory: Path) -> str:
+    if is_remote():
+        return from_environment(_RemoteSettings).database_url
+    system = read_state(data_directory)
+    if system is None or not system.processes:
+        sys.exit(f"No bookstore runs here: `{hints.command(data_directory, 'up')}` starts one.")
+    return postgres.database_url(data_directory, system.process(POSTGRES).port)

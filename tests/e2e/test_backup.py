@@ -1,0 +1,158 @@
+"""Backs up the shared bookstore, and restores it into empty volumes as in containers. No restored shop is started."""
+
+import contextlib
+import shutil
+import sqlite3
+from collections.abc import Iterator
+from pathlib import Path
+from unittest import mock
+
+import psycopg
+import pytest
+
+from bookstore.back_office.store import Store
+from bookstore.backup import create, restore, tables
+from bookstore.backup.target import Target
+from bookstore.launcher import postgres
+from bookstore.launcher.system import PAYMENT, POSTGRES
+from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import order_body, set_stock
+from order_queue.queue_machine import QueueMachine
+from tests.e2e.shop_http import shop_http
+from tests.support.postgres import running_postgres
+from tests.support.waiting import eventually
+from utils.config import ConfigError
+from utils.engines import UNFINISHED_RESTORE, claim
+from utils.raft.io.storage import FileStorage
+from utils.topology import NODE_PREFIXES
+
+pytestmark = pytest.mark.system
+
+
+def source_of(system: RunningSystem, data_directory: Path | None = None) -> create.Source:
+    addresses = {
+        name: [system.address(node) for node in system.state.nodes(name)] for name in (*NODE_PREFIXES, PAYMENT)
+    }
+    database_url = postgres.database_url(system.data_directory, system.state.process(POSTGRES).port)
+    return create.Source(data_directory or system.data_directory, addresses, database_url, "on")
+
+
+def rows(database_url: str, query: str, *parameters: object) -> list[tuple[object, ...]]:
+    with psycopg.connect(database_url) as connection:
+        return connection.execute(query.encode(), parameters).fetchall()
+
+
+def files_in(directory: Path) -> dict[str, bytes]:
+    return {str(path.relative_to(directory)): path.read_bytes() for path in directory.rglob("*") if path.is_file()}
+
+
+@pytest.fixture(scope="module")
+def backed_up(system: RunningSystem, tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
+    """Returns an archive, and the id of an order in it."""
+    folder = tmp_path_factory.mktemp("backup")
+    shutil.copytree(system.data_directory / "secrets", folder / "secrets")
+    Store(folder / "back_office").new_link()
+    source = source_of(system, folder)
+    set_stock(system, {"Emma": 5})
+    with shop_http(system) as http:
+        order_id = http.post("/checkout", json=order_body(("Emma", 1))).json()["orderId"]
+    is_recorded = "SELECT 1 FROM order_records WHERE order_id = %s"
+    eventually(lambda: rows(source.database_url, is_recorded, order_id), "PostgreSQL has the order")
+    return create.back_up(source, folder / "shop.backup").path, order_id
+
+
+@pytest.fixture(scope="module")
+def server() -> Iterator[str]:
+    with running_postgres() as started:
+        yield started.dsn
+
+
+@pytest.fixture
+def volumes(tmp_path: Path, server: str) -> Target:
+    with psycopg.connect(server) as connection:
+        connection.execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+    for name in ("secrets", "order_queue_1/lost+found", PAYMENT):
+        (tmp_path / name).mkdir(parents=True)
+    (tmp_path / "secrets/order_id_key").write_text("a key that has never been used")
+    (tmp_path / "system.lock").touch()
+    return Target(tmp_path, database_url=server, sample_books="on")
+
+
+def test_empty_volumes_get_the_order_its_payment_and_the_keys(
+    system: RunningSystem, backed_up: tuple[Path, str], volumes: Target
+) -> None:
+    path, order_id = backed_up
+    captured = restore.restore(path, volumes).manifest.clusters["order_queue"]
+    folder, machine = volumes.directory, QueueMachine()
+    storage = FileStorage(folder / "order_queue_3/raft", cluster_id="order_queue", node_id="order_queue_3")
+    with contextlib.closing(storage):
+        stored = storage.open()
+    machine.restore(stored.snapshot.data)
+    assert getattr(machine.record(order_id), "state", None) == "approved"
+    assert (stored.base.index, stored.hard_state.current_term) == (captured.index + 100_000, captured.term)
+    with contextlib.closing(sqlite3.connect(folder / PAYMENT / "payment.sqlite")) as journal:
+        assert journal.execute("SELECT captured FROM payments WHERE order_id = ?", (order_id,)).fetchall() == [(1,)]
+    with contextlib.closing(sqlite3.connect(folder / create.BACK_OFFICE)) as office:
+        assert office.execute("SELECT count(*) FROM secrets UNION ALL SELECT count(*) FROM tokens").fetchall() == [
+            (1,),
+            (0,),
+        ]
+    row = "SELECT * FROM order_records WHERE order_id = %s"
+    assert rows(volumes.database_url, row, order_id) == rows(source_of(system).database_url, row, order_id)
+    assert (folder / create.ORDER_ID_KEY).read_text() == (system.data_directory / create.ORDER_ID_KEY).read_text()
+
+    before = files_in(folder)
+    with pytest.raises(RefusedError, match="never overwrites"):
+        restore.restore(path, volumes)
+    assert files_in(folder) == before
+    (other := folder / "other volumes").mkdir()
+    with pytest.raises(RefusedError, match="PostgreSQL has the orders"):
+        restore.restore(path, Target(other, database_url=volumes.database_url, sample_books="on"))
+
+
+def test_every_table_is_either_backed_up_or_derived(system: RunningSystem, backed_up: tuple[Path, str]) -> None:
+    found = rows(source_of(system).database_url, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'")
+    derived = {"books", "book_embeddings", "books_epoch", "schema_versions", "last_backup"}
+    assert {name for (name,) in found} - derived <= {"order_records", "covers"}
+    assert "order_records" in restore.verify(backed_up[0]).tables
+
+
+def test_a_refused_restore_changes_nothing(backed_up: tuple[Path, str], volumes: Target) -> None:
+    path, before = backed_up[0], files_in(volumes.directory)
+    (damaged := path.with_name("damaged")).write_bytes(path.read_bytes()[:-1])
+    with pytest.raises(InvalidInputError, match="damaged"):
+        restore.restore(damaged, volumes)
+    with pytest.raises(RefusedError, match="SAMPLE_BOOKS=on"):
+        restore.restore(path, Target(volumes.directory, database_url=volumes.database_url, sample_books="off"))
+    with pytest.raises(RefusedError, match="never overwrites"):
+        restore.restore(path, Target(volumes.directory))
+    assert files_in(volumes.directory) == before
+
+
+def test_a_failed_restore_leaves_no_shop_and_a_killed_one_can_be_repeated(
+    backed_up: tuple[Path, str], volumes: Target
+) -> None:
+    failing = mock.patch.object(tables, "commit", side_effect=psycopg.OperationalError("it has crashed"))
+    with failing, pytest.raises(UnavailableError, match="PostgreSQL: it has crashed"):
+        restore.restore(backed_up[0], volumes)
+    assert files_in(volumes.directory).keys() == {*create.KEYS, "system.lock"}
+    # A killed process deletes nothing.
+    with failing, mock.patch("bookstore.backup.target._delete"), pytest.raises(UnavailableError):
+        restore.restore(backed_up[0], volumes)
+    with pytest.raises(ConfigError, match="did not finish"):
+        claim(volumes.directory / "db-node1", "engine", "STORE", "raft", "")
+    restore.restore(backed_up[0], volumes)
+    assert not list(volumes.directory.rglob(UNFINISHED_RESTORE))
+
+
+def test_lost_records_are_added_only_to_their_own_shop_and_replace_no_row(
+    system: RunningSystem, backed_up: tuple[Path, str], volumes: Target
+) -> None:
+    (path, order_id), database_url = backed_up, volumes.database_url
+    with pytest.raises(RefusedError, match="another shop"):
+        restore.restore_records(path, volumes.directory, database_url)
+    assert restore.restore_records(path, system.data_directory, database_url)["order_records"] > 0
+    rows(database_url, "UPDATE order_records SET delivery = '' WHERE order_id = %s RETURNING 1", order_id)
+    assert restore.restore_records(path, system.data_directory, database_url)["order_records"] == 0
+    assert rows(database_url, "SELECT delivery FROM order_records WHERE order_id = %s", order_id) == [(b"",)]

@@ -1,0 +1,212 @@
+"""Restores backups of bookstores that were busy, failing or live, and starts the restored shops.
+
+BACKUPS=20 takes twenty backups under load instead of three.
+"""
+
+import contextlib
+import itertools
+import os
+import random
+import secrets
+import signal
+import subprocess
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+
+from bookstore.backup import create
+from bookstore.shop import orders, refunds
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import UnavailableError
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import order_body, set_stock
+from tests.e2e.test_bills import LiveShop, paid_order
+from tests.support.fake_stripe import FakeStripe
+from tests.support.shop import captures, leader, stock
+from tests.support.speed import PATIENCE
+from tests.support.waiting import eventually
+from utils.domain.bill import BillState
+from utils.topology import NODE_PREFIXES
+
+pytestmark = [pytest.mark.system, pytest.mark.slow]
+
+BACKUPS = int(os.environ.get("BACKUPS", "3"))
+BOOK, COPIES = "Emma", 1_000_000
+# Orders are evicted almost immediately, so a restored shop needs PostgreSQL's rows too.
+SETTINGS = {"PAYMENT_CARD_SUCCESS_RATE": "1", "QUEUE_REMEMBERED_MAX": "10"}
+
+
+def command(data_directory: Path, *arguments: object) -> list[str]:
+    return [sys.executable, "-m", "bookstore", "--data-dir", str(data_directory), *map(str, arguments)]
+
+
+def run(data_directory: Path, *arguments: object, status: int = 0) -> str:
+    done = subprocess.run(command(data_directory, *arguments), capture_output=True, text=True, check=False)
+    assert done.returncode == status, done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+def library(system: RunningSystem) -> Shop:
+    return Shop(
+        database_nodes=[system.address(node) for node in system.state.nodes("db_node")],
+        queue_nodes=[system.address(node) for node in system.state.nodes("order_queue")],
+    )
+
+
+def client(system: RunningSystem) -> httpx.Client:
+    return httpx.Client(base_url=system.orchestrator_url, timeout=120, trust_env=False)
+
+
+def buy(http: httpx.Client) -> str:
+    """Repeats the request while the shop asks for that, as the storefront does. The order must be approved."""
+    name = secrets.token_hex(8)
+    body = order_body((BOOK, 1), user={"name": "Ada Lovelace", "contact": f"{name}@example.com"})
+
+    def outcome() -> Any:
+        response = http.post("/checkout", json=body, headers={"Idempotency-Key": name})
+        return None if response.status_code in (202, 409, 503, 504) else response.json()
+
+    order = eventually(outcome, "the order has an outcome", 120)
+    assert order.get("status") == "Order Approved", order
+    return str(order["orderId"])
+
+
+@contextlib.contextmanager
+def repeating(*actions: Callable[[threading.Event], None]) -> Iterator[None]:
+    """Repeats each action in its own thread during the block. The event is set when the block ends."""
+    done = threading.Event()
+
+    def repeat(action: Callable[[threading.Event], None]) -> None:
+        while not done.is_set():
+            action(done)
+
+    with ThreadPoolExecutor(len(actions)) as pool:
+        running = [pool.submit(repeat, action) for action in actions]
+        try:
+            yield
+        finally:
+            done.set()
+    for future in running:
+        future.result()
+
+
+def assert_is_whole(directory: Path, confirmed: list[str]) -> None:
+    with RunningSystem(directory, SETTINGS) as restored, client(restored) as http, library(restored) as shop:
+        newest = buy(http)
+
+        def settled() -> list[Any] | None:
+            records = list(orders.iter_orders(shop))
+            is_open = any(r.state == "pending" or (r.HasField("refund") and not r.refund.refund_code) for r in records)
+            return None if is_open else records
+
+        records = eventually(settled, "the orders and refunds that were in flight complete")
+        assert {record.order_id for record in records} == captures(restored).keys() >= {*confirmed, newest}
+        assert stock(restored)[BOOK] == COPIES - sum(not record.HasField("refund") for record in records)
+        run(directory, "audit")
+    assert not [log.name for log in (directory / "logs").iterdir() if "alarm:" in log.read_text()]
+
+
+@pytest.mark.timeout(600 + 120 * BACKUPS)
+def test_backups_under_load_and_leader_kills_have_every_confirmed_order(tmp_path: Path) -> None:
+    confirmed: list[str] = []
+    before: dict[Path, list[str]] = {}
+    clusters = itertools.cycle(NODE_PREFIXES)
+    with RunningSystem(tmp_path / "shop", SETTINGS) as system, client(system) as http, library(system) as shop:
+        set_stock(system, {BOOK: COPIES})
+
+        def sell(_: threading.Event) -> None:
+            confirmed.append(order_id := buy(http))
+            if random.random() < 0.3:
+                with contextlib.suppress(UnavailableError):
+                    refunds.refund_order(shop, order_id, operator="ada", reason="Returned unopened.", restock=True)
+
+        def kill_a_leader(done: threading.Event) -> None:
+            if not done.wait(random.uniform(0, 3) * PATIENCE):
+                node = leader(system, next(clusters))
+                os.kill(pid := system.pid(node), signal.SIGKILL)
+                eventually(lambda: (now := system.state.process(node)).pid != pid and now.healthy, "a restart", 120)
+
+        with repeating(sell, sell, sell, sell, kill_a_leader):
+            eventually(lambda: len(confirmed) > 20, "some orders are evicted", 120)
+            for number in range(BACKUPS):
+                before[path := tmp_path / f"{number}.backup"] = list(confirmed)
+                run(system.data_directory, "backup", path)
+    for path, order_ids in before.items():
+        run(path.with_suffix(""), "restore", path)
+        assert_is_whole(path.with_suffix(""), order_ids)
+
+
+@pytest.mark.parametrize("settings", [{"MUTUAL_TLS": "on"}, {"EXECUTOR_ELECTION": "bully"}], ids=["tls", "bully"])
+def test_a_killed_backup_harms_nothing_and_a_schedule_keeps_the_newest(
+    tmp_path: Path, settings: dict[str, str]
+) -> None:
+    path, key_file = tmp_path / "shop.backup", tmp_path / "backup.key"
+    public_key = run(tmp_path, "backup-key", key_file).splitlines()[0].split()[-1]
+    with RunningSystem(tmp_path / "shop", SETTINGS | settings) as system, client(system) as http:
+        folder, first = system.data_directory, buy(http)
+        run(folder, "backup", path)
+        previous, logs = path.read_bytes(), list((folder / "logs").glob("order_queue_*"))
+
+        def pauses() -> int:
+            return sum(log.read_text().count("paused for a backup") for log in logs)
+
+        # The stopped payment service keeps the backup in the queue's pause.
+        paused_before = pauses()
+        os.kill(payment := system.pid("payment-service"), signal.SIGSTOP)
+        with subprocess.Popen(command(folder, "backup", path)) as dying:
+            try:
+                eventually(lambda: pauses() > paused_before, "the queue is paused")
+            finally:
+                dying.kill()
+                os.kill(payment, signal.SIGCONT)
+        second = buy(http)
+        assert path.read_bytes() == previous
+
+        options = ("--every", "1s", "--keep", 2, "--encrypt-to", public_key)
+        with subprocess.Popen(command(folder, "backup", path, *options), stdout=subprocess.PIPE, text=True) as schedule:
+            assert schedule.stdout is not None
+            try:
+                assert any(line.startswith("Removed") for line in schedule.stdout)
+            finally:
+                schedule.terminate()
+                schedule.communicate()
+    assert schedule.returncode == 0
+    assert not list(tmp_path.glob("*.partial"))
+    *_, newest = create.dated_backups(path)
+    assert "is encrypted" in run(tmp_path / "new", "restore", newest, status=1)
+    run(tmp_path / "new", "restore", newest, "--identity", key_file)
+    assert "never overwrites" in run(tmp_path / "new", "restore", path, status=1)
+    with RunningSystem(tmp_path / "new", SETTINGS) as restored, client(restored) as http:
+        third = buy(http)
+        assert captures(restored).keys() == {first, second, third}
+
+
+def test_a_restored_live_shop_learns_of_later_refunds_and_lists_later_payments(tmp_path: Path) -> None:
+    path, folder = tmp_path / "shop.backup", tmp_path / "new"
+    with FakeStripe(is_live=True) as stripe:
+        settings = {"BILL_READ_INTERVAL_S": "0.2", "PROVIDER_EVENTS_INTERVAL_S": "0.5", **stripe.environment}
+        with RunningSystem(tmp_path / "shop", settings) as system, client(system) as http, library(system) as shop:
+            live = LiveShop(system, http, shop)
+            live.configure()
+            title = live.new_book(copies=5)
+            refunded, (paid_later, url) = paid_order(live, stripe, title), live.order(title)
+            run(system.data_directory, "backup", path)
+            stripe.pay(url)
+            live.refund(refunded)
+            live.wait_for(refunded, BillState.REFUNDED)
+            lost = paid_order(live, stripe, title)
+            lost_position = orders.get_order(shop, lost).position
+        assert "lists those payments" in run(folder, "restore", path)
+        with RunningSystem(folder, settings) as system, client(system) as http, library(system) as shop:
+            live = LiveShop(system, http, shop)
+            live.wait_for(paid_later, BillState.PAID)
+            live.wait_for(refunded, BillState.REFUNDED)
+            assert len(stripe.refunds(refunded)) == 1
+            assert lost in run(folder, "audit", status=1)
+            assert orders.get_order(shop, live.order(title)[0]).position > lost_position + 90_000
