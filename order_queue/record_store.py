@@ -13,96 +13,24 @@ from psycopg.rows import dict_row
 from psycopg.sql import SQL, Identifier, Placeholder
 from psycopg.types.json import Jsonb
 
+from order_queue import record_search as search
+from order_queue.order_filter import OrderFilter as OrderFilter  # noqa: PLC0414
+from order_queue.record_schema import COMPONENT as COMPONENT, STEPS as STEPS  # noqa: PLC0414
 from utils.domain.order_record import OrderRecord
+from utils.domain.sales import Sales
 from utils.observe import metrics
+from utils.observe.logging import get_logger
 from utils.schema import migrate
+
+log = get_logger()
 
 CONNECT_TIMEOUT_S: Final = 5
 TIMEOUT_S: Final = 10.0
+# A migration builds indexes over all orders. If it timed out, it would start again from the beginning.
+_MIGRATION_TIMEOUT_S: Final = 120.0
+# Deriving a batch blocks the event loop, and other calls wait for the connection.
+_DERIVE_BATCH: Final = 200
 
-COMPONENT: Final = "order_records"
-# Schema migrations (see utils.schema). Released steps must not change, not even their comments.
-STEPS: Final = (
-    b"""
-CREATE TABLE IF NOT EXISTS order_records (
-    order_id           text PRIMARY KEY,
-    state              text NOT NULL CHECK (state IN ('approved', 'rejected')),
-    -- The queue's log indexes at which the order arrived and ended.
-    position           bigint NOT NULL,
-    ended_index        bigint NOT NULL,
-    -- Keyed hash of the request's body.
-    fingerprint        bytea NOT NULL,
-    risk_score         integer NOT NULL,
-    reasons            jsonb NOT NULL,
-    confirmation_code  text NOT NULL,
-    -- From here on NULL for an order that verification rejected.
-    items              jsonb,
-    shipping_cents     bigint,
-    amount_cents       bigint,
-    payment_method     text,
-    payment_brand      text,
-    payment_last_four  text,
-    suggested_books    jsonb,
-    discount_code      text,
-    clock              jsonb,
-    customer_hash      text,
-    accepted_at        timestamptz,
-    recorded_at        timestamptz NOT NULL DEFAULT now()
-);
--- Packed events (utils.clocks.story).
-ALTER TABLE order_records ADD COLUMN IF NOT EXISTS story bytea[] NOT NULL DEFAULT '{}';
-CREATE INDEX IF NOT EXISTS order_records_by_age ON order_records (recorded_at, ended_index);
--- Suggestions ask for a customer's latest orders.
-CREATE INDEX IF NOT EXISTS order_records_by_customer ON order_records (customer_hash, ended_index)
-""",
-    b"""
-ALTER TABLE order_records
-    -- NULL for an order that no operator has taken back.
-    ADD COLUMN refund jsonb,
-    -- The queue's log index since which the record is as it is; 0 where an earlier program wrote it.
-    ADD COLUMN changed_index bigint NOT NULL DEFAULT 0
-""",
-    b"""
-ALTER TABLE order_records
-    -- Sealed (utils/sealing.py). Empty if there is nothing to deliver the order by, or if that was erased.
-    ADD COLUMN delivery bytea NOT NULL DEFAULT '',
-    -- NULL for an order that no operator has sent.
-    ADD COLUMN sent jsonb,
-    ADD COLUMN erased_index bigint NOT NULL DEFAULT 0;
-CREATE INDEX order_records_by_position ON order_records (position);
-CREATE INDEX order_records_to_be_sent ON order_records (position)
-    WHERE state = 'approved' AND refund IS NULL AND sent IS NULL AND delivery <> '';
-CREATE INDEX order_records_with_customer ON order_records (recorded_at) WHERE customer_hash <> ''
-""",
-    b"""
-ALTER TABLE order_records
-    -- NULL in the rows of earlier programs, which means euros, no tax and no email.
-    ADD COLUMN currency text,
-    ADD COLUMN tax_cents bigint,
-    ADD COLUMN tax_percent text,
-    ADD COLUMN notify boolean,
-    ADD COLUMN mails jsonb,
-    ADD COLUMN revised_index bigint,
-    -- From here on NULL if the payment was simulated.
-    ADD COLUMN terms jsonb,
-    ADD COLUMN bill jsonb,
-    -- Derived from the record, for filters.
-    ADD COLUMN bill_state text,
-    ADD COLUMN is_to_be_sent boolean,
-    ADD COLUMN needs_personal_data boolean;
-DROP INDEX order_records_to_be_sent;
-CREATE INDEX order_records_to_be_sent ON order_records (position)
-    WHERE state = 'approved' AND refund IS NULL AND sent IS NULL AND delivery <> '' AND is_to_be_sent IS NOT FALSE;
-CREATE INDEX order_records_by_bill_state ON order_records (bill_state, position) WHERE bill_state IS NOT NULL
-""",
-)
-
-# This condition is the SQL form of OrderRecord.is_to_be_sent. Its first line is the condition of the index
-# order_records_to_be_sent. Its second line leaves out test orders.
-_TO_BE_SENT: Final = SQL("""
-state = 'approved' AND refund IS NULL AND sent IS NULL AND delivery <> '' AND is_to_be_sent IS NOT FALSE
-AND (bill_state IS NOT NULL OR position >= %(test_below)s)
-""")
 # These columns hold the record's properties of the same names, but only if the order has a bill.
 _DERIVED: Final = ("is_to_be_sent", "needs_personal_data")
 
@@ -112,12 +40,12 @@ _COLUMNS: Final = (
     "items", "shipping_cents", "amount_cents", "payment_method", "payment_brand", "payment_last_four",
     "suggested_books", "discount_code", "clock", "customer_hash", "accepted_at", "story", "refund", "changed_index",
     "delivery", "sent", "erased_index", "currency", "tax_cents", "tax_percent", "notify", "mails", "revised_index",
-    "terms", "bill", "bill_state", *_DERIVED,
+    "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, "derived_index",
 )  # fmt: skip
 # Only these columns change after an order is completed.
 _CHANGING: Final = (
     "refund", "story", "changed_index", "delivery", "customer_hash", "sent", "erased_index", "mails", "revised_index",
-    "terms", "bill", "bill_state", *_DERIVED,
+    "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, "derived_index",
 )  # fmt: skip
 
 # The `changed_index` check stops a deposed leader from overwriting a newer record.
@@ -130,16 +58,13 @@ WHERE EXCLUDED.changed_index > EXCLUDED.ended_index AND order_records.changed_in
     SQL(", ").join(SQL("{0} = EXCLUDED.{0}").format(Identifier(name)) for name in _CHANGING),
 )
 
-# The query uses WITH TIES because two orders can have the same position. That happens if the queue loses its data and
-# restarts its positions at 1.
-_LIST: Final = SQL("""
-SELECT * FROM order_records
-WHERE position > %(after)s
-    AND (NOT %(to_be_sent)s OR ({}))
-    AND (%(packing_list)s = '' OR sent->>'packing_list' = %(packing_list)s)
-    AND (cardinality(%(bill_states)s::text[]) = 0 OR bill_state = ANY(%(bill_states)s))
-ORDER BY position FETCH FIRST %(count)s ROWS WITH TIES
-""").format(_TO_BE_SENT)
+_UNDERIVED: Final = """
+SELECT * FROM order_records WHERE derived_index IS DISTINCT FROM changed_index ORDER BY position DESC LIMIT %s
+"""
+# The `changed_index` check skips a row that was changed after it was read.
+_DERIVE: Final = SQL("""
+UPDATE order_records SET {}, derived_index = changed_index WHERE order_id = %(order_id)s AND changed_index = %(read)s
+""").format(SQL(", ").join(SQL("{} = {}").format(Identifier(name), Placeholder(name)) for name in search.COLUMNS))
 
 # Selects the orders whose personal data is due for erasure. An order qualifies `age_s` seconds after it was completed
 # or, if it was shipped, `age_s` seconds after shipping.
@@ -150,31 +75,12 @@ WHERE recorded_at < now() - make_interval(secs => %(age_s)s)
         < now() - make_interval(secs => %(age_s)s)
     AND customer_hash <> '' AND NOT coalesce(needs_personal_data, {})
 ORDER BY recorded_at LIMIT %(count)s
-""").format(_TO_BE_SENT)
+""").format(SQL(search.TO_BE_SENT))
 
 _RECORDED_BEFORE: Final = """
 SELECT ended_index FROM order_records WHERE recorded_at < now() - make_interval(secs => %s)
 ORDER BY recorded_at DESC, ended_index DESC LIMIT 1
 """
-
-
-class OrderFilter(msgspec.Struct, frozen=True):
-    """Matches orders whose position is above `after`. The other fields, if set, narrow the match further."""
-
-    after: int = 0
-    to_be_sent: bool = False
-    packing_list: str = ""
-    bill_states: list[str] = []
-    # See `QueueMachine.test_below`.
-    test_below: int = 0
-
-    def includes(self, record: OrderRecord) -> bool:
-        return (
-            record.position > self.after
-            and (record.is_to_be_sent or not self.to_be_sent)
-            and (not self.packing_list or record.packing_list == self.packing_list)
-            and (not self.bill_states or (record.bill is not None and record.bill.state in self.bill_states))
-        )
 
 
 class RecordStore:
@@ -187,6 +93,7 @@ class RecordStore:
         self._dsn = dsn
         self._connection: psycopg.AsyncConnection[dict[str, Any]] | None = None
         self._lock = asyncio.Lock()
+        self._deriving: asyncio.Task[None] | None = None
 
     async def write(self, records: Sequence[OrderRecord]) -> None:
         """Writes all records in one transaction. The write is idempotent."""
@@ -200,10 +107,23 @@ class RecordStore:
         return None if row is None else _record(row)
 
     async def find(self, wanted: OrderFilter, count: int) -> list[OrderRecord]:
-        """Returns the first `count` matching records by position, and any that tie with the last one."""
+        """Returns the first `count` matching records by position, and any that tie with the last one.
+
+        While the rows of an earlier version are being derived, the result also has records that do not match.
+        """
+        is_derived = await self._is_derived()
         async with self._cursor() as cursor:
-            rows = await (await cursor.execute(_LIST, {**asdict(wanted), "count": count})).fetchall()
+            rows = await search.find(cursor, wanted, count, is_derived=is_derived)
         return [_record(row) for row in rows]
+
+    async def sales(self, boundaries_ms: Sequence[int], test_below: int, excluding: Sequence[str]) -> list[Sales]:
+        """Sums the orders of each period, except those whose ids are in `excluding`."""
+        if not await self._is_derived() and self._deriving is not None:
+            await asyncio.wait([self._deriving], timeout=TIMEOUT_S / 2)
+            if not await self._is_derived():
+                raise TimeoutError("the rows of an earlier version are still being derived")
+        async with self._cursor() as cursor:
+            return await search.sum_sales(cursor, boundaries_ms, test_below, excluding)
 
     async def erasable(self, age_s: float, count: int, test_below: int = 0) -> list[str]:
         """Returns the ids of orders whose personal data is due for erasure.
@@ -225,6 +145,38 @@ class RecordStore:
         return 0 if row is None else int(row["ended_index"])
 
     async def close(self) -> None:
+        if self._deriving is not None:
+            self._deriving.cancel()
+            await asyncio.wait([self._deriving])
+        await self._disconnect()
+
+    async def _is_derived(self) -> bool:
+        """Returns whether all rows have current search columns. If not, the rest is derived in the background."""
+        if self._deriving is None or self._deriving.done():
+            if await self._derive_batch():
+                return True
+            if self._deriving is None or self._deriving.done():
+                self._deriving = asyncio.create_task(self._derive_all())
+        return False
+
+    async def _derive_all(self) -> None:
+        try:
+            while not await self._derive_batch():
+                pass
+        except (psycopg.Error, OSError, TimeoutError) as error:
+            log.warning("cannot prepare old orders for searches; the next search continues", error=str(error))
+
+    async def _derive_batch(self) -> bool:
+        """Fills the search columns of rows that an earlier version wrote. Returns True if no such row is left."""
+        async with self._cursor() as cursor:
+            rows = await (await cursor.execute(_UNDERIVED, (_DERIVE_BATCH,), prepare=False)).fetchall()
+            if rows:
+                keys = [{"order_id": row["order_id"], "read": row["changed_index"]} for row in rows]
+                values = [key | search.columns(_record(row)) for key, row in zip(keys, rows, strict=True)]
+                await cursor.executemany(_DERIVE, values)
+        return len(rows) < _DERIVE_BATCH
+
+    async def _disconnect(self) -> None:
         connection, self._connection = self._connection, None
         if connection is not None:
             await connection.close()
@@ -232,24 +184,26 @@ class RecordStore:
     @contextlib.asynccontextmanager
     async def _cursor(self) -> AsyncIterator[psycopg.AsyncCursor[dict[str, Any]]]:
         # If a call times out while waiting for the lock, it must not close the connection that another call is using.
-        async with asyncio.timeout(TIMEOUT_S), self._lock:
+        async with asyncio.timeout(TIMEOUT_S) as timeout, self._lock:
             try:
                 if self._connection is None:
                     self._connection = await psycopg.AsyncConnection.connect(
                         self._dsn, autocommit=True, connect_timeout=CONNECT_TIMEOUT_S, row_factory=dict_row
                     )
+                    timeout.reschedule(asyncio.get_running_loop().time() + _MIGRATION_TIMEOUT_S)
                     await migrate(self._connection, COMPONENT, STEPS)
+                    timeout.reschedule(asyncio.get_running_loop().time() + TIMEOUT_S)
                 async with self._connection.cursor() as cursor:
                     with metrics.timed("db.client.operation.duration", {"db.system.name": "postgresql"}):
                         yield cursor
             except BaseException:
-                await self.close()
+                await self._disconnect()
                 raise
 
 
 def _row(record: OrderRecord) -> dict[str, Any]:
     """Returns a value for every column. The result also has other keys, which the query ignores."""
-    row = dict.fromkeys(_COLUMNS) | asdict(record)
+    row = dict.fromkeys(_COLUMNS) | asdict(record) | search.columns(record)
     if (order := record.order) is not None:
         row |= asdict(order) | {
             "items": _json_list(order.items),
@@ -260,6 +214,7 @@ def _row(record: OrderRecord) -> dict[str, Any]:
             "clock": Jsonb(order.clock),
             "accepted_at": datetime.fromtimestamp(order.accepted_at_ms / 1_000, UTC),
             "terms": order.terms and Jsonb(asdict(order.terms)),
+            "review_reasons": _json_list(order.review_reasons) if order.review_reasons else None,
         }
     if (bill := record.bill) is not None:
         row |= {"bill": Jsonb(msgspec.to_builtins(bill)), "bill_state": bill.state.value}
@@ -271,11 +226,12 @@ def _row(record: OrderRecord) -> dict[str, Any]:
         "mails": _json_list(record.mails) if record.mails else None,
         "refund": None if record.refund is None else Jsonb(asdict(record.refund)),
         "changed_index": record.changed_index,
+        "derived_index": record.changed_index,
         "sent": Jsonb(asdict(record.sent)) if record.sent is not None and record.is_sent else None,
     }
 
 
-def _json_list(values: Sequence[msgspec.Struct]) -> Jsonb:
+def _json_list(values: Sequence[object]) -> Jsonb:
     return Jsonb(msgspec.to_builtins(values))
 
 

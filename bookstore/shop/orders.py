@@ -1,48 +1,59 @@
-"""Looks up, lists and exports orders."""
+"""Looks up, lists and searches orders."""
+
+# Callers also import the names of exports.py and order_facts.py from here.
+# ruff: noqa: PLC0414
 
 import re
 import time
-from collections.abc import Collection, Iterable, Iterator
-from datetime import UTC, date, datetime
-from decimal import Decimal
-from typing import Final, Literal
-from zoneinfo import ZoneInfo
+from collections.abc import Collection, Iterator
+from datetime import date
+from typing import Final
 
 import msgspec
 
-from bookstore.shop.book_lists.files import delimited, workbook
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import InvalidInputError, NotFoundError, ShopError
+from bookstore.shop.errors import InvalidInputError, NotFoundError, ShopError, UnavailableError
+from bookstore.shop.exports import export_orders as export_orders, summary as summary
+from bookstore.shop.order_facts import (
+    STATES as STATES,
+    State as State,
+    bill_of as bill_of,
+    currency_of as currency_of,
+    day_start_ms,
+    is_overdue as is_overdue,
+    items_of as items_of,
+    local_time as local_time,
+    mails_of as mails_of,
+    method_of as method_of,
+    money as money,
+    problems as problems,
+    sandbox_warning as sandbox_warning,
+    state_of as state_of,
+    unshipped_leftovers as unshipped_leftovers,
+)
+from order_queue.order_filter import has_waiting_mail, needs_review
 from utils.domain import spelling
-from utils.domain.bill import Bill, BillState
-from utils.domain.mail import Mail, MailState
-from utils.domain.money import CURRENCY_CODE, format_cents
-from utils.domain.order import ORDER_ID, PricedItem
+from utils.domain.bill import BillState
+from utils.domain.order import LABEL_LENGTH_MAX, ORDER_ID
 from utils.domain.order_number import order_number, position_of
-from utils.money_text import display_amount
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
-from utils.pb.order_queue_pb2 import GetOrderRequest, OrderRecord, QueuedOrder
-from utils.rpc.convert import order_record_from_proto, payment_method_from_proto, priced_item_from_proto
-from utils.rpc.mirror import struct_from_proto
+from utils.pb.order_queue_pb2 import GetOrderRequest, OrderRecord
+from utils.rpc.convert import order_record_from_proto
 
 FULFILMENT_TIMEOUT_S: Final = 15.0
-STATES: Final = {
-    OrderRecord.STATE_PENDING: "pending",
-    OrderRecord.STATE_APPROVED: "approved",
-    OrderRecord.STATE_REJECTED: "rejected",
-}
-State = Literal["pending", "approved", "rejected", "unpaid", "lapsed"]
-_NUMBERS: Final = (
-    *("copies", "shipping", "total"),
-    *("amount paid", "amount refunded", "net", "amount to refund", "tax percent", "tax", "tax refunded"),
-)
+PAGE_SIZE_MAX: Final = 100
+# A search for a phone number decrypts the addresses of this many orders for each page.
+_ADDRESSES_COMPARED_MAX: Final = 500
+_SEARCH_TIMEOUT_S: Final = 30.0
+_POSITION_MAX: Final = 2**63 - 1
 
 
 class OrderFilter(msgspec.Struct, frozen=True):
     """An order must match every field that is set. `sent=False` selects the orders that are waiting to be shipped.
 
     `state` is compared with `state_of`. `overdue` selects unpaid orders past their deadline, and `attention` the orders
-    that have `problems`.
+    that have `problems`. `first_day` and `last_day` are inclusive. `review` selects the orders that fraud detection
+    marked and that still await a decision, and `mail_waiting` those with an email that has not been sent yet.
     """
 
     state: State | None = None
@@ -53,6 +64,21 @@ class OrderFilter(msgspec.Struct, frozen=True):
     contact: str | None = None
     overdue: bool = False
     attention: bool = False
+    first_day: date | None = None
+    last_day: date | None = None
+    review: bool = False
+    mail_waiting: bool = False
+
+
+class OrderPage(msgspec.Struct, frozen=True):
+    """Orders, newest first. Pass `before` to get the next page. It is 0 on the last page.
+
+    `is_partial` is True if older orders were searched only for the exact spelling of a phone number.
+    """
+
+    orders: list[OrderRecord]
+    before: int = 0
+    is_partial: bool = False
 
 
 class OrderOutcome(msgspec.Struct, frozen=True):
@@ -93,7 +119,59 @@ def iter_orders(
     shop: Shop, *, to_be_sent: bool = False, packing_list: str = "", bill_states: Collection[BillState] = ()
 ) -> Iterator[OrderRecord]:
     """Yields orders, oldest first, fetching one page at a time."""
-    request = ListOrdersRequest(to_be_sent=to_be_sent, packing_list=packing_list, bill_states=bill_states)
+    return _all(shop, ListOrdersRequest(to_be_sent=to_be_sent, packing_list=packing_list, bill_states=bill_states))
+
+
+def list_orders(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> list[OrderRecord]:
+    """Returns all matching orders, oldest first.
+
+    Days are in `time_zone`, which defaults to this machine's. `wanted.title_part` is matched against the titles that
+    the books had when they were ordered.
+    """
+    return list(iter_matching(shop, wanted, time_zone))
+
+
+def iter_matching(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> Iterator[OrderRecord]:
+    """Yields the orders of `list_orders`, and keeps only one page of them in memory."""
+    request = _request(shop, wanted, time_zone)
+    return (record for record in _all(shop, request) if _matches(shop, wanted, request, record))
+
+
+def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before: int = 0, count: int = 50) -> OrderPage:
+    """Returns one page of the orders that `list_orders` finds, newest first. Its cost does not grow with the shop."""
+    if not 1 <= count <= PAGE_SIZE_MAX or not 0 <= before <= _POSITION_MAX:
+        raise InvalidInputError(f"there is no such page: a page has 1 to {PAGE_SIZE_MAX} orders")
+    request = _request(shop, wanted, time_zone)
+    # One more order than the page holds shows whether there is a next page.
+    request.newest_first, request.before, request.count = True, before, 0 if request.or_with_address else count + 1
+    found: list[OrderRecord] = []
+    deadline, compared, is_partial = time.monotonic() + _SEARCH_TIMEOUT_S, 0, False
+    while True:
+        page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
+        if not page.is_filtered:
+            # The queue's leader is an older version, which lists only oldest first.
+            everything = reversed(list_orders(shop, wanted, time_zone))
+            return _page([record for record in everything if not before or record.position < before], count)
+        found += [record for record in page.orders if _matches(shop, wanted, request, record)]
+        if len(found) > count or not page.next:
+            return _page(found, count, is_partial=is_partial, is_last=not page.next)
+        if time.monotonic() > deadline:
+            raise UnavailableError("the search takes too long just now: try again in a few minutes")
+        request.before, compared = page.next, compared + len(page.orders)
+        if request.or_with_address and compared >= _ADDRESSES_COMPARED_MAX:
+            request.or_with_address, is_partial = False, True
+
+
+def _page(found: list[OrderRecord], count: int, *, is_partial: bool = False, is_last: bool = True) -> OrderPage:
+    if len(found) <= count:
+        return OrderPage(found, 0, is_partial)
+    # Orders with the same position stay on one page, because the next page starts below that position.
+    end = found[count - 1].position
+    shown = [record for record in found if record.position >= end]
+    return OrderPage(shown, 0 if is_last and len(shown) == len(found) else end, is_partial)
+
+
+def _all(shop: Shop, request: ListOrdersRequest) -> Iterator[OrderRecord]:
     while True:
         page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
         yield from page.orders
@@ -102,154 +180,46 @@ def iter_orders(
         request.after = page.next
 
 
-def list_orders(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> list[OrderRecord]:
-    """Returns the matching orders, oldest first.
+def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersRequest:
+    if any(len(text or "") > LABEL_LENGTH_MAX for text in (wanted.title_part, wanted.id_prefix, wanted.contact)):
+        raise InvalidInputError(f"a search can have at most {LABEL_LENGTH_MAX} characters")
+    first = max(filter(None, (wanted.day, wanted.first_day)), default=None)
+    last = min(filter(None, (wanted.day, wanted.last_day)), default=None)
+    return ListOrdersRequest(
+        status=wanted.state,
+        to_be_sent=wanted.sent is False,
+        is_sent=wanted.sent,
+        placed_from_ms=day_start_ms(first, time_zone) if first else 0,
+        placed_before_ms=day_start_ms(last, time_zone, days_later=1) if last else 0,
+        title_part=spelling.key(wanted.title_part or ""),
+        id_prefix=wanted.id_prefix,
+        customer_hash=shop.require_customers().hash_of(wanted.contact) if wanted.contact else "",
+        or_with_address=_is_phone_number(wanted.contact or ""),
+        due_before_ms=time.time_ns() // 1_000_000 if wanted.overdue else 0,
+        needs_attention=wanted.attention,
+        needs_review=wanted.review,
+        has_waiting_mail=wanted.mail_waiting,
+    )
 
-    `wanted.day` is in `time_zone`, which defaults to this machine's. `wanted.title_part` is matched against the titles
-    that the books had when they were ordered.
-    """
-    title = spelling.key(wanted.title_part or "")
-    bill_states = [BillState.DUE] if wanted.state == "unpaid" or wanted.overdue else []
-    return [
-        record
-        for record in iter_orders(shop, to_be_sent=wanted.sent is False, bill_states=bill_states)
-        if (not wanted.state or state_of(record) == wanted.state)
+
+def _is_phone_number(contact: str) -> bool:
+    """The hash of a phone number depends on its spacing, so only the decrypted address finds every spelling."""
+    return contact != "" and "@" not in contact
+
+
+def _matches(shop: Shop, wanted: OrderFilter, request: ListOrdersRequest, record: OrderRecord) -> bool:
+    """Checks the filter again, because an older queue ignores most of it, and no queue can read a phone number."""
+    placed_ms, title = record.order.accepted_at_ms, request.title_part
+    return (
+        (not wanted.state or state_of(record) == wanted.state)
         and (not wanted.sent or record.HasField("sent"))
-        and (not wanted.day or local_time(record.order.accepted_at_ms, time_zone).startswith(wanted.day.isoformat()))
+        and placed_ms >= request.placed_from_ms
+        and (not request.placed_before_ms or 0 < placed_ms < request.placed_before_ms)
         and (not title or any(title in spelling.key(item.display_title) for item in items_of(record.order)))
-        and record.order_id.startswith(wanted.id_prefix or "")
+        and record.order_id.startswith(request.id_prefix)
         and (not wanted.contact or shop.require_customers().was_placed_by(record, wanted.contact))
         and (not wanted.overdue or is_overdue(record))
-        and (not wanted.attention or problems(record))
-    ]
-
-
-def export_orders(records: Iterable[OrderRecord], suffix: str, time_zone: str = "") -> bytes:
-    """Returns a file for accounting, without test orders: an Excel workbook if `suffix` is ".xlsx", else CSV."""
-    columns = list(summary(OrderRecord(state=OrderRecord.STATE_PENDING)))
-    rows = (summary(record, time_zone) for record in records if not record.is_test)
-    if suffix.lower() != ".xlsx":
-        return delimited(columns, (row.values() for row in rows), ",")
-    cells = ([Decimal(text) if text and name in _NUMBERS else text for name, text in row.items()] for row in rows)
-    return workbook("Orders", columns, cells)
-
-
-def items_of(order: QueuedOrder) -> list[PricedItem]:
-    return [priced_item_from_proto(item) for item in order.items]
-
-
-def bill_of(record: OrderRecord) -> Bill | None:
-    return struct_from_proto(record.bill, Bill) if record.HasField("bill") else None
-
-
-def mails_of(record: OrderRecord) -> list[Mail]:
-    return [struct_from_proto(mail, Mail) for mail in record.mails]
-
-
-def currency_of(order: QueuedOrder) -> str:
-    return order.currency or CURRENCY_CODE
-
-
-def method_of(order: QueuedOrder) -> str:
-    return payment_method_from_proto(order.instrument.method).value if order.instrument.method else ""
-
-
-def money(record: OrderRecord, amount_cents: int) -> str:
-    """Returns an amount in the order's currency, such as "£12.50"."""
-    return display_amount(amount_cents, currency_of(record.order))
-
-
-def state_of(record: OrderRecord) -> str:
-    """Returns a `State`. To the owner, "approved" means sold, so a billed order is approved only once it is paid."""
-    if (bill := bill_of(record)) is None or bill.is_paid:
-        return STATES[record.state]
-    return "lapsed" if bill.closing else "unpaid"
-
-
-def is_overdue(record: OrderRecord) -> bool:
-    return state_of(record) == "unpaid" and record.bill.due_at_ms < time.time() * 1_000
-
-
-def problems(record: OrderRecord) -> list[str]:
-    """Describes what the owner has to deal with."""
-    bill = bill_of(record) or Bill()
-    found = [f"held: {notice.text}" for notice in bill.open_notices]
-    if bill.owed_cents:
-        found.append(f"a refund of {money(record, bill.owed_cents)} is owed")
-    if bill.state is BillState.DUE and bill.received_cents:
-        found.append(f"{money(record, bill.received_cents)} was received instead of {money(record, bill.amount_cents)}")
-    if leftovers := unshipped_leftovers(record):
-        found.append(leftovers)
-    undeliverable = [mail.kind for mail in mails_of(record) if mail.state is MailState.UNDELIVERABLE]
-    # Nobody can dismiss a failed email, so it stops being a problem when the order is settled.
-    if undeliverable and order_record_from_proto(record).needs_personal_data:
-        found.append(f"email was undeliverable: {', '.join(undeliverable)}")
-    return found
-
-
-def unshipped_leftovers(record: OrderRecord) -> str:
-    """Describes the money or copies that partial refunds have left in an order that will never be shipped, or ""."""
-    if not record.bill.is_paid or (order := order_record_from_proto(record)).is_sent or order.is_sold:
-        return ""
-    assert order.bill is not None
-    command = f"`orders refund {order_number(record.position)}`"
-    if cents := order.bill.refundable_cents:
-        return f"nothing is left to ship, but {money(record, cents)} is not refunded: {command} refunds it"
-    if order.items_left:
-        return f"all money is refunded, but the copies are not back in stock: {command} returns them"
-    return ""
-
-
-def sandbox_warning(record: OrderRecord) -> str:
-    """Returns "" unless the order was paid with a test card in Stripe's sandbox."""
-    bill = bill_of(record)
-    return "paid in Stripe's sandbox, with no real money" if bill and bill.is_sandbox and bill.received_cents else ""
-
-
-def local_time(unix_ms: int, time_zone: str = "") -> str:
-    zone = ZoneInfo(time_zone) if time_zone else None
-    return f"{datetime.fromtimestamp(unix_ms / 1_000, UTC).astimezone(zone):%Y-%m-%d %H:%M}" if unix_ms else ""
-
-
-def summary(record: OrderRecord, time_zone: str = "") -> dict[str, str]:
-    """Returns the order's row in an export. An order that failed verification has no books or amounts."""
-    order, bill, has_order = record.order, bill_of(record), record.HasField("order")
-
-    def amount(amount_cents: int) -> str:
-        return format_cents(amount_cents, currency_of(order)) if has_order else ""
-
-    is_sale = state_of(record) == "approved"
-    if bill is None:
-        paid = order.amount_cents if is_sale else 0
-        refunded = paid if record.refund.refund_code else 0
-        to_refund = paid - refunded if record.HasField("refund") else 0
-    else:
-        paid, refunded = bill.received_cents, bill.refunded_cents
-        to_refund = max(0, paid - bill.refundable_cents - refunded)
-    tax = order.tax_cents if is_sale else 0
-    return {
-        "order": record.order_id,
-        "placed": local_time(order.accepted_at_ms, time_zone),
-        "state": state_of(record),
-        "books": "; ".join(f"{item.quantity} × {item.display_title}" for item in items_of(order)),
-        "copies": str(sum(item.quantity for item in order.items)) if has_order else "",
-        "shipping": amount(order.shipping_cents),
-        "total": amount(order.amount_cents),
-        "payment": sandbox_warning(record) or f"{order.instrument.brand} {order.instrument.last_four}".strip(),
-        "confirmation code": record.confirmation_code,
-        "refunded": local_time(record.refund.requested_at_ms, time_zone),
-        "refund code": record.refund.refund_code,
-        "sent": local_time(record.sent.sent_at_ms, time_zone),
-        "number": order_number(record.position),
-        "currency": currency_of(order) if has_order else "",
-        "payment method": method_of(order),
-        "bill state": bill.state.value if bill else "",
-        "amount paid": amount(paid),
-        "amount refunded": amount(refunded),
-        "net": amount(max(0, paid - refunded)),
-        "amount to refund": amount(to_refund),
-        "tax percent": order.tax_percent,
-        "tax": amount(tax),
-        # An order has one tax rate, so a refund's share of the tax is proportional. Halves are rounded up.
-        "tax refunded": amount((2 * tax * min(refunded, paid) + paid) // (2 * paid) if paid else 0),
-    }
+        and (not wanted.attention or bool(problems(record)))
+        and (not wanted.review or needs_review(order_record_from_proto(record)))
+        and (not wanted.mail_waiting or has_waiting_mail(order_record_from_proto(record)))
+    )

@@ -31,6 +31,21 @@ class ListOrdersRequest(_message.Message):
     TO_BE_SENT_FIELD_NUMBER: _builtins.int
     PACKING_LIST_FIELD_NUMBER: _builtins.int
     BILL_STATES_FIELD_NUMBER: _builtins.int
+    NEWEST_FIRST_FIELD_NUMBER: _builtins.int
+    BEFORE_FIELD_NUMBER: _builtins.int
+    COUNT_FIELD_NUMBER: _builtins.int
+    STATUS_FIELD_NUMBER: _builtins.int
+    IS_SENT_FIELD_NUMBER: _builtins.int
+    PLACED_FROM_MS_FIELD_NUMBER: _builtins.int
+    PLACED_BEFORE_MS_FIELD_NUMBER: _builtins.int
+    TITLE_PART_FIELD_NUMBER: _builtins.int
+    ID_PREFIX_FIELD_NUMBER: _builtins.int
+    CUSTOMER_HASH_FIELD_NUMBER: _builtins.int
+    OR_WITH_ADDRESS_FIELD_NUMBER: _builtins.int
+    DUE_BEFORE_MS_FIELD_NUMBER: _builtins.int
+    NEEDS_ATTENTION_FIELD_NUMBER: _builtins.int
+    NEEDS_REVIEW_FIELD_NUMBER: _builtins.int
+    HAS_WAITING_MAIL_FIELD_NUMBER: _builtins.int
     after: _builtins.int
     """The page starts after this index of the queue's log. Pass 0 for the first page. For later pages, pass `next` from
     the previous response.
@@ -39,6 +54,33 @@ class ListOrdersRequest(_message.Message):
     """If true, lists only the orders that are waiting to be shipped."""
     packing_list: _builtins.str
     """If set, lists only the orders on this packing list."""
+    newest_first: _builtins.bool
+    """An older queue ignores all following fields, and then does not set `is_filtered` in its response.
+
+    If true, the page starts with the newest order. Pass `next` as `before` to get the following page.
+    """
+    before: _builtins.int
+    """If set, lists only the orders before this index of the queue's log."""
+    count: _builtins.int
+    """The size of the page. 0 means the largest size, which is 100."""
+    status: _builtins.str
+    """One of pending, approved, rejected, unpaid and lapsed. An order with a bill is approved only once it is paid."""
+    is_sent: _builtins.bool
+    placed_from_ms: _builtins.int
+    """Unix milliseconds. An order that failed verification has no time, and matches neither field."""
+    placed_before_ms: _builtins.int
+    title_part: _builtins.str
+    """A part of a title as it was sold. Only letters and digits count, without regard to case and accents."""
+    id_prefix: _builtins.str
+    customer_hash: _builtins.str
+    or_with_address: _builtins.bool
+    """If true, every order that has an address matches `customer_hash`. Only the caller can decrypt and compare it."""
+    due_before_ms: _builtins.int
+    """Lists the unpaid orders whose deadline is before this time, in Unix milliseconds."""
+    needs_attention: _builtins.bool
+    """order_queue/order_filter.py defines these three."""
+    needs_review: _builtins.bool
+    has_waiting_mail: _builtins.bool
     @_builtins.property
     def bill_states(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """If set, lists only the orders whose bill has one of these states (utils/domain/bill.py)."""
@@ -50,10 +92,25 @@ class ListOrdersRequest(_message.Message):
         to_be_sent: _builtins.bool = ...,
         packing_list: _builtins.str = ...,
         bill_states: _abc.Iterable[_builtins.str] | None = ...,
+        newest_first: _builtins.bool = ...,
+        before: _builtins.int = ...,
+        count: _builtins.int = ...,
+        status: _builtins.str = ...,
+        is_sent: _builtins.bool = ...,
+        placed_from_ms: _builtins.int = ...,
+        placed_before_ms: _builtins.int = ...,
+        title_part: _builtins.str = ...,
+        id_prefix: _builtins.str = ...,
+        customer_hash: _builtins.str = ...,
+        or_with_address: _builtins.bool = ...,
+        due_before_ms: _builtins.int = ...,
+        needs_attention: _builtins.bool = ...,
+        needs_review: _builtins.bool = ...,
+        has_waiting_mail: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["after", b"after", "bill_states", b"bill_states", "packing_list", b"packing_list", "to_be_sent", b"to_be_sent"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after", b"after", "before", b"before", "bill_states", b"bill_states", "count", b"count", "customer_hash", b"customer_hash", "due_before_ms", b"due_before_ms", "has_waiting_mail", b"has_waiting_mail", "id_prefix", b"id_prefix", "is_sent", b"is_sent", "needs_attention", b"needs_attention", "needs_review", b"needs_review", "newest_first", b"newest_first", "or_with_address", b"or_with_address", "packing_list", b"packing_list", "placed_before_ms", b"placed_before_ms", "placed_from_ms", b"placed_from_ms", "status", b"status", "title_part", b"title_part", "to_be_sent", b"to_be_sent"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -65,8 +122,10 @@ class ListOrdersResponse(_message.Message):
 
     ORDERS_FIELD_NUMBER: _builtins.int
     NEXT_FIELD_NUMBER: _builtins.int
+    IS_FILTERED_FIELD_NUMBER: _builtins.int
     next: _builtins.int
-    """The `after` for the next page, or 0 if this is the last page."""
+    """The `after` (or `before`) for the next page, or 0 if this is the last page. Any page can be short or empty."""
+    is_filtered: _builtins.bool
     @_builtins.property
     def orders(self) -> _containers.RepeatedCompositeFieldContainer[_order_queue_pb2.OrderRecord]:
         """The orders are sorted by arrival."""
@@ -76,14 +135,100 @@ class ListOrdersResponse(_message.Message):
         *,
         orders: _abc.Iterable[_order_queue_pb2.OrderRecord] | None = ...,
         next: _builtins.int = ...,
+        is_filtered: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["next", b"next", "orders", b"orders"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["is_filtered", b"is_filtered", "next", b"next", "orders", b"orders"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ListOrdersResponse: _TypeAlias = ListOrdersResponse  # noqa: Y015
+
+@_typing.final
+class SumSalesRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    BOUNDARIES_MS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def boundaries_ms(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """Ascending Unix milliseconds, 2 to 1,000 of them. Each pair of neighbours is a period, which excludes its end."""
+
+    def __init__(
+        self,
+        *,
+        boundaries_ms: _abc.Iterable[_builtins.int] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["boundaries_ms", b"boundaries_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SumSalesRequest: _TypeAlias = SumSalesRequest  # noqa: Y015
+
+@_typing.final
+class Sales(_message.Message):
+    """The money of the orders that were placed in one period, in one currency. Test orders are left out."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PERIOD_FIELD_NUMBER: _builtins.int
+    CURRENCY_FIELD_NUMBER: _builtins.int
+    ORDERS_FIELD_NUMBER: _builtins.int
+    PAID_CENTS_FIELD_NUMBER: _builtins.int
+    REFUNDED_CENTS_FIELD_NUMBER: _builtins.int
+    TAX_CENTS_FIELD_NUMBER: _builtins.int
+    TAX_REFUNDED_CENTS_FIELD_NUMBER: _builtins.int
+    period: _builtins.int
+    """The first period is 0."""
+    currency: _builtins.str
+    orders: _builtins.int
+    """The number of paid orders, including those that were refunded later."""
+    paid_cents: _builtins.int
+    refunded_cents: _builtins.int
+    tax_cents: _builtins.int
+    tax_refunded_cents: _builtins.int
+    def __init__(
+        self,
+        *,
+        period: _builtins.int = ...,
+        currency: _builtins.str = ...,
+        orders: _builtins.int = ...,
+        paid_cents: _builtins.int = ...,
+        refunded_cents: _builtins.int = ...,
+        tax_cents: _builtins.int = ...,
+        tax_refunded_cents: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["currency", b"currency", "orders", b"orders", "paid_cents", b"paid_cents", "period", b"period", "refunded_cents", b"refunded_cents", "tax_cents", b"tax_cents", "tax_refunded_cents", b"tax_refunded_cents"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___Sales: _TypeAlias = Sales  # noqa: Y015
+
+@_typing.final
+class SumSalesResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SALES_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def sales(self) -> _containers.RepeatedCompositeFieldContainer[Global___Sales]:
+        """Sorted by period and currency. Periods without money are omitted."""
+
+    def __init__(
+        self,
+        *,
+        sales: _abc.Iterable[Global___Sales] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["sales", b"sales"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SumSalesResponse: _TypeAlias = SumSalesResponse  # noqa: Y015
 
 @_typing.final
 class MarkSentRequest(_message.Message):

@@ -40,6 +40,11 @@ class FulfilmentServiceStub:
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.ListOrdersRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_fulfilment__pb2.ListOrdersResponse.FromString,
                 _registered_method=True)
+        self.SumSales = channel.unary_unary(
+                '/bookstore.v1.FulfilmentService/SumSales',
+                request_serializer=utils_dot_pb_dot_fulfilment__pb2.SumSalesRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_fulfilment__pb2.SumSalesResponse.FromString,
+                _registered_method=True)
         self.MarkSent = channel.unary_unary(
                 '/bookstore.v1.FulfilmentService/MarkSent',
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.MarkSentRequest.SerializeToString,
@@ -67,6 +72,12 @@ class FulfilmentServiceServicer:
     """
 
     def ListOrders(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SumSales(self, request, context):
         """Missing associated documentation comment in .proto file."""
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -108,6 +119,11 @@ def add_FulfilmentServiceServicer_to_server(servicer, server):
                     servicer.ListOrders,
                     request_deserializer=utils_dot_pb_dot_fulfilment__pb2.ListOrdersRequest.FromString,
                     response_serializer=utils_dot_pb_dot_fulfilment__pb2.ListOrdersResponse.SerializeToString,
+            ),
+            'SumSales': grpc.unary_unary_rpc_method_handler(
+                    servicer.SumSales,
+                    request_deserializer=utils_dot_pb_dot_fulfilment__pb2.SumSalesRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_fulfilment__pb2.SumSalesResponse.SerializeToString,
             ),
             'MarkSent': grpc.unary_unary_rpc_method_handler(
                     servicer.MarkSent,
@@ -158,6 +174,33 @@ class FulfilmentService:
             '/bookstore.v1.FulfilmentService/ListOrders',
             utils_dot_pb_dot_fulfilment__pb2.ListOrdersRequest.SerializeToString,
             utils_dot_pb_dot_fulfilment__pb2.ListOrdersResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SumSales(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.FulfilmentService/SumSales',
+            utils_dot_pb_dot_fulfilment__pb2.SumSalesRequest.SerializeToString,
+            utils_dot_pb_dot_fulfilment__pb2.SumSalesResponse.FromString,
             options,
             channel_credentials,
             insecure,

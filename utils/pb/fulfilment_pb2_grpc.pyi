@@ -17,6 +17,7 @@ class FulfilmentServiceStub:
 
     def __init__(self, channel: _aio.Channel) -> None: ...
     ListOrders: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.ListOrdersRequest, _fulfilment_pb2.ListOrdersResponse]
+    SumSales: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.SumSalesRequest, _fulfilment_pb2.SumSalesResponse]
     MarkSent: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.MarkSentRequest, _fulfilment_pb2.MarkSentResponse]
     """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected, unpaid, refunded, held by a notice
     or a test order, or it has no address.
@@ -37,6 +38,13 @@ class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _fulfilment_pb2.ListOrdersRequest,
         context: _aio.ServicerContext[_fulfilment_pb2.ListOrdersRequest, _abc.Awaitable[_fulfilment_pb2.ListOrdersResponse]],
     ) -> _abc.Awaitable[_fulfilment_pb2.ListOrdersResponse]: ...
+
+    @_abc_1.abstractmethod
+    def SumSales(
+        self,
+        request: _fulfilment_pb2.SumSalesRequest,
+        context: _aio.ServicerContext[_fulfilment_pb2.SumSalesRequest, _abc.Awaitable[_fulfilment_pb2.SumSalesResponse]],
+    ) -> _abc.Awaitable[_fulfilment_pb2.SumSalesResponse]: ...
 
     @_abc_1.abstractmethod
     def MarkSent(

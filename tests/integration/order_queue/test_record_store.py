@@ -96,6 +96,15 @@ async def test_orders_are_stored_with_all_their_fields_and_can_be_read(
         "notify": False,
         "revised_index": 0,
         **dict.fromkeys(("mails", "terms", "bill", "bill_state", "is_to_be_sent", "needs_personal_data")),
+        "review_reasons": None,
+        "status": "approved",
+        **dict.fromkeys(("needs_attention", "needs_review", "has_waiting_mail"), False),
+        "titles": "booka",
+        "title_trigrams": "'a' 'boo' 'ka' 'oka' 'ook'",
+        "paid_cents": 1_749,
+        "refunded_cents": 0,
+        "tax_refunded_cents": 0,
+        "derived_index": 3,
     }
     assert rejected["state"] == "rejected"
     assert [reason["code"] for reason in rejected["reasons"]] == ["out_of_stock"]
