@@ -1,0 +1,258 @@
+"""Searches and sums, from the shop library through the queue's servicer to a real PostgreSQL."""
+
+import asyncio
+import csv
+from collections.abc import Iterator
+from datetime import date
+from decimal import Decimal
+from pathlib import Path
+from typing import Any
+from unittest import mock
+
+import psycopg
+import pytest
+from msgspec.structs import replace
+
+from bookstore.shop import connection, orders, reports
+from bookstore.shop.connection import Shop
+from bookstore.shop.customers import CustomerData
+from bookstore.shop.errors import InvalidInputError, UnavailableError
+from bookstore.shop.orders import OrderFilter
+from order_queue import commands, record_search, record_store
+from order_queue.fulfilment_servicer import FulfilmentServicer
+from order_queue.record_store import RecordStore
+from tests.support.postgres import PostgresServer
+from tests.support.waiting import eventually
+from tests.unit.bookstore.local_queue import ADA, KEY, NOW_MS, LocalQueue
+from tests.unit.order_queue import words
+from tests.unit.order_queue.harness import Context
+from utils.domain import bill_events as events
+from utils.domain.mail import MailState
+from utils.domain.order import BillTerms, Customer, PricedItem, Reason
+from utils.domain.order_number import order_number
+from utils.domain.order_record import Sent
+from utils.domain.sales import Sales
+from utils.pb import fulfilment_pb2 as pb
+
+DAY, DAY_MS = date(2030, 3, 17), 86_400_000
+RISK = (Reason("many_cards", "Many cards were tried."),)
+BOB = replace(ADA, customer=Customer("Bob", "+44 20 7946 0000"))
+
+
+class History:
+    """A queue with one order of every kind. `names` maps order numbers to what is special about each."""
+
+    def __init__(self, queue: LocalQueue, shop: Shop, store: RecordStore) -> None:
+        self.queue, self.shop, self.store = queue, shop, store
+        self.servicer = FulfilmentServicer(*queue.harness.shared, archive=store)
+        self.page_sizes: list[int] = []
+        shop.fulfilment = self
+        harness = queue.harness
+        numbers = {
+            "simulated": queue.order("card", currency="EUR", review_reasons=RISK),
+            "unpaid": queue.order(items=(PricedItem("Война и мир", 1, 2_500),)),
+            "overdue": queue.order(terms=BillTerms(due_at_ms=1), accepted_at_ms=NOW_MS - 400 * DAY_MS),
+            "underpaid": queue.order(),
+            "lapsed": queue.order(),
+            "shipped": queue.paid_order(delivery=BOB, tax_cents=465, items=(PricedItem("Solaris: Łem", 1, 2_500),)),
+            "held": queue.paid_order(review_reasons=RISK, accepted_at_ms=NOW_MS + DAY_MS),
+            "abandoned": queue.order("stripe", review_reasons=RISK),
+            "mailed": queue.paid_order(notify=True),
+            "bounced": queue.paid_order("prepayment", notify=True),
+            "refunded": queue.paid_order(tax_cents=465),
+        }
+        self.ids = {name: queue.record(number).order_id for name, number in numbers.items()}
+        queue.happens(numbers["underpaid"], events.Received(1_000, ""))
+        queue.happens(numbers["lapsed"], events.Cancel())
+        queue.happens(numbers["refunded"], events.Refund(events.WHOLE, "ada", "Lost.", True))
+        harness.commit(commands.MarkSent(self.ids["shipped"], Sent("ada", "monday", NOW_MS), words.BOUNDS))
+        for number in range(len(queue.record(numbers["bounced"]).mails)):
+            harness.commit(commands.FinishMail(self.ids["bounced"], number, MailState.UNDELIVERABLE))
+        queue.work()
+        harness.commit(words.rejection(0xAB << 56), words.enqueue(99))
+        self.ids |= {"rejected": words.order_id(0xAB << 56), "pending": words.order_id(99)}
+
+    async def ListOrders(self, request: pb.ListOrdersRequest, timeout: float) -> pb.ListOrdersResponse:
+        page = await self.servicer.ListOrders(request, Context())
+        self.page_sizes.append(len(page.orders))
+        return page
+
+    async def SumSales(self, request: pb.SumSalesRequest, timeout: float) -> pb.SumSalesResponse:
+        return await self.servicer.SumSales(request, Context())
+
+    def record(self, count: int = 99) -> None:
+        """Moves the oldest changes to PostgreSQL, as the recorder does."""
+        records = self.queue.harness.machine.first_unrecorded(count)
+        self.shop.run(self.store.write, records)
+        self.queue.harness.commit(words.mark_recorded(records[-1].changed_index))
+
+    def names(self, records: list[Any]) -> str:
+        return " ".join(name for record in records for name, found in self.ids.items() if found == record.order_id)
+
+    def pages(self, wanted: OrderFilter, count: int) -> list[str]:
+        pages = [orders.find_orders(self.shop, wanted, time_zone="UTC", count=count)]
+        while pages[-1].before:
+            pages.append(orders.find_orders(self.shop, wanted, time_zone="UTC", count=count, before=pages[-1].before))
+        return [self.names(page.orders) for page in pages]
+
+    def check_every_filter(self, *, downloads_only_matches: bool = True) -> None:
+        for wanted, expected in FOUND:
+            self.page_sizes.clear()
+            assert self.names(orders.list_orders(self.shop, wanted, "UTC")) == expected, wanted
+            if downloads_only_matches and wanted.contact != "+442079460000":
+                assert sum(self.page_sizes) == len(expected.split()), wanted
+            assert " ".join(self.pages(wanted, 3)).split() == expected.split()[::-1], wanted
+
+
+ALL = "simulated unpaid overdue underpaid lapsed shipped held abandoned mailed bounced refunded rejected pending"
+FOUND = [
+    (OrderFilter(), ALL),
+    (OrderFilter(state="approved"), "simulated shipped held mailed bounced refunded"),
+    (OrderFilter(state="unpaid"), "unpaid overdue underpaid abandoned"),
+    (OrderFilter(state="lapsed"), "lapsed"),
+    (OrderFilter(state="rejected"), "rejected"),
+    (OrderFilter(state="pending"), "pending"),
+    (OrderFilter(sent=True), "shipped"),
+    (OrderFilter(sent=False), "simulated mailed bounced"),
+    (OrderFilter(overdue=True), "overdue"),
+    (OrderFilter(attention=True), "underpaid held bounced"),
+    (OrderFilter(review=True), "simulated held"),
+    (OrderFilter(mail_waiting=True), "mailed"),
+    (OrderFilter(day=date(2030, 3, 18)), "held"),
+    (OrderFilter(last_day=date(2030, 3, 16)), "overdue"),
+    (OrderFilter(first_day=DAY, state="unpaid"), "unpaid underpaid abandoned"),
+    (OrderFilter(first_day=date.min, last_day=date.max), ALL.replace(" rejected", "")),
+    (OrderFilter(day=date(1900, 1, 1)), ""),
+    (OrderFilter(title_part="ВОЙНА"), "unpaid"),
+    (OrderFilter(title_part="ris, lem"), "shipped"),
+    (OrderFilter(title_part="р"), "unpaid"),
+    (OrderFilter(title_part="84", sent=False), "simulated mailed bounced"),
+    (OrderFilter(title_part="emma 1984"), ""),
+    (OrderFilter(title_part="%' & !x:*"), ""),
+    (OrderFilter(id_prefix="ab"), "rejected"),
+    (OrderFilter(id_prefix="%"), ""),
+    (OrderFilter(contact="ADA@example.com", state="lapsed"), "lapsed"),
+    (OrderFilter(contact="bob@example.com"), ""),
+    (OrderFilter(contact="+442079460000"), "shipped"),
+]
+# Five orders of 27.90 were paid, one of them on the next day. Another has received 10.00.
+SALES = [Sales(0, "EUR", 1, 2_790), Sales(0, "GBP", 4, 12_160, 2_790, 930, 465)]
+
+
+@pytest.fixture
+def history(postgres: PostgresServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[History]:
+    # Most searches for a title then need the index.
+    monkeypatch.setattr(record_search, "_NEARBY", 4)
+    queue, store = LocalQueue(tmp_path), RecordStore(postgres.dsn)
+    with (
+        mock.patch.object(connection, "ClusterChannel", return_value=queue),
+        Shop(queue_nodes=["127.0.0.1:1"], customers=CustomerData(KEY)) as shop,
+    ):
+        yield History(queue, shop, store)
+        shop.run(store.close)
+
+
+def as_an_earlier_version_wrote_them(postgres: PostgresServer) -> None:
+    with psycopg.connect(postgres.dsn) as database:
+        for column in (*record_search.COLUMNS, "derived_index"):
+            database.execute(f"UPDATE order_records SET {column} = NULL".encode())
+
+
+@pytest.mark.parametrize("recorded", [0, 5, 99], ids=["in the queue", "in both", "in PostgreSQL"])
+def test_every_filter_and_sum_finds_its_orders(history: History, recorded: int) -> None:
+    if recorded:
+        history.record(recorded)
+    history.check_every_filter()
+    assert reports.sales_totals(history.shop, DAY, DAY, "UTC") == SALES
+
+
+def test_a_change_that_only_the_queue_has_wins(history: History) -> None:
+    history.record()
+    number = order_number(orders.get_order(history.shop, history.ids["abandoned"]).position)
+    history.queue.happens(number, events.Received(2_790, "cs_1"))
+    assert history.pages(OrderFilter(state="unpaid"), 1) == ["underpaid", "overdue", "unpaid"]
+    assert history.pages(OrderFilter(review=True), 3) == ["abandoned held simulated"]
+    assert reports.sales_totals(history.shop, DAY, DAY, "UTC")[1].paid_cents == 12_160 + 2_790
+
+
+def test_rows_of_an_earlier_version_are_found_before_and_after_they_are_derived(
+    history: History, postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    history.record()
+    as_an_earlier_version_wrote_them(postgres)
+    monkeypatch.setattr(record_store, "_DERIVE_BATCH", 2)
+    may_continue, derive_all = asyncio.Event(), history.store._derive_all
+
+    async def delayed() -> None:
+        await may_continue.wait()
+        await derive_all()
+
+    async def resume() -> None:
+        may_continue.set()
+
+    def totals() -> list[Sales] | None:
+        try:
+            return reports.sales_totals(history.shop, DAY, DAY, "UTC")
+        except UnavailableError:
+            return None
+
+    monkeypatch.setattr(history.store, "_derive_all", delayed)
+    history.check_every_filter()
+    history.shop.run(resume)
+    assert eventually(totals, "all rows are derived") == SALES
+    history.check_every_filter()
+
+
+def test_a_leader_that_ignores_the_new_fields_gives_the_same_results(history: History) -> None:
+    async def list_as_released(request: pb.ListOrdersRequest, timeout: float) -> pb.ListOrdersResponse:
+        known = pb.ListOrdersRequest(after=request.after, to_be_sent=request.to_be_sent)
+        page = await history.servicer.ListOrders(known, Context())
+        return pb.ListOrdersResponse(orders=page.orders, next=page.next)
+
+    history.shop.fulfilment = mock.Mock(ListOrders=list_as_released)
+    history.check_every_filter(downloads_only_matches=False)
+
+
+def test_orders_with_the_same_position_stay_on_one_page(history: History, postgres: PostgresServer) -> None:
+    history.record()
+    with psycopg.connect(postgres.dsn) as database:
+        tied = [history.ids["overdue"], history.ids["underpaid"]]
+        database.execute("UPDATE order_records SET position = 6 WHERE order_id = ANY(%s)", (tied,))
+    pages = [set(page.split()) for page in history.pages(OrderFilter(state="unpaid"), 2)]
+    assert pages == [{"abandoned", "underpaid", "overdue"}, {"unpaid"}]
+
+
+def test_an_old_order_is_found_by_its_exact_phone_number_and_always_by_a_complete_list(
+    history: History, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    history.record()
+    monkeypatch.setattr("order_queue.listing_servicer._LISTED_MAX", 2)
+    monkeypatch.setattr(orders, "_ADDRESSES_COMPARED_MAX", 2)
+    respaced = OrderFilter(contact="+442079460000")
+    assert orders.find_orders(history.shop, respaced) == orders.OrderPage([], is_partial=True)
+    assert history.pages(OrderFilter(contact=BOB.customer.contact), 9) == ["shipped"]
+    assert history.names(orders.list_orders(history.shop, respaced)) == "shipped"
+
+
+def test_test_orders_leave_the_lists_and_sums_when_the_shop_goes_live(history: History) -> None:
+    history.record()
+    history.queue.harness.commit(commands.SetLive(True))
+    assert history.pages(OrderFilter(review=True), 9) == ["held"]
+    assert reports.sales_totals(history.shop, DAY, DAY, "UTC") == SALES[1:]
+
+
+def test_sums_follow_the_days_of_the_shop_and_equal_those_of_the_export(history: History) -> None:
+    history.record()
+    days = reports.daily_sales(history.shop, date(2030, 3, 19), 3, "GBP", "Asia/Tokyo")
+    assert {day.day: sales.net_cents for day, sales in days.items()} == {17: 0, 18: 9_370, 19: 2_790}
+    records = orders.list_orders(history.shop, OrderFilter(day=date(2030, 3, 18)), "Asia/Tokyo")
+    rows = list(csv.DictReader(orders.export_orders(records, ".csv").decode("utf-8-sig").splitlines()))
+    columns = ("amount paid", "amount refunded", "net", "tax", "tax refunded")
+    sums = [sum(Decimal(row[name]) * 100 for row in rows if row["currency"] == "GBP") for name in columns]
+    assert sums == [12_160, 2_790, 9_370, 930, 465]
+
+
+@pytest.mark.parametrize("wanted", [OrderFilter(id_prefix="a\0"), OrderFilter(title_part="a" * 401)])
+def test_an_impossible_search_is_refused(history: History, wanted: OrderFilter) -> None:
+    with pytest.raises(InvalidInputError, match="a search can have at most"):
+        orders.find_orders(history.shop, wanted)
