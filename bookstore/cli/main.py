@@ -10,7 +10,7 @@ from pathlib import Path
 
 from rich.console import Console
 
-from bookstore.cli import audit, back_office, books, cluster, database, hints, orders, payments, settings, up
+from bookstore.cli import audit, back_office, backup, books, cluster, database, hints, orders, payments, settings, up
 from bookstore.cli.nodes import is_remote
 from bookstore.cli.table import process_table
 from bookstore.launcher import environment, lifecycle, state
@@ -38,7 +38,7 @@ def main() -> None:
     status = commands.add_parser("status", help="show every process, its health and its memory (PSS)")
     status.set_defaults(run=_status)
     commands.add_parser("reset", help="stop the bookstore and delete its data").set_defaults(run=_reset)
-    for module in (database, cluster, settings, books, orders, payments, back_office, audit):
+    for module in (database, cluster, settings, books, orders, payments, back_office, audit, backup):
         module.add_parser(commands)
     arguments = parser.parse_args()
     data_directory = arguments.data_dir.resolve()
