@@ -64,6 +64,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     },
     "bookstore.v1.FulfilmentService": {
         "ListOrders": _OWNER,
+        "SumSales": _OWNER,
         "MarkSent": _OWNER,
         "TakeBackSent": _OWNER,
         "CorrectDelivery": _OWNER,
