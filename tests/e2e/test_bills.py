@@ -1,6 +1,6 @@
 """Failures that other shops have reported, replayed on one live bookstore with the fake Stripe.
 
-Each docstring names the report on GitHub. "woo-stripe" is woocommerce/woocommerce-gateway-stripe.
+A test's docstring names the report on GitHub. "woo-stripe" is woocommerce/woocommerce-gateway-stripe.
 """
 
 import io
@@ -14,10 +14,12 @@ from pathlib import Path
 from typing import Any
 
 import httpx
+import psycopg
 import pytest
 
-from bookstore.launcher.system import PAYMENT
-from bookstore.shop import catalogue, orders, packing, refunds, settings
+from bookstore.launcher.postgres import database_url
+from bookstore.launcher.system import PAYMENT, POSTGRES
+from bookstore.shop import bills, catalogue, delivery, orders, packing, privacy, refunds, settings
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, UnavailableError
@@ -26,7 +28,8 @@ from bookstore.testing.shop_client import order_body
 from tests.support.fake_stripe import FakeStripe, Fault, NotPayable
 from tests.support.shop import executor_leader, leader, stock
 from tests.support.waiting import eventually
-from utils.domain.bill import Bill, BillState, RefundState
+from utils.domain.bill import REVIEW, Bill, BillState, RefundState
+from utils.domain.order import Address
 
 pytestmark = pytest.mark.system
 
@@ -403,3 +406,36 @@ def test_no_setting_clock_or_late_retry_gives_an_expiry_out_of_bounds(shop: Live
             wait_for_requests(stripe, "events.list")
         page = stripe.session(shop.outcome(order_id)["bill"]["url"])
         assert 30 * 60 <= page["expires_at"] - page["created"] <= 35 * 60
+
+
+def test_a_flagged_order_waits_for_the_owner_and_leaves_no_text_once_erased(
+    shop: LiveShop, stripe: FakeStripe, tmp_path: Path
+) -> None:
+    library, contact = shop.library, "x7k2qp9d@gmail.com"
+    body = order_body((shop.new_book(price="3000"), 1), paymentMethod="stripe")
+    body["user"] = {"name": "Ada Lovelace", "contact": contact}
+    order = shop.outcome(shop.http.post("/checkout", json=body).json()["orderId"])
+    order_id = order["orderId"]
+    stripe.pay(order["bill"]["url"])
+    shop.wait_for(order_id, BillState.PAID)
+    assert order_id not in shop.pack(tmp_path)
+    held = orders.get_order(library, order_id)
+    assert "the email address looks random" in [reason.message for reason in held.order.review_reasons]
+
+    moved = Address("9 Harbour Row", "Whitby", "", "YO21 1AA", "GB")
+    delivery.correct_address(library, order_id, "", moved, before=held.delivery, operator="ada")
+    bills.release_notices(library, order_id, [REVIEW], operator="ada")
+    assert "9 Harbour Row" in packing.pack(library, tmp_path, operator="ada").page.read_text()
+    packing.mark_shipped(library, order_id, operator="ada", tracking_url="https://post.example/1")
+    shop.refund(order_id)
+    shop.wait_for(order_id, BillState.REFUNDED)
+
+    def stored_texts() -> list[str]:
+        port = shop.system.state.process(POSTGRES).port
+        with psycopg.connect(database_url(shop.system.data_directory, port)) as connection:
+            rows = connection.execute("SELECT r::text FROM order_records r WHERE order_id = %s", (order_id,)).fetchall()
+        return [text for text in ("looks random", "post.example", "Returned unopened") if text in str(rows)]
+
+    eventually(lambda: len(stored_texts()) == 3, "PostgreSQL has the order's texts")
+    assert privacy.erase_customer(library, contact) == [orders.OrderOutcome(order_id)]
+    eventually(lambda: not stored_texts(), "PostgreSQL has none of them")
