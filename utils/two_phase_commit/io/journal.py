@@ -48,7 +48,8 @@ class JournalDamagedError(Exception):
     """The journal file is corrupt, so the process must not start."""
 
     def __init__(self, path: Path, why: str) -> None:
-        super().__init__(f"{path} is damaged ({why}); restore it from a backup before starting the service")
+        advice = "move its directory aside. Payment then rebuilds the journal; another participant needs a backup"
+        super().__init__(f"{path} is damaged ({why}); {advice}")
 
 
 class Journal:

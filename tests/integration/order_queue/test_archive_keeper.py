@@ -1,0 +1,146 @@
+"""The queue notices that a real PostgreSQL has lost orders, and evicts nothing that would then exist nowhere."""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator
+from typing import Any
+
+import psycopg
+import pytest
+from structlog.testing import capture_logs
+
+from order_queue.archive_keeper import ArchiveKeeper
+from order_queue.archive_servicer import ArchiveServicer
+from order_queue.archive_store import ArchiveStore
+from order_queue.commands import SetLive
+from order_queue.recorder import OrderRecorder
+from tests.support.postgres import PostgresServer
+from tests.support.waiting import eventually_async
+from tests.unit.order_queue import words
+from tests.unit.order_queue.harness import Context, Harness, started
+from utils.pb.archive_pb2 import CheckArchiveRequest, CheckArchiveResponse, RecordBackupRequest
+from utils.rpc.errors import InvalidArgument, Unavailable
+
+
+class Queue(Harness):
+    def __init__(self, postgres: PostgresServer) -> None:
+        super().__init__()
+        self.postgres, self.store = postgres, ArchiveStore(postgres.dsn)
+        self.keeper = ArchiveKeeper(self.consensus, self.machine, self.wakeups, self.store)
+        self.service = ArchiveServicer(*self.shared, archive=self.store, keeper=self.keeper)
+
+    async def sell(self, *numbers: int) -> None:
+        for number in numbers:
+            self.commit(words.enqueue(number), words.complete(words.approved(number)))
+        await self.record()
+
+    async def record(self) -> None:
+        await self.store.write(self.machine.first_unrecorded(100))
+        self.commit(words.mark_recorded(self.consensus.status.last_applied))
+
+    async def evict_all(self, *, is_forced: bool = False) -> None:
+        index = await self.keeper.clear_for_eviction(self.consensus.status.last_applied, 100, is_forced=is_forced)
+        self.commit(words.evict(index))
+
+    async def status(self, *, thorough: bool = False) -> CheckArchiveResponse:
+        return await self.service.CheckArchive(CheckArchiveRequest(thorough=thorough), Context())
+
+    async def back_up(self, recorded_up_to: int) -> None:
+        await self.service.RecordBackup(RecordBackupRequest(recorded_up_to=recorded_up_to), Context())
+
+    def sql(self, statement: str) -> list[Any]:
+        with psycopg.connect(self.postgres.dsn, autocommit=True) as connection:
+            cursor = connection.execute(statement)
+            return [row[0] for row in cursor] if cursor.description else []
+
+    def stored(self) -> list[int]:
+        return sorted(map(words.number_of, self.sql("SELECT order_id FROM order_records")))
+
+    def in_memory(self) -> list[int]:
+        return sorted(map(words.number_of, self.machine.completed_ids()))
+
+
+@pytest.fixture
+async def queue(postgres: PostgresServer) -> AsyncIterator[Queue]:
+    made = Queue(postgres)
+    yield made
+    await made.store.close()
+
+
+async def test_after_a_lost_disk_the_queue_writes_what_it_has_and_counts_the_rest(queue: Queue) -> None:
+    await queue.sell(1, 2)
+    await queue.evict_all()
+    await queue.sell(3, 4)
+    queue.sql("CREATE SCHEMA saved; CREATE TABLE saved.records AS TABLE order_records")
+    queue.sql("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+    with pytest.raises(Unavailable):
+        await queue.status()
+    with capture_logs() as logs:
+        assert (await queue.status()).missing == 2
+        # New orders do not hide the loss.
+        await queue.sell(5, 6)
+        assert (await queue.status()).missing == 2
+    assert queue.stored() == [3, 4, 5, 6]
+    assert [entry["orders"] for entry in logs if entry["event"].startswith("alarm")] == [2]
+    queue.sql("INSERT INTO order_records TABLE saved.records ON CONFLICT DO NOTHING; DROP SCHEMA saved CASCADE")
+    assert (await queue.status()).missing == 0
+
+
+async def test_a_row_from_an_old_copy_is_brought_up_to_date_but_not_during_a_backup(queue: Queue) -> None:
+    await queue.sell(1)
+    queue.commit(words.request_refund(1))
+    queue.commit(words.mark_recorded(queue.consensus.status.last_applied))
+    queue.wakeups.is_paused = True
+    checking = await started(queue.status(thorough=True))
+    await eventually_async(lambda: queue.wakeups.is_awaited("unrecorded"), "the keeper waits")
+    assert queue.sql("SELECT refund->>'operator' FROM order_records") == [None]
+    queue.wakeups.is_paused = False
+    queue.wakeups.wake_all()
+    await checking
+    assert queue.sql("SELECT refund->>'operator' FROM order_records") == ["ada"]
+
+
+async def test_the_recorder_evicts_no_order_that_postgresql_lacks(queue: Queue) -> None:
+    await queue.sell(1, 2)
+    await queue.status()
+    queue.sql("DELETE FROM order_records")
+    options = {"interval_s": 0.001, "backoff_s_max": 0.01, "keys_remembered_s": 3_600, "remembered_max": 1}
+    store = ArchiveStore(queue.postgres.dsn)
+    recorder = OrderRecorder(queue.consensus, queue.machine, queue.wakeups, store, **options, keeper=queue.keeper)
+    queue.commit(words.rejection(3))
+    recording = asyncio.create_task(recorder.run())
+    await eventually_async(lambda: queue.in_memory() == [3], "the old orders are evicted")
+    recording.cancel()
+    with contextlib.suppress(asyncio.CancelledError):
+        await recording
+    assert queue.stored() == [1, 2, 3]
+
+
+async def test_a_live_shop_keeps_what_no_backup_has_and_reports_what_it_could_not_keep(queue: Queue) -> None:
+    queue.commit(SetLive(live=True))
+    await queue.sell(1)
+    await queue.evict_all()
+    assert queue.in_memory() == [1]
+    queue.commit(words.rejection(2))
+    # Order 2 is not in PostgreSQL yet, so this backup's copy of PostgreSQL may lack it.
+    status = await queue.status()
+    assert (status.last_backup_ms, status.is_live) == (0, True)
+    await queue.record()
+    await queue.back_up(status.recorded_up_to)
+    await queue.evict_all()
+    status = await queue.status()
+    assert (queue.in_memory(), status.unprotected, status.last_backup_ms > 0) == ([2], 0, True)
+    await queue.evict_all(is_forced=True)
+    status = await queue.status()
+    assert (queue.in_memory(), status.unprotected) == ([], 1)
+    await queue.back_up(status.recorded_up_to)
+    assert (await queue.status()).unprotected == 0
+    with pytest.raises(InvalidArgument):
+        await queue.back_up(1_000)
+
+
+async def test_without_a_backup_every_evicted_order_is_reported(queue: Queue) -> None:
+    await queue.sell(1, 2)
+    await queue.evict_all()
+    await queue.sell(3)
+    assert (await queue.status()).unprotected == 2

@@ -1,0 +1,234 @@
+"""`bookstore audit` on the real queue, database and payment service in one process, with the fake Stripe."""
+
+import argparse
+import contextlib
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from bookstore.cli import audit as cli
+from bookstore.shop import audit as audit_module, health
+from bookstore.shop.audit import audit
+from bookstore.shop.connection import Shop
+from db_node.database_machine import OrderedCopies, Prepare
+from order_queue.archive_servicer import ArchiveServicer
+from order_queue.commands import ChangeBill, CompleteRefund
+from payment import stripe_provider
+from payment.config import StripeConfig
+from payment.payments import Charge, Payment, PaymentState
+from payment.provider import BilledOrder
+from payment.provider_servicer import ProviderServicer
+from payment.stripe_provider import StripeProvider
+from tests.support.fake_stripe import FakeStripe
+from tests.unit.bookstore.local_database import LocalDatabase
+from tests.unit.order_queue import words
+from tests.unit.order_queue.harness import Harness
+from tests.unit.payment.local_payment import LocalPayment, Stub
+from utils.domain.audit import Rule
+from utils.domain.bill import RefundState
+from utils.domain.bill_events import BillEvent, Received, RefundReported, new_bill
+from utils.domain.order import QueuedOrder
+from utils.pb.archive_pb2 import CheckArchiveResponse
+from utils.two_phase_commit.messages import Attempt, Transaction
+
+
+class Books:
+    """Writes each service's side of an order separately, so that a test can make them differ."""
+
+    def __init__(self, shop: Shop) -> None:
+        async def create() -> LocalPayment:
+            return LocalPayment()
+
+        self.shop, self.queue, self.payment = shop, Harness(), shop.run(create)
+        shop.archive = shop.fulfilment = Stub(ArchiveServicer(*self.queue.shared, archive=None))
+        shop.payments, shop.provider = Stub(self.payment.servicer), Stub(ProviderServicer(None))
+        self.stripe: StripeProvider | None = None
+
+    def approve(self, number: int) -> None:
+        self.queue.commit(words.enqueue(number), words.complete(words.approved(number)))
+
+    def capture(self, number: int, amount_cents: int = 1_749, refund_code: str = "") -> None:
+        state = PaymentState.REFUNDED if refund_code else PaymentState.CAPTURED
+        charge = Charge(amount_cents, words.order(number).instrument)
+        self.payment.payments.put(Payment(attempt(number), state, charge, f"CODE-{number}", refund_code))
+
+    def hold(self, number: int) -> None:
+        order = words.order(number)
+        transaction = Transaction(attempt(number), 1, order.items, order.amount_cents, order.instrument)
+        self.shop.run(self.payment.participant.prepare, [transaction], 0)
+
+    def open_page(self, order: QueuedOrder) -> Any:
+        return self.shop.run(self.stripe.open, BilledOrder(order, "001-041", new_bill(order)))
+
+    def bill(self, number: int) -> Any:
+        """Places an order for £29.99, and returns its payment page."""
+        order, page = words.billed(number), self.open_page(words.billed(number))
+        self.queue.commit(replace(words.enqueue(number), order=order), words.complete(words.approved(number)))
+        self.happens(number, page)
+        return page
+
+    def happens(self, number: int, event: BillEvent) -> None:
+        self.queue.commit(ChangeBill(words.order_id(number), event, 1))
+
+    def found(self) -> list[tuple[int, Rule]]:
+        return [(words.number_of(it.order_id), it.rule) for it in audit(self.shop).mismatches]
+
+
+def attempt(number: int) -> Attempt:
+    return Attempt(words.order_id(number), 1, 1)
+
+
+@pytest.fixture
+def books(shop: Shop) -> Iterator[Books]:
+    made = Books(shop)
+    yield made
+    shop.run(made.payment.participant.close)
+
+
+@pytest.fixture
+def stripe(books: Books, monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeStripe]:
+    monkeypatch.setattr(stripe_provider, "PAGE_SIZE", 2)
+    with FakeStripe() as fake:
+        books.stripe = StripeProvider(StripeConfig(secret_key=fake.key, api_base=fake.url), timeout_s=300)
+        books.shop.provider = Stub(ProviderServicer(books.stripe))
+        yield fake
+        books.shop.run(books.stripe.disconnect)
+
+
+@pytest.fixture
+def command(books: Books, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Callable[[], Any]:
+    """Runs the command, and returns its exit status and the lines that it printed."""
+    monkeypatch.setattr(cli, "addressed_nodes", lambda *_: ["unused:1"])
+    monkeypatch.setattr(cli, "Shop", lambda **_: contextlib.nullcontext(books.shop))
+
+    def run() -> tuple[Any, list[str]]:
+        status = 0
+        capsys.readouterr()
+        try:
+            cli.run(Path(), argparse.Namespace())
+        except SystemExit as stopped:
+            status = stopped.code
+        printed = capsys.readouterr()
+        return status, (printed.out if status != 2 else printed.err).splitlines()
+
+    return run
+
+
+def test_the_command_exits_with_1_and_names_the_order(books: Books, command: Callable[[], Any]) -> None:
+    books.approve(1)
+    books.capture(1)
+    assert command() == (0, ["Orders: 1. Payments: 1. Mismatches: 0."])
+    books.capture(1, 1_000)
+    assert command() == (
+        1,
+        [
+            f"order 000-013 {words.order_id(1)}: a capture differs from its order: 1000 cents instead of 1749",
+            "Orders: 1. Payments: 1. Mismatches: 1.",
+        ],
+    )
+
+
+def test_each_disagreement_is_found(books: Books, database: LocalDatabase) -> None:
+    for number in (1, 2, 3, 4, 5):
+        books.approve(number)
+    books.capture(2, refund_code="REF-2")
+    for number, code in ((3, ""), (4, "REF-other")):
+        books.queue.commit(words.request_refund(number), CompleteRefund(words.order_id(number), "REF"))
+        books.capture(number, refund_code=code)
+    books.capture(5)
+    database.seed("Book A")
+    database.apply(Prepare((OrderedCopies(attempt(5), 5, {"Book A": 1}),), 0))
+    books.queue.commit(words.enqueue(6), words.enqueue(7), words.complete(words.rejected(6), words.rejected(7)))
+    books.capture(6)
+    books.hold(7)
+    books.capture(8)
+    assert books.found() == [
+        (1, Rule.NOT_CHARGED),
+        (2, Rule.REFUNDED_FOR_NOTHING),
+        (3, Rule.NOT_REFUNDED),
+        (4, Rule.REFUND_CONTRADICTED),
+        (5, Rule.RESERVED),
+        (6, Rule.CHARGED_FOR_NOTHING),
+        (7, Rule.HELD),
+        (8, Rule.CHARGED_FOR_NOTHING),
+    ]
+
+
+def test_work_in_flight_is_no_mismatch(books: Books, monkeypatch: pytest.MonkeyPatch) -> None:
+    books.queue.commit(words.enqueue(1), words.enqueue(2))
+    books.hold(1)
+    books.capture(2)
+    for number in (3, 4):
+        books.approve(number)
+        books.capture(number)
+    books.queue.commit(words.request_refund(3))
+    read_journal = audit_module.read_journal
+
+    def after_more_work(shop: Shop) -> Any:
+        books.queue.commit(words.request_refund(4))
+        books.capture(4, refund_code="REF-4")
+        books.approve(5)
+        books.capture(5)
+        return read_journal(shop)
+
+    monkeypatch.setattr(audit_module, "read_journal", after_more_work)
+    report = audit(books.shop)
+    assert (report.mismatches, report.notes) == ([], ["Not checked: orders in progress (5)."])
+
+
+def test_lost_records_are_a_mismatch(books: Books, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(health, "check_archive", lambda *_, **__: CheckArchiveResponse(missing=3))
+    (mismatch,) = audit(books.shop).mismatches
+    assert str(mismatch).startswith("a completed order has no record: PostgreSQL has lost 3; `restore --records`")
+
+
+def test_bills_are_compared_with_stripe(books: Books, stripe: FakeStripe) -> None:
+    pages = {number: books.bill(number) for number in (1, 2, 3, 4, 5)}
+    for number in (1, 2, 3, 4):
+        stripe.pay(pages[number].url)
+    for number in (1, 2, 3):
+        payment_id = stripe.session(pages[number].url)["payment_intent"]
+        books.happens(number, Received(2_999, pages[number].session_id, payment_id))
+    for cents in (100, 200, 300):
+        refund_id = stripe.refund_in_dashboard(pages[2].url, cents)
+        books.happens(2, RefundReported(RefundState.SUCCEEDED, "", refund_id, cents))
+    # The shop has not read the refund of order 3 and the payment of order 4 yet.
+    stripe.refund_in_dashboard(pages[3].url, 500)
+    assert books.found() == []
+    books.happens(1, RefundReported(RefundState.SUCCEEDED, "", "re_unknown", 50))
+    books.happens(5, Received(2_999, pages[5].session_id, "pi_unknown"))
+    assert [(words.number_of(it.order_id), it.detail) for it in audit(books.shop).mismatches] == [
+        (1, "0 cents refunded at the provider, and 50 in the shop"),
+        (5, "0 cents paid at the provider, and 2999 in the shop"),
+    ]
+    # By now the shop should have read those events.
+    stripe.advance(31 * 86_400)
+    assert [number for number, _ in books.found()] == [1, 3, 4, 5]
+
+
+def test_a_payment_that_no_order_knows_is_listed_until_it_is_refunded(books: Books, stripe: FakeStripe) -> None:
+    books.bill(1)
+    lost, foreign = words.billed(2), words.billed(3)
+    stripe.pay(url := books.open_page(lost).url)
+    stripe.pay(books.open_page(replace(foreign, terms=replace(foreign.terms, shop_name="Tea House"))).url)
+    report = audit(books.shop)
+    (mismatch,) = report.mismatches
+    assert str(mismatch) == (
+        f"order {lost.order_id}: the provider has a payment that no order knows:"
+        f" £29.99 in {stripe.session(url)['payment_intent']}, paid as order 001-041"
+    )
+    assert report.notes == ["Not checked: payments at Stripe to other shops: Tea House (1)."]
+    stripe.refund_in_dashboard(url)
+    assert books.found() == []
+
+
+def test_an_audit_that_cannot_see_stripe_says_so(books: Books, stripe: FakeStripe, command: Callable[[], Any]) -> None:
+    books.bill(1)
+    stripe.is_down = True
+    status, lines = command()
+    assert (status, lines[-1].partition(":")[0]) == (2, "The audit could not be completed")
+    books.shop.provider = Stub(ProviderServicer(None))
+    assert command()[1][0] == "Not checked: orders with Stripe, because STRIPE_SECRET_KEY is not set (1)."

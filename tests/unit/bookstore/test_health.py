@@ -1,0 +1,64 @@
+"""What the owner is told about services that are down, backups and lost orders."""
+
+import time
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from bookstore.shop import health
+from bookstore.shop.connection import Shop
+from utils.pb.archive_pb2 import CheckArchiveResponse
+from utils.rpc.server import RpcServer
+
+DAY_MS = 86_400_000
+NOW_MS = int(time.time() * 1_000)
+
+
+@pytest.fixture
+def servers(shop: Shop) -> Iterator[list[str]]:
+    """The addresses of a healthy server, a server without a leader, and a server that has stopped."""
+
+    async def start() -> list[RpcServer]:
+        started = [RpcServer("127.0.0.1:0", node_id="node") for _ in range(3)]
+        for server, is_serving in zip(started, (True, False, True), strict=True):
+            await server.start()
+            await server.set_serving(is_serving)
+        await started[2].stop(grace_s=0)
+        return started
+
+    running = shop.run(start)
+    yield [f"127.0.0.1:{server.port}" for server in running]
+    for server in running[:2]:
+        shop.run(server.stop, grace_s=0)
+
+
+def test_services_that_are_down_are_named_with_their_effect(
+    shop: Shop, servers: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(health, "_PROBE_TIMEOUT_S", 60)
+    up, leaderless, stopped = servers
+    nodes = health.Nodes(database=(up, up, stopped), executors=(leaderless, stopped), payment=(up,))
+    assert [problem.text for problem in health.problems(shop, nodes)] == [
+        f"1 of the 3 servers for inventory is down ({stopped}). The shop still works, but another failure may stop it.",
+        "The order processing is down. New orders wait.",
+        "The order history is unavailable, so the last backup cannot be checked.",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("status", "texts"),
+    [
+        ({}, []),
+        ({"is_live": True}, ["The shop has no backup yet."]),
+        ({"is_live": True, "last_backup_ms": NOW_MS - DAY_MS}, []),
+        ({"last_backup_ms": NOW_MS - 3 * DAY_MS}, ["The last backup is 3 days old."]),
+        ({"unprotected": 1}, ["Only one disk has the history of 1 older order. Make a backup now."]),
+        (
+            {"missing": 1_200},
+            ["The order history has lost 1,200 older orders. Restore the history from your last backup."],
+        ),
+    ],
+)
+def test_backups_and_endangered_orders_are_reported(status: dict[str, Any], texts: list[str]) -> None:
+    assert [problem.text for problem in health.archive_problems(CheckArchiveResponse(**status))] == texts
