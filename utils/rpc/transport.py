@@ -8,7 +8,7 @@ from pathlib import Path
 import grpc
 
 from utils.identity.config import TlsConfig
-from utils.identity.files import TlsFiles
+from utils.identity.files import TlsFiles, TlsMaterial
 from utils.identity.spiffe import Identity
 from utils.observe import metrics
 
@@ -81,15 +81,24 @@ class MutualTls(Credentials):
         return grpc.ssl_channel_credentials(now.trusted_pem, now.key_pem, now.certificate_pem)
 
     def server(self) -> grpc.ServerCredentials:
-        """gRPC reads the certificate again for each new connection."""
-        return grpc.dynamic_ssl_server_credentials(self._server(), self._server, require_client_authentication=True)
+        """gRPC asks for a renewed certificate before each handshake."""
+        served = self._files.current()
+
+        def if_renewed() -> grpc.ServerCertificateConfiguration | None:
+            # A new configuration frees the old one, which a concurrent handshake may be using (grpc/grpc#36693).
+            nonlocal served
+            previous, served = served, self._files.current()
+            return None if served == previous else _server_configuration(served)
+
+        initial = _server_configuration(served)
+        return grpc.dynamic_ssl_server_credentials(initial, if_renewed, require_client_authentication=True)
 
     def expiry_error(self) -> str | None:
         return self._files.expiry_error()
 
-    def _server(self) -> grpc.ServerCertificateConfiguration:
-        now = self._files.current()
-        return grpc.ssl_server_certificate_configuration([(now.key_pem, now.certificate_pem)], now.trusted_pem)
+
+def _server_configuration(files: TlsMaterial) -> grpc.ServerCertificateConfiguration:
+    return grpc.ssl_server_certificate_configuration([(files.key_pem, files.certificate_pem)], files.trusted_pem)
 
 
 CLEAR_TEXT = Credentials()
