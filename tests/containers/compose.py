@@ -81,12 +81,15 @@ class Compose:
         subprocess.run(["bash", "docker/base-image.sh"], cwd=ROOT, check=True, timeout=BUILD_TIMEOUT_S)
         self("build", timeout_s=BUILD_TIMEOUT_S)
 
+    def up(self) -> None:
+        self("up", "--detach", timeout_s=READY_TIMEOUT_S)
+
     def start(self) -> None:
         """Builds the images, starts the system, waits until it is ready, and records times and sizes in `figures`."""
         began = time.monotonic()
         self.build()
         built = time.monotonic()
-        self("up", "--detach", timeout_s=READY_TIMEOUT_S)
+        self.up()
         eventually(is_ready, "the system in containers is ready", READY_TIMEOUT_S)
         self._become_operator()
         self.figures = [

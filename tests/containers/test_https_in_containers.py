@@ -15,9 +15,10 @@ import pytest
 from bookstore.launcher.ports import reserve_ports
 from tests.containers.compose import Compose, docker, is_ready
 from tests.containers.customers import DB_NODES, bookstore
+from tests.containers.owner import set_first_password
 from tests.containers.test_containment import RULES
 from tests.page.visit import defects_of, expect_approved, open_shop, order
-from tests.support.chromium import launched_chromium, needs_chromium
+from tests.support.chromium import launched_chromium, needs_chromium, new_page
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
@@ -25,7 +26,7 @@ pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 DOMAIN = "shop.localhost"
 QUEUE_NODES = "127.0.0.1:16071,127.0.0.1:16072,127.0.0.1:16073"
 OVERRIDE = ("--file", "docker/https.yaml")
-BEHIND = ("orchestrator", "frontend")
+BEHIND = ("orchestrator", "frontend", "back_office")
 
 
 @pytest.fixture(scope="module")
@@ -70,6 +71,16 @@ def test_a_customer_orders_over_https(https_port: int) -> None:
         expect_approved(page)
         assert f"https://{DOMAIN}/sitemap.xml" in page.evaluate("fetch('/robots.txt').then((it) => it.text())")
         assert defects == []
+
+
+@needs_chromium
+def test_the_owner_logs_in_over_https(compose: Compose, https_port: int) -> None:
+    link = docker("exec", container_of(compose, "back_office"), "python", "-m", "bookstore", "back-office", "link")
+    assert link.startswith(f"https://{DOMAIN}/office/")
+    with launched_chromium(f"--host-resolver-rules=MAP {DOMAIN}:443 127.0.0.1:{https_port}") as browser:
+        page = new_page(browser, ignore_https_errors=True)
+        set_first_password(page, link)
+        assert [cookie["secure"] for cookie in page.context.cookies()] == [True]
 
 
 @pytest.mark.usefixtures("https_port")
