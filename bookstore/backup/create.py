@@ -61,9 +61,10 @@ def back_up(source: Source, path: Path, recipients: Sequence[Any] = (), *, is_da
     # The shop closes first, which stops any task that still writes to the file.
     with contextlib.ExitStack() as stack, Shop(queue_nodes=source.addresses[ORDER_QUEUE]) as shop:
         file = stack.enter_context(archive.replacing(path, partial))
+        # This call waits for a leader by itself, so it is not repeated.
+        status = health.check_archive(shop)
         for attempt in range(1, ATTEMPTS + 1):
             try:
-                status = health.check_archive(shop)
                 shop.run(_write, source, file, recipients)
                 break
             except ShopError as error:

@@ -24,10 +24,11 @@ from tests.support.postgres import running_postgres
 from tests.support.waiting import eventually
 from utils.config import ConfigError
 from utils.engines import UNFINISHED_RESTORE, claim
-from utils.raft.io.storage import FileStorage
+from utils.raft.io.storage import FileStorage, StoredState
 from utils.topology import NODE_PREFIXES
 
-pytestmark = pytest.mark.system
+# Every test is in the shared bookstore's group, so that the module's fixtures are made once.
+pytestmark = [pytest.mark.system, pytest.mark.usefixtures("system")]
 
 
 def source_of(system: RunningSystem, data_directory: Path | None = None) -> create.Source:
@@ -45,6 +46,14 @@ def rows(database_url: str, query: str, *parameters: object) -> list[tuple[objec
 
 def files_in(directory: Path) -> dict[str, bytes]:
     return {str(path.relative_to(directory)): path.read_bytes() for path in directory.rglob("*") if path.is_file()}
+
+
+def restored_queue(target: Target) -> tuple[QueueMachine, StoredState]:
+    storage = FileStorage(target.directory / "order_queue_3/raft", cluster_id="order_queue", node_id="order_queue_3")
+    with contextlib.closing(storage):
+        stored, machine = storage.open(), QueueMachine()
+    machine.restore(stored.snapshot.data)
+    return machine, stored
 
 
 @pytest.fixture(scope="module")
@@ -84,11 +93,7 @@ def test_empty_volumes_get_the_order_its_payment_and_the_keys(
 ) -> None:
     path, order_id = backed_up
     captured = restore.restore(path, volumes).manifest.clusters["order_queue"]
-    folder, machine = volumes.directory, QueueMachine()
-    storage = FileStorage(folder / "order_queue_3/raft", cluster_id="order_queue", node_id="order_queue_3")
-    with contextlib.closing(storage):
-        stored = storage.open()
-    machine.restore(stored.snapshot.data)
+    folder, (machine, stored) = volumes.directory, restored_queue(volumes)
     assert getattr(machine.record(order_id), "state", None) == "approved"
     assert (stored.base.index, stored.hard_state.current_term) == (captured.index + 100_000, captured.term)
     with contextlib.closing(sqlite3.connect(folder / PAYMENT / "payment.sqlite")) as journal:
@@ -156,3 +161,11 @@ def test_lost_records_are_added_only_to_their_own_shop_and_replace_no_row(
     rows(database_url, "UPDATE order_records SET delivery = '' WHERE order_id = %s RETURNING 1", order_id)
     assert restore.restore_records(path, system.data_directory, database_url)["order_records"] == 0
     assert rows(database_url, "SELECT delivery FROM order_records WHERE order_id = %s", order_id) == [(b"",)]
+
+
+def test_a_backup_of_format_1_restores_its_covers_and_does_not_send_its_waiting_email(volumes: Target) -> None:
+    """The sample is a live shop with one order, and must never change."""
+    restored = restore.restore(Path(__file__).with_name("version-1.backup"), volumes)
+    assert (restored.is_live, restored.dropped_mail) == (True, ["000-021"])
+    assert list(restored_queue(volumes)[0].work.mails()) == []
+    assert rows(volumes.database_url, "SELECT digest, image FROM covers") == [("c0ffee", b"\x00\xff")]

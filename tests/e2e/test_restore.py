@@ -27,6 +27,8 @@ from bookstore.shop.errors import UnavailableError
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, set_stock
 from tests.e2e.test_bills import LiveShop, paid_order
+from tests.e2e.test_etcd import running_members
+from tests.support.etcd import needs_etcd
 from tests.support.fake_stripe import FakeStripe
 from tests.support.shop import captures, leader, stock
 from tests.support.speed import PATIENCE
@@ -210,3 +212,17 @@ def test_a_restored_live_shop_learns_of_later_refunds_and_lists_later_payments(t
             assert len(stripe.refunds(refunded)) == 1
             assert lost in run(folder, "audit", status=1)
             assert orders.get_order(shop, live.order(title)[0]).position > lost_position + 90_000
+
+
+@needs_etcd
+def test_a_shop_on_etcd_is_restored_with_raft(tmp_path: Path) -> None:
+    (tmp_path / "etcd").mkdir()
+    with running_members(tmp_path / "etcd") as members:
+        engines = dict.fromkeys(("STORE", "QUEUE", "ELECTION"), "etcd")
+        settings = {**SETTINGS, **engines, "ETCD_ENDPOINTS": ",".join(members.endpoints.values())}
+        with RunningSystem(tmp_path / "shop", settings) as system, client(system) as http:
+            set_stock(system, {BOOK: COPIES})
+            order_id = buy(http)
+            run(system.data_directory, "backup", tmp_path / "shop.backup")
+    run(tmp_path / "new", "restore", tmp_path / "shop.backup")
+    assert_is_whole(tmp_path / "new", [order_id])
