@@ -144,9 +144,11 @@ def finish(response: Response) -> Response:
     if response.status_code == 200:
         response.status_code = g.get("error_status", 200)
     if "form_key" in g and response.status_code in (302, 303):
+        # The text of a search can be a customer's email address, which must not reach the disk.
+        location = re.sub(r"(?<=[?&])q=[^&#]*&?", "", response.headers["Location"])
         # If the disk is full, the idempotency key still protects the change, which has been made.
         with contextlib.suppress(sqlite3.Error):
-            office().store.remember_form(g.form_key, response.headers["Location"])
+            office().store.remember_form(g.form_key, location)
     return response
 
 

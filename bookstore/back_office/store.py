@@ -29,6 +29,7 @@ CREATE INDEX IF NOT EXISTS tokens_by_expiry ON tokens (expires_at_s);
 CREATE TABLE IF NOT EXISTS activity (
     id INTEGER PRIMARY KEY, at_ms INTEGER NOT NULL, who TEXT NOT NULL, what TEXT NOT NULL, link TEXT NOT NULL
 );
+CREATE INDEX IF NOT EXISTS activity_by_link ON activity (link);
 """
 
 
@@ -113,11 +114,16 @@ class Store:
             row = (int(self._clock() * 1000), who, what, link)
             database.execute("INSERT INTO activity (at_ms, who, what, link) VALUES (?, ?, ?, ?)", row)
 
-    def activity(self, count: int, before: int | None = None) -> list[Activity]:
-        """Returns the newest entries whose id is below `before`, newest first."""
+    def activity(self, count: int, before: int | None = None, *, link: str = "") -> list[Activity]:
+        """Returns the newest entries whose id is below `before`, newest first. A `link` selects only its own."""
         with self._transaction() as database:
-            query = "SELECT * FROM activity WHERE id < ? ORDER BY id DESC LIMIT ?"
-            return [Activity(*row) for row in database.execute(query, (before or 2**62, count))]
+            query = (
+                "SELECT * FROM activity WHERE link = :link AND id < :before ORDER BY id DESC LIMIT :count"
+                if link
+                else "SELECT * FROM activity WHERE id < :before ORDER BY id DESC LIMIT :count"
+            )
+            rows = database.execute(query, {"link": link, "before": before or 2**62, "count": count})
+            return [Activity(*row) for row in rows]
 
     def _add(self, database: sqlite3.Connection, kind: str, token: str, lifetime_s: float, value: str = "-") -> None:
         now_s = self._clock()

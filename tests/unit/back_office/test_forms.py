@@ -50,7 +50,7 @@ def till(office: LocalOffice) -> Till:
             else:
                 till.keys.append(forms.form_token())
                 till.on_sale()
-                return forms.done(f"Sold {copies}.", "/office/sell")
+                return forms.done(f"Sold {copies}.", "/office/sell?q=ada@example.com&mode=gift")
         return render_template_string(TEMPLATE)
 
     till = Till(office.get("/office/sell"))
@@ -60,7 +60,10 @@ def till(office: LocalOffice) -> Till:
 def test_a_form_that_is_sent_twice_acts_once(office: LocalOffice, till: Till) -> None:
     second_page = office.submit(till.page, "Sell")
     assert "Sold 1." in second_page.text
-    assert "This form had already been sent" in office.submit(till.page, "Sell").text
+    repeated = office.submit(till.page, "Sell")
+    assert "This form had already been sent" in repeated.text
+    # The search was not stored, because it may name a customer.
+    assert repeated.response.request.query_string == b"mode=gift"
     office.submit(second_page, "Sell", copies=2)
     assert office.activity() == ["Sold 1.", "Sold 2."]
 
@@ -128,7 +131,8 @@ def test_pages_keep_the_currency_and_time_zone_while_the_database_is_down(office
 def test_the_activity_log_has_pages_with_the_newest_first(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(activity, "PAGE_SIZE", 2)
     for title in ("Emma", "Dune", "<i>Ulysses"):
-        office.store.record("Mia", f"Added {title}.")
+        office.store.record("Mia", f"Added {title}.", f"/office/books/{title}")
+    assert [entry.what for entry in office.store.activity(9, link="/office/books/Dune")] == ["Added Dune."]
     newest = office.get("/office/activity/")
     assert newest.text.index("Added <i>Ulysses. Mia") < newest.text.index("Added Dune.")
     assert "Emma" not in newest.text
