@@ -2,10 +2,12 @@
 
     python -m bookstore orders list --day 2026-12-23 --unsent
     python -m bookstore orders list --attention
-    python -m bookstore orders export orders.csv
+    python -m bookstore orders export orders.csv --from 2026-10-01 --to 2026-12-31
     python -m bookstore orders paid ORDER --amount 12.50
     python -m bookstore orders cancel ORDER
     python -m bookstore orders pack
+    python -m bookstore orders address ORDER --street "12 High Street"
+    python -m bookstore orders ship ORDER --tracking-url https://carrier.example/123
     python -m bookstore orders unsend ORDER
     python -m bookstore orders erase ada@example.com
     python -m bookstore orders show ORDER
@@ -20,8 +22,8 @@ ORDER is an order number, such as 001-041, or an order id. Amounts are in the or
 --no-restock. A requested refund continues even if you stop the command; repeat it to see the status. Repeating a
 command never refunds twice. The customer sees the reason only while payments are simulated.
 
-`pack` writes a page of packing slips for the paid, unshipped orders, and marks them as shipped. `erase` removes a
-customer's name, contact, address, gift message and comment from their orders.
+`pack` writes a page of packing slips for the paid, unshipped orders, and marks them as shipped. `slips` writes the
+same page without marking them. `erase` removes a customer's personal data from their orders.
 
 The command connects to the local shop, or to the order_queue nodes given by --nodes. Under Compose, the nodes are at
 127.0.0.1:50071 to 50073. With --nodes, add --database-nodes to use the shop's time zone, name and address.
@@ -32,13 +34,18 @@ import functools
 import getpass
 import sys
 from dataclasses import dataclass
-from datetime import date
 from pathlib import Path
-from typing import get_args
 
-from bookstore.cli import orders_money
-from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, parse_addresses, write_export
-from bookstore.cli.orders_output import read_settings_or_warn, show_delivery, show_list, show_order
+from bookstore.cli import orders_lists, orders_money, orders_shipping
+from bookstore.cli.nodes import (
+    Commands,
+    add_command,
+    addressed_nodes,
+    error_text,
+    is_remote,
+    parse_addresses,
+)
+from bookstore.cli.orders_output import read_settings_or_warn, show_delivery, show_order
 from bookstore.launcher.system import ORCHESTRATOR, PORTS
 from bookstore.shop import order_history, orders, packing, privacy
 from bookstore.shop.connection import Shop
@@ -46,12 +53,12 @@ from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.orders import OrderOutcome
 from utils.config import ConfigError, from_environment, variable
-from utils.pb.order_queue_pb2 import OrderRecord
 
 _RESUME = " Repeat the command to resume."
 _REPEAT = " The change may have been made: it is safe to repeat the command."
+_CHANGES = orders_money.ACTIONS | orders_shipping.ACTIONS
 _RETRY_HINTS = {
-    **dict.fromkeys(orders_money.ACTIONS, _REPEAT),
+    **dict.fromkeys(_CHANGES, _REPEAT),
     "refund": " The refund may have been requested: repeat the command.",
     "pack": _RESUME,
     "erase": _RESUME,
@@ -71,47 +78,23 @@ def add_parser(commands: Commands) -> None:
     )
     show = actions.add_parser("show", help="show an order, its bill, its address and its history")
     show.add_argument("order_id", metavar="ORDER")
-    _add_filters(actions.add_parser("list", help="list orders, oldest first"))
-    export = actions.add_parser("export", help="export orders for accounting")
-    export.add_argument("file", type=Path, help="CSV, or an Excel workbook if its name ends in .xlsx")
-    _add_filters(export)
+    orders_lists.add_parsers(actions)
     pack = actions.add_parser("pack", help="write packing slips for paid orders, and mark them as shipped")
     pack.add_argument("order_id", nargs="*", metavar="ORDER", help="pack only these orders")
     pack.add_argument("--again", metavar="PACKING_LIST", help="only reprint the slips of this packing list")
     pack.add_argument("--operator", help="who is packing (default: your user name)")
+    slips = actions.add_parser("slips", help="write packing slips, without marking the orders as shipped")
+    slips.add_argument("order_id", nargs="*", metavar="ORDER", help="only these orders")
+    orders_shipping.add_parsers(actions)
     unsend = actions.add_parser("unsend", help="mark orders as not shipped")
     unsend.add_argument("order_id", nargs="*", metavar="ORDER")
     unsend.add_argument("--packing-list", default="", help="all orders of this packing list")
     unsend.add_argument("--operator", help="who is making the correction (default: your user name)")
     erase = actions.add_parser("erase", help="erase the personal data of one customer")
-    erase.add_argument("contact", help="the customer's email address or phone number, as on the order")
+    whose = erase.add_mutually_exclusive_group(required=True)
+    whose.add_argument("contact", nargs="?", help="the customer's email address or phone number, as on the order")
+    whose.add_argument("--order", dest="order_id", metavar="ORDER", help="erase only this order; needs no key")
     orders_money.add_parsers(actions)
-
-
-def _add_filters(parser: argparse.ArgumentParser) -> None:
-    state = parser.add_mutually_exclusive_group()
-    state.add_argument("--state", choices=get_args(orders.State))
-    state.add_argument(
-        "--unpaid", action="store_const", const="unpaid", dest="state", help="only orders with a due bill"
-    )
-    parser.add_argument("--overdue", action="store_true", help="only unpaid orders whose deadline has passed")
-    parser.add_argument(
-        "--attention", action="store_true", help="only owed refunds, notices, wrong amounts and undeliverable email"
-    )
-    sent = parser.add_mutually_exclusive_group()
-    sent.add_argument("--sent", action="store_const", const=True, help="only shipped orders")
-    sent.add_argument("--unsent", action="store_const", const=False, dest="sent", help="only orders waiting to ship")
-    parser.add_argument("--day", type=_day, metavar="YYYY-MM-DD", help="the day on which the order was placed")
-    parser.add_argument("--title", help="part of a book's title, as it was sold")
-    parser.add_argument("--id", help="the start of the order id")
-    parser.add_argument("--customer", metavar="CONTACT", help="the customer's email address or phone number")
-
-
-def _day(text: str) -> date:
-    try:
-        return date.fromisoformat(text)
-    except ValueError:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a date like 2026-12-24") from None
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
@@ -140,11 +123,13 @@ def _customers(data_directory: Path, arguments: argparse.Namespace) -> CustomerD
     """Loads the keys from the local shop or the environment. Exits if they are missing and the action needs them."""
     try:
         keys, file = from_environment(_Keys), data_directory / "secrets" / "order_id_key"
-        if order_id_key := keys.order_id_key if arguments.nodes or not file.exists() else file.read_text():
+        is_local = not (arguments.nodes or is_remote()) and file.exists()
+        if order_id_key := file.read_text() if is_local else keys.order_id_key:
             return CustomerData(order_id_key, keys.delivery_key)
         raise ConfigError("ORDER_ID_KEY_FILE must name a copy of the orchestrator's key (docs/containers.md)")
     except ConfigError as error:
-        if arguments.action in ("pack", "erase") or getattr(arguments, "customer", None):
+        names_customer = any(getattr(arguments, name, None) for name in ("customer", "contact"))
+        if arguments.action in ("pack", "slips", "address") or names_customer:
             sys.exit(str(error))
         return None
 
@@ -164,11 +149,8 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
             record = orders.get_order(shop, arguments.order_id)
             show_order(record, read_settings_or_warn(shop).time_zone)
             show_delivery(record, shop.customers)
-        case "list":
-            time_zone = read_settings_or_warn(shop).time_zone
-            show_list(_filtered(shop, arguments, time_zone), time_zone)
-        case "export":
-            _export(shop, arguments)
+        case action if action in orders_lists.ACTIONS:
+            orders_lists.ACTIONS[action](shop, arguments)
         case "pack" if arguments.again:
             if_empty = f"Packing list {arguments.again} has no parcels: `orders show` names an order's list."
             _show_packing(packing.reprint(shop, slips_folder, arguments.again, read_settings_or_warn(shop)), if_empty)
@@ -176,36 +158,25 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
             show = functools.partial(_show_packing, if_empty="There is nothing to pack.")
             only, settings = arguments.order_id or None, read_settings_or_warn(shop)
             packing.pack(shop, slips_folder, operator=_operator(arguments), only=only, deliver=show, settings=settings)
+        case "slips":
+            result = packing.save_slips(shop, slips_folder, arguments.order_id or None, read_settings_or_warn(shop))
+            _show_packing(result, "There is nothing to pack.")
         case "unsend":
             ids, name, operator = arguments.order_id, arguments.packing_list, _operator(arguments)
             if not packing.mark_not_shipped(shop, ids, packing_list=name, operator=operator, on_progress=_show_unsent):
                 print("No shipped order is on this packing list.")
+        case "erase" if arguments.contact is None:
+            _show_erased(OrderOutcome(privacy.erase_order(shop, arguments.order_id).order_id))
+            packing.delete_slips(slips_folder)
         case "erase":
             outcomes = privacy.erase_customer(shop, arguments.contact, slips_folder, _show_erased)
             print(f"Orders of this customer: {len(outcomes)}")
         case action:
-            orders_money.ACTIONS[action](shop, arguments, _operator(arguments))
+            _CHANGES[action](shop, arguments, _operator(arguments))
 
 
 def _operator(arguments: argparse.Namespace) -> str:
     return arguments.operator or getpass.getuser()
-
-
-def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str) -> list[OrderRecord]:
-    wanted = orders.OrderFilter(
-        given.state, given.sent, given.day, given.title, given.id, given.customer, given.overdue, given.attention
-    )
-    return orders.list_orders(shop, wanted, time_zone)
-
-
-def _export(shop: Shop, arguments: argparse.Namespace) -> None:
-    time_zone = read_settings_or_warn(shop).time_zone
-    records = _filtered(shop, arguments, time_zone)
-    write_export(arguments.file, orders.export_orders(records, arguments.file.suffix, time_zone))
-    tests = sum(record.is_test for record in records)
-    print(f"Exported {len(records) - tests} orders to {arguments.file}")
-    if tests:
-        print(f"Test orders left out: {tests}")
 
 
 def _show_packing(result: packing.PackingResult, if_empty: str) -> None:

@@ -47,7 +47,7 @@ def add_parsers(actions: Commands) -> None:
     )
     refund.add_argument("--key", default="", help="any new word, to make the same partial refund again on purpose")
     add("refunded", "confirm that you have returned the owed money by hand", waits=False)
-    add("release", "release an order that notices hold, so that it can be packed", waits=False)
+    add("release", "approve an order that a notice or a fraud review holds, so that it can be packed", waits=False)
 
 
 def _seconds(text: str) -> float:

@@ -9,10 +9,11 @@ from bookstore.shop import orders
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData, address_lines
 from bookstore.shop.errors import NotConfiguredError, ShopError
+from bookstore.shop.order_timeline import CLOSINGS
 from bookstore.shop.orders import local_time, money
 from bookstore.shop.settings import read_settings
 from utils import addresses
-from utils.domain.bill import Bill, BillRefund, BillState, Closing, RefundState
+from utils.domain.bill import Bill, BillRefund, BillState, RefundState
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order_number import order_number
 from utils.domain.settings import ShopSettings
@@ -20,12 +21,6 @@ from utils.pb.order_queue_pb2 import OrderRecord
 
 # Control characters and direction overrides, with which a customer's text could rewrite the screen.
 _CONTROLS: Final = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
-_CLOSINGS: Final = {
-    Closing.EXPIRED: "the payment page expired",
-    Closing.CANCELLED: "the shop cancelled the order",
-    Closing.WITHDRAWN: "the customer withdrew the order",
-    Closing.NOT_OPENED: "no payment page could be created",
-}
 _REFUND_STATES: Final = {
     RefundState.REQUESTED: "not done yet",
     RefundState.OWED: "owed",
@@ -86,6 +81,8 @@ def show_order(record: OrderRecord, time_zone: str = "") -> None:
     print(f"  order number {order_number(record.position)}")
     for reason in record.reasons:
         say(f"  {reason.message} ({reason.code})")
+    for reason in record.order.review_reasons:
+        say(f"  flagged as possible fraud: {reason.message}")
     if (bill := orders.bill_of(record)) is not None:
         _show_bill(record, bill, time_zone)
     elif record.HasField("refund"):
@@ -98,6 +95,8 @@ def show_order(record: OrderRecord, time_zone: str = "") -> None:
     if record.HasField("sent"):
         sent = record.sent
         say(f"  sent by {sent.operator} at {local_time(sent.sent_at_ms, time_zone)}: {sent.packing_list}")
+        if sent.tracking_url:
+            say(f"  tracking link: {sent.tracking_url}")
     if mails := orders.mails_of(record):
         print(f"  email: {', '.join(f'{mail.kind} ({mail.state})' for mail in mails)}")
 
@@ -129,7 +128,7 @@ def _show_bill(record: OrderRecord, bill: Bill, time_zone: str) -> None:
     if bill.state is BillState.DUE:
         facts.append(f"to be paid by {local_time(bill.due_at_ms, time_zone)}")
     if bill.closing:
-        facts.append(_CLOSINGS[bill.closing])
+        facts.append(CLOSINGS[bill.closing])
     if bill.received_cents:
         facts.append(f"{money(record, bill.received_cents)} received at {local_time(bill.received_at_ms, time_zone)}")
     if warning := orders.sandbox_warning(record):

@@ -31,6 +31,7 @@ from bookstore.shop.orders import (
 from bookstore.shop.parcels import HELD, UNPAID, WRONG_KEY, Printout, printout
 from bookstore.shop.slips import as_page
 from utils.domain.bill import BillState
+from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking_url
 from utils.domain.settings import ShopSettings
 from utils.durable_files import sync_directory, write_durably
 from utils.pb.fulfilment_pb2 import MarkSentRequest, TakeBackSentRequest
@@ -113,19 +114,12 @@ def mark_shipped(
 
     If the order is already shipped, a `tracking_url` replaces its link. Raises RefusedError if it cannot be shipped.
     """
-    request = MarkSentRequest(
-        order_id=order_id,
-        operator=operator,
-        packing_list=packing_list or new_packing_list(),
-        tracking_url=tracking_url.strip(),
-    )
-    try:
-        record: OrderRecord = shop.run(shop.fulfilment.MarkSent, request, timeout=FULFILMENT_TIMEOUT_S).record
-    except InvalidInputError as error:
-        if "tracking_url" not in str(error):
-            raise
-        advice = "the tracking link must be the web address of the parcel's tracking page, starting with https://"
-        raise InvalidInputError(advice, argument="tracking_url") from error
+    if tracking_url and not is_tracking_url(tracking_url):
+        advice = f"a web address that starts with https://, and has at most {TRACKING_URL_LENGTH_MAX:,} characters"
+        raise InvalidInputError(f"the tracking link must be {advice}", argument="tracking_url")
+    name = packing_list or new_packing_list()
+    request = MarkSentRequest(order_id=order_id, operator=operator, packing_list=name, tracking_url=tracking_url)
+    record: OrderRecord = shop.run(shop.fulfilment.MarkSent, request, timeout=FULFILMENT_TIMEOUT_S).record
     return record
 
 

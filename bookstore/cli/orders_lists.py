@@ -1,0 +1,98 @@
+"""The actions of `bookstore orders` that list, export or add up orders."""
+
+import argparse
+from datetime import date
+from pathlib import Path
+from typing import Final, get_args
+
+from msgspec.structs import replace
+
+from bookstore.cli.nodes import (
+    Commands,
+    write_export,
+)
+from bookstore.cli.orders_output import read_settings_or_warn, show_list
+from bookstore.shop import orders, reports
+from bookstore.shop.connection import Shop
+from utils.money_text import display_amount
+from utils.pb.order_queue_pb2 import OrderRecord
+
+
+def add_parsers(actions: Commands) -> None:
+    _add_filters(actions.add_parser("list", help="list orders, oldest first"))
+    export = actions.add_parser("export", help="export orders for accounting")
+    export.add_argument("file", type=Path, help="CSV, or an Excel workbook if its name ends in .xlsx")
+    _add_filters(export)
+    _add_days(actions.add_parser("totals", help="add up the sales of a range of days (default: this month)"))
+
+
+def _add_filters(parser: argparse.ArgumentParser) -> None:
+    state = parser.add_mutually_exclusive_group()
+    state.add_argument("--state", choices=get_args(orders.State))
+    state.add_argument(
+        "--unpaid", action="store_const", const="unpaid", dest="state", help="only orders with a due bill"
+    )
+    parser.add_argument("--overdue", action="store_true", help="only unpaid orders whose deadline has passed")
+    parser.add_argument(
+        "--attention", action="store_true", help="only owed refunds, notices, wrong amounts and undeliverable email"
+    )
+    parser.add_argument("--review", action="store_true", help="only orders that wait for a fraud review")
+    sent = parser.add_mutually_exclusive_group()
+    sent.add_argument("--sent", action="store_const", const=True, help="only shipped orders")
+    sent.add_argument("--unsent", action="store_const", const=False, dest="sent", help="only orders waiting to ship")
+    parser.add_argument("--day", type=_day, metavar="YYYY-MM-DD", help="the day on which the order was placed")
+    _add_days(parser)
+    parser.add_argument("--title", help="part of a book's title, as it was sold")
+    parser.add_argument("--id", help="the start of the order id")
+    parser.add_argument("--customer", metavar="CONTACT", help="the customer's email address or phone number")
+
+
+def _add_days(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--from", dest="first_day", type=_day, metavar="YYYY-MM-DD", help="the first day of a range")
+    parser.add_argument("--to", dest="last_day", type=_day, metavar="YYYY-MM-DD", help="the last day of a range")
+
+
+def _day(text: str) -> date:
+    try:
+        return date.fromisoformat(text)
+    except ValueError:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a date like 2026-12-24") from None
+
+
+def _list(shop: Shop, arguments: argparse.Namespace) -> None:
+    time_zone = read_settings_or_warn(shop).time_zone
+    show_list(_filtered(shop, arguments, time_zone), time_zone)
+
+
+def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str) -> list[OrderRecord]:
+    wanted = orders.OrderFilter(
+        given.state, given.sent, given.day, given.title, given.id, given.customer, given.overdue, given.attention
+    )
+    wanted = replace(wanted, first_day=given.first_day, last_day=given.last_day, review=given.review)
+    return orders.list_orders(shop, wanted, time_zone)
+
+
+def _export(shop: Shop, arguments: argparse.Namespace) -> None:
+    time_zone = read_settings_or_warn(shop).time_zone
+    records = _filtered(shop, arguments, time_zone)
+    write_export(arguments.file, orders.export_orders(records, arguments.file.suffix, time_zone))
+    tests = sum(record.is_test for record in records)
+    print(f"Exported {len(records) - tests} orders to {arguments.file}")
+    if tests:
+        print(f"Test orders left out: {tests}")
+
+
+def _totals(shop: Shop, given: argparse.Namespace) -> None:
+    time_zone = read_settings_or_warn(shop).time_zone
+    last_day = given.last_day or reports.today(time_zone)
+    first_day = given.first_day or last_day.replace(day=1)
+    totals = reports.sales_totals(shop, first_day, last_day, time_zone)
+    print(f"{'Sales' if totals else 'No sales'} from {first_day} to {last_day}")
+    for sales in totals:
+        amounts = {"paid": sales.paid_cents, "refunded": sales.refunded_cents, "net": sales.net_cents}
+        amounts |= {"tax": sales.tax_cents, "tax refunded": sales.tax_refunded_cents}
+        listed = ", ".join(f"{name} {display_amount(cents, sales.currency)}" for name, cents in amounts.items())
+        print(f"  {sales.currency}: orders {sales.orders}, {listed}")
+
+
+ACTIONS: Final = {"list": _list, "export": _export, "totals": _totals}
