@@ -1,0 +1,191 @@
+"""The Orders page: the list, one order, and packing slips. The forms that change an order are in orders_changes.py."""
+
+import itertools
+from datetime import date
+from typing import Any, Final
+
+from flask import Blueprint, Response, render_template, request
+from msgspec.structs import replace
+
+from bookstore.back_office import forms
+from bookstore.back_office.context import display_settings, shop
+from bookstore.shop import order_timeline, orders, parcels, slips
+from bookstore.shop.customers import address_lines
+from bookstore.shop.errors import InvalidInputError, NotFoundError
+from bookstore.shop.order_search import search_orders
+from bookstore.shop.orders import OrderFilter, OrderPage
+from utils import addresses
+from utils.domain.bill import OWED, REVIEW, Bill, BillState
+from utils.domain.order import ORDER_ID, PaymentMethod
+from utils.domain.order_number import order_number
+from utils.pb.order_queue_pb2 import OrderRecord
+from utils.rpc.convert import order_record_from_proto
+
+blueprint = Blueprint("orders", __name__, url_prefix="/orders")
+PAGE_SIZE: Final = 50
+SLIPS_MAX: Final = 100
+# Each view has a label, a filter, and the heading that it shows when it is empty.
+_VIEWS: Final = {
+    "": ("All", OrderFilter(), "No orders yet"),
+    "to-pack": ("To pack", OrderFilter(sent=False), "Nothing to pack"),
+    "unpaid": ("Unpaid", OrderFilter(state="unpaid"), "No unpaid orders"),
+    "overdue": ("Overdue", OrderFilter(overdue=True), "No payment is overdue"),
+    "review": ("Fraud review", OrderFilter(review=True), "Nothing to review"),
+    "attention": ("Needs attention", OrderFilter(attention=True), "No order needs attention"),
+    "shipped": ("Shipped", OrderFilter(sent=True), "No shipped orders"),
+    "cancelled": ("Cancelled", OrderFilter(state="lapsed"), "No cancelled orders"),
+    "rejected": ("Rejected", OrderFilter(state="rejected"), "No rejected orders"),
+}
+_METHODS: Final = {
+    PaymentMethod.CARD: "Card (test)",
+    PaymentMethod.BANK_TRANSFER: "Bank transfer (test)",
+    PaymentMethod.STRIPE: "Stripe",
+    PaymentMethod.PREPAYMENT: "Bank transfer",
+    PaymentMethod.ON_COLLECTION: "Pay on collection",
+}
+_BILL_BADGES: Final = {
+    BillState.DUE: ("Unpaid", "warning"),
+    BillState.PAID: ("Paid", "good"),
+    BillState.CLOSING: ("Cancelling", ""),
+    BillState.LAPSED: ("Cancelled", ""),
+    BillState.REFUNDING: ("Refund in progress", "warning"),
+    BillState.REFUNDED: ("Refunded", ""),
+    BillState.REFUND_OWED: ("Refund owed", "bad"),
+}
+
+
+class Order:
+    """An order as the templates need it."""
+
+    def __init__(self, record: OrderRecord) -> None:
+        self.record, self.facts = record, order_record_from_proto(record)
+        self.id, self.number = record.order_id, order_number(record.position)
+        self.bill, self.state = self.facts.bill, orders.state_of(record)
+        self.items, self.currency = orders.items_of(record.order), orders.currency_of(record.order)
+        self.delivery = shop().require_customers().delivery(record) if record.delivery else None
+        self.method = _METHODS[self.facts.order.instrument.method] if self.facts.order else ""
+        self.version = order_timeline.version(record)
+        self.has_slip = self.delivery is not None and not parcels.why_no_slip(record)
+        self.holds = [notice for notice in (self.bill or Bill()).open_notices if notice.key != REVIEW]
+
+    @property
+    def can_be_refunded(self) -> bool:
+        if self.bill is None:
+            return self.facts.is_sold
+        return self.bill.is_paid and bool(self.bill.refundable_cents or self.facts.items_left)
+
+    @property
+    def can_be_readdressed(self) -> bool:
+        will_ship = self.state == "unpaid" or (self.facts.is_sold and not self.facts.is_sent)
+        return will_ship and self.delivery is not None and not self.delivery.collect
+
+    @property
+    def address(self) -> list[str]:
+        return address_lines(self.delivery) if self.delivery else []
+
+    @property
+    def owed_refund_ids(self) -> list[str]:
+        return [refund.refund_id for refund in (self.bill or Bill()).refunds if refund.state in OWED]
+
+    @property
+    def badges(self) -> list[tuple[str, str]]:
+        """Returns pairs of a text and a tone: first the payment's, then the parcel's."""
+        facts, badges = self.facts, [self._payment_badge()]
+        if facts.is_held_for_review:
+            badges.append(("Fraud review", "bad"))
+        elif self.holds:
+            badges.append(("On hold", "bad"))
+        elif orders.problems(self.record) and badges[0][1] != "bad":
+            badges.append(("Needs attention", "bad"))
+        elif self.record.order.review_reasons and self.bill is None:
+            badges.append(("Fraud risk", "bad"))
+        if facts.is_sent:
+            badges.append(("Shipped", ""))
+        elif facts.is_to_be_sent:
+            badges.append(("To pack", "warning"))
+        return badges
+
+    def _payment_badge(self) -> tuple[str, str]:
+        if orders.is_overdue(self.record):
+            return "Overdue", "bad"
+        if self.bill is not None:
+            is_part = self.bill.state is BillState.PAID and self.bill.refunded_cents
+            return ("Partly refunded", "") if is_part else _BILL_BADGES[self.bill.state]
+        if self.state != "approved":
+            return "Processing" if self.state == "pending" else "Rejected", ""
+        if self.facts.is_test:
+            return "Test order", ""
+        if (refund := self.facts.refund) is None:
+            return _BILL_BADGES[BillState.PAID]
+        return _BILL_BADGES[BillState.REFUNDED if refund.refund_code else BillState.REFUNDING]
+
+
+def load(reference: str) -> Order:
+    """Returns the order with this id or number. Raises NotFoundError."""
+    try:
+        if ORDER_ID.fullmatch(order_id := orders.resolve_order_id(shop(), reference)):
+            return Order(orders.get_order(shop(), order_id))
+    except (InvalidInputError, NotFoundError):
+        pass
+    raise NotFoundError("there is no such order")
+
+
+@blueprint.get("/")
+def index() -> str:
+    view = given if (given := request.args.get("view", "")) in _VIEWS else ""
+    query, before = request.args.get("q", "").strip(), request.args.get("before", 0, type=int)
+    try:
+        wanted = replace(_VIEWS[view][1], first_day=_day("from"), last_day=_day("to"))
+        paging: dict[str, Any] = {"before": before if 0 < before < 2**62 else 0, "count": PAGE_SIZE}
+        page = search_orders(shop(), query, wanted, time_zone=display_settings().time_zone, **paging)
+    except InvalidInputError as error:
+        forms.show_error(error)
+        page = OrderPage([], 0, False)
+    rows = [Order(record) for record in page.orders]
+    return render_template("orders/index.html", views=_VIEWS, view=view, page=page, rows=rows)
+
+
+def _day(name: str) -> date | None:
+    try:
+        return date.fromisoformat(text) if (text := request.args.get(name)) else None
+    except ValueError:
+        raise InvalidInputError("enter dates like 2026-12-24") from None
+
+
+@blueprint.get("/<order_id>")
+def show(order_id: str) -> str:
+    order = load(order_id)
+    delivery, record = order.delivery, order.record
+    billing = delivery.billing_address if delivery else None
+    return render_template(
+        "orders/order.html",
+        order=order,
+        billing_address=addresses.address_lines(delivery.customer.name, billing) if delivery and billing else [],
+        events=order_timeline.timeline(record),
+        emails=order_timeline.emails(record),
+        has_leftovers=bool(orders.unshipped_leftovers(record)),
+    )
+
+
+@blueprint.get("/slips")
+def print_slips() -> str:
+    """Shows the slips of the chosen orders, or else of the oldest that are ready to ship. It changes nothing."""
+    chosen = list(dict.fromkeys(request.values.getlist("order")))
+    if len(chosen) > SLIPS_MAX:
+        raise InvalidInputError(f"choose at most {SLIPS_MAX} orders at a time")
+    found = [load(each).record for each in chosen] or orders.iter_orders(shop(), to_be_sent=True)
+    records = list(itertools.islice(found, SLIPS_MAX + 1))
+    printout = parcels.printout(shop(), records[:SLIPS_MAX], display_settings())
+    return render_template(
+        "orders/slips.html",
+        printout=printout,
+        unshipped=[Order(record) for record in printout.records if not record.HasField("sent")],
+        without_slip=[(order_number(record.position), cause) for record, cause in printout.without_slip],
+        sandbox=[order_number(record.position) for record in printout.records if orders.sandbox_warning(record)],
+        has_more=len(records) > SLIPS_MAX,
+    )
+
+
+@blueprint.get("/slips.css")
+def slips_stylesheet() -> Response:
+    return Response(slips.stylesheet(), mimetype="text/css")

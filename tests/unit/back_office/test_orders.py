@@ -1,0 +1,128 @@
+"""The Orders page: lists, searches, one order, and packing slips."""
+
+import re
+
+import pytest
+from msgspec.structs import replace
+
+from bookstore.back_office.pages import orders as pages
+from bookstore.shop.customers import CustomerData
+from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.unit.bookstore.local_queue import ADA, NOW_MS
+from utils.catalogue.details import BookDetails, encode
+from utils.db_client.keys import details_key
+from utils.domain import bill_events as events
+from utils.domain.order import Address, Customer, PricedItem, Reason
+
+GRACE = replace(ADA, customer=Customer("Grace", "+372 5555 1234"))
+MARKUP = '"><script>alert(1)</script>'
+
+
+def listed(page: Page) -> list[str]:
+    return re.findall(r">([0-9]{3}-[0-9]{3})</a>", page.html)
+
+
+def test_an_empty_list_says_why_it_is_empty(office: LocalOffice) -> None:
+    assert "No orders yet" in office.get("/office/orders").text
+    assert "Nothing to pack" in office.get("/office/orders", view="to-pack").text
+    assert "No orders found" in office.get("/office/orders", q="Emma").text
+    assert "No slips to print" in office.get("/office/orders/slips").text
+
+
+def test_each_view_lists_its_orders_newest_first(office: LocalOffice) -> None:
+    queue = office.queue
+    unpaid, paid, flagged = queue.order(), queue.paid_order(), queue.paid_order(review_reasons=(Reason("a", "Odd."),))
+    views = {"": [flagged, paid, unpaid], "unpaid": [unpaid], "to-pack": [paid], "review": [flagged], "shipped": []}
+    assert {view: listed(office.get("/office/orders", view=view)) for view in views} == views
+    assert "Ada 2 × Emma 1 × 1984 £27.90 Paid To pack" in office.get("/office/orders").text
+
+
+def test_one_box_finds_numbers_ids_customers_and_titles(office: LocalOffice) -> None:
+    ada = office.queue.order()
+    grace = office.queue.order(delivery=GRACE, items=(PricedItem("Room 13", 1, 2_500),))
+    assert ada == "000-013"
+    expected = {
+        "#000-013": [ada],
+        office.queue.record(grace).order_id.upper(): [grace],
+        " ADA@example.com": [ada],
+        "+372 (5555) 12-34": [grace],
+        "1984": [ada],
+        # This is one order's number, and a part of the other's title.
+        "13": [grace, ada],
+        "%": [],
+        "\0": [],
+    }
+    assert {query: listed(office.get("/office/orders", q=query)) for query in expected} == expected
+
+
+def test_the_pages_of_a_search_have_every_match_once(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pages, "PAGE_SIZE", 2)
+    numbers = [office.queue.order(), *(office.queue.order(items=(PricedItem("Room 13", 1, 1),)) for _ in range(4))]
+    found = listed(page := office.get("/office/orders", q="13"))
+    while older := re.search(r'before=([0-9]+)" rel="next"', page.html):
+        found += listed(page := office.get("/office/orders", q="13", before=older[1]))
+    assert found == numbers[::-1]
+
+
+def test_a_range_of_days_filters_the_list(office: LocalOffice) -> None:
+    _, second, _ = (office.queue.order(accepted_at_ms=NOW_MS + days * 86_400_000) for days in (-5, 0, 5))
+    assert listed(office.get("/office/orders?from=2030-03-16&to=2030-03-19")) == [second]
+
+
+@pytest.mark.parametrize(
+    ("path", "status", "text"),
+    [
+        ("?from=tomorrow", 422, "Enter dates like 2026-12-24."),
+        ("?q=" + "x" * 255, 422, "at most 254 characters"),
+        ("?from=0001-01-01&to=9999-12-31&before=99999999999999999999&view=x", 200, "No orders found"),
+        ("/000-013", 404, "There is no such order."),
+        ("/%00/refund", 404, "There is no such order."),
+    ],
+)
+def test_a_mistyped_address_gets_a_clear_answer(office: LocalOffice, path: str, status: int, text: str) -> None:
+    page = office.get(f"/office/orders{path}")
+    assert (page.status, text in page.text) == (status, True)
+
+
+def test_an_order_shows_its_history(office: LocalOffice) -> None:
+    number = office.queue.paid_order()
+    office.queue.happens(number, events.Refund("k", "Bob", "Torn.", restock=True, copies={"Emma": 1}))
+    office.queue.work()
+    history = re.sub(r" [0-9]+ Mar 2030, [0-9:]+", "", office.get(f"/office/orders/{number}").text)
+    assert "A payment of £27.90 was received. £10.00 was refunded. Torn. 1 × Emma: restocked By Bob" in history
+    assert "Received £27.90 Refunded £10.00 Net payment £17.90" in history
+
+
+def test_slips_show_the_books_and_change_nothing(office: LocalOffice) -> None:
+    details = BookDetails(author="Frank Herbert", isbn="9780441172719")
+    office.shop.run(office.shop.database.write, details_key("Dune"), encode(details), timeout_s=10)
+    number = office.queue.paid_order(items=(PricedItem("Dune", 1, 2_500, "Dune (Used - Good)", location="A2"),))
+    unpaid = office.queue.order()
+    page = office.get("/office/orders/slips", order=[number, unpaid])
+    book = "Dune (Used - Good) Frank Herbert · ISBN 9780441172719"
+    assert f"1 A2 {book}" in page.text
+    assert f"Copies Title 1 {book}" in page.text
+    assert "1 Main St Austin, TX 78701" in page.text
+    assert f"Order {unpaid} has no slip: it is waiting for payment." in page.text
+    assert not office.queue.record(number).is_sent
+    assert not [path for path in office.queue.folder.rglob("*") if path.is_file() and b"Main St" in path.read_bytes()]
+
+
+def test_another_key_is_not_mistaken_for_an_erasure(office: LocalOffice) -> None:
+    number = office.queue.paid_order()
+    office.shop.customers = CustomerData("the key of another shop")
+    assert "They are not erased." in office.get(f"/office/orders/{number}").text
+    assert "its address cannot be decrypted with this key" in office.get("/office/orders/slips").text
+
+
+def test_markup_stays_text_on_every_page(office: LocalOffice) -> None:
+    customer, address = Customer(MARKUP, f"{MARKUP}@example.com"), Address(*[MARKUP] * 5)
+    delivery = replace(ADA, customer=customer, address=address, comment=MARKUP, gift_message=MARKUP)
+    items, reasons = (PricedItem(MARKUP, 2, 1_000, sku=MARKUP, location=MARKUP),), (Reason("a", MARKUP),)
+    number = office.queue.paid_order(delivery=delivery, items=items, review_reasons=reasons)
+    office.queue.happens(number, events.Release(("review",)))
+    office.queue.happens(number, events.Refund("k", MARKUP, MARKUP, copies={MARKUP: 1}))
+    for path in ("", "/slips", f"/{number}", f"/{number}/refund", f"/{number}/address"):
+        page = office.get(f"/office/orders{path}")
+        assert "&lt;script&gt;alert" in page.html
+        assert "<script>" not in page.html

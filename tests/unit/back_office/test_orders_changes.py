@@ -1,0 +1,181 @@
+"""The forms that change an order: each acts once, refuses to act on a stale order, and keeps what was typed."""
+
+from typing import Any
+
+import pytest
+
+from tests.unit.back_office.local_office import LocalOffice, Page
+from utils.domain import bill_events as events
+from utils.domain.bill import BillState, RefundState
+from utils.domain.order import Reason
+
+LINK = "https://carrier.example/track?id=1&lang=en"
+STALE = "This order has changed since you opened the page, so nothing was done."
+
+
+def opened(office: LocalOffice, number: str, path: str = "") -> Page:
+    return office.get(f"/office/orders/{number}{path}")
+
+
+def press(office: LocalOffice, number: str, button: str, **typed: Any) -> Page:
+    return office.submit(opened(office, number), button, **typed)
+
+
+def test_a_transfer_pays_the_order_once_it_is_complete(office: LocalOffice) -> None:
+    number = office.queue.order()
+    page = press(office, number, "Mark as paid", amount="twenty")
+    assert (page.status, page.value("amount")) == (422, "twenty")
+    page = office.submit(page, "Mark as paid", amount="20")
+    assert "£7.90 is missing." in page.text
+    assert "Paid To pack" in office.submit(page, "Mark as paid").text
+    assert office.activity() == [
+        f"Recorded £20.00 received for order {number}, which is still unpaid.",
+        f"Marked order {number} as paid: £27.90 received.",
+    ]
+
+
+def test_a_stale_form_does_not_overwrite_a_newer_payment(office: LocalOffice) -> None:
+    stale = opened(office, number := office.queue.order())
+    press(office, number, "Mark as paid", amount="20")
+    page = office.submit(stale, "Mark as paid", amount="5")
+    assert (page.status, STALE in page.text, page.value("amount")) == (409, True, "5")
+    assert STALE in office.submit(stale, "Cancel order").text
+    assert office.queue.bill(number).received_cents == 2_000
+
+
+def test_money_for_a_cancelled_order_is_owed_until_its_return_is_confirmed(office: LocalOffice) -> None:
+    number = office.queue.order()
+    page = office.submit(press(office, number, "Cancel order"), "Record payment", amount="27.90")
+    assert "You owe the customer £27.90" in page.text
+    assert "£27.90 was refunded by hand" in office.submit(page, "I have returned the money").text
+    assert office.queue.bill(number).state is BillState.REFUNDED
+
+
+def test_a_flagged_order_shows_its_reasons_and_waits_for_approval(office: LocalOffice) -> None:
+    number = office.queue.paid_order(review_reasons=(Reason("fraud_high_amount", "The amount is high."),))
+    page = opened(office, number)
+    assert "This order may be fraudulent The amount is high." in page.text
+    assert "Mark as shipped" not in page.text
+    assert "Paid To pack" in office.submit(page, "Approve order").text
+
+
+def test_a_notice_that_the_owner_has_not_seen_still_holds_the_order(office: LocalOffice) -> None:
+    number = office.queue.paid_order()
+    office.queue.happens(number, events.Noticed("dp_1", "The first dispute."))
+    page = opened(office, number)
+    office.queue.happens(number, events.Noticed("dp_2", "The second dispute."))
+    assert "This order is on hold The second dispute. Release hold" in office.submit(page, "Release hold").text
+
+
+def test_an_order_is_shipped_with_a_link_and_can_be_unmarked(office: LocalOffice) -> None:
+    number = office.queue.paid_order()
+    page = press(office, number, "Mark as shipped", tracking_url="javascript:alert(1)")
+    assert (page.status, page.value("tracking_url")) == (422, "javascript:alert(1)")
+    page = office.submit(page, "Mark as shipped", tracking_url=LINK)
+    assert "Track the parcel" in page.text
+    page = office.submit(page, "Save tracking link", tracking_url=LINK + "2")
+    assert page.value("tracking_url") == LINK + "2"
+    assert "Paid To pack" in office.submit(page, "Mark as not shipped").text
+
+
+def test_an_order_whose_address_changed_after_printing_is_not_shipped_with_the_others(office: LocalOffice) -> None:
+    first, moved = office.queue.paid_order(), office.queue.paid_order()
+    printed = office.get("/office/orders/slips")
+    office.submit(opened(office, moved, "/address"), "Save address", street="2 Oak St")
+    links = {f"tracking_url_{office.queue.record(number).order_id}": LINK for number in (first, moved)}
+    page = office.submit(printed, "Mark 2 orders as shipped", **links)
+    assert f"Order {moved} has changed, and was not marked as shipped." in page.text
+    assert "2 Oak St" in page.text
+    assert [office.queue.record(number).is_sent for number in (first, moved)] == [True, False]
+    assert "Nothing to pack" in office.submit(page, "Mark 1 order as shipped").text
+    assert opened(office, moved).value("tracking_url") == LINK
+
+
+def test_an_address_is_checked_and_a_stale_one_is_not_saved(office: LocalOffice) -> None:
+    number = office.queue.paid_order()
+    stale = opened(office, number, "/address")
+    page = office.submit(opened(office, number, "/address"), "Save address", recipient="Bob", street="")
+    assert (page.status, page.value("recipient")) == (422, "Bob")
+    assert "Bob 2 Oak St Austin" in office.submit(page, "Save address", street="2 Oak St").text
+    page = office.submit(stale, "Save address", street="3 Elm St")
+    assert (STALE in page.text, page.value("street")) == (True, "3 Elm St")
+    assert "The saved address is: Bob, 2 Oak St" in page.text
+    assert office.activity() == [f"Corrected the address of order {number}."]
+
+
+@pytest.mark.parametrize(
+    ("method", "typed", "message"),
+    [
+        ("stripe", {}, "Refunded £27.90"),
+        ("stripe", {"extent": "part", "copies_1": "1", "copies_2": "0"}, "Refunded £10.00"),
+        ("stripe", {"extent": "part", "amount": "3,50"}, "Refunded £3.50"),
+        ("prepayment", {}, "Requested a refund of £27.90"),
+    ],
+)
+def test_a_refund_form_that_is_sent_twice_refunds_once(
+    office: LocalOffice, method: str, typed: dict[str, str], message: str
+) -> None:
+    page = opened(office, number := office.queue.paid_order(method), "/refund")
+    for _ in range(2):
+        office.submit(page, "Refund", reason="Damaged.", **typed)
+    assert office.activity() == [f"{message} for order {number}."]
+    assert len(office.queue.bill(number).refunds) == 1
+
+
+def test_a_test_payment_is_refunded_as_a_whole(office: LocalOffice) -> None:
+    page = office.submit(opened(office, office.queue.order("card"), "/refund"), "Refund", reason="Lost.")
+    assert "A refund of £27.90 is in progress." in page.text
+
+
+@pytest.mark.parametrize(
+    ("typed", "message"),
+    [
+        ({"amount": "3"}, "Choose “Part of the order”"),
+        ({"extent": "part"}, "A partial refund needs copies or an amount."),
+        ({"extent": "part", "amount": "30"}, "Order 000-013: only 27.90 GBP of its payment is left"),
+        ({"extent": "part", "copies_1": "3"}, "only 2 × Emma left"),
+        ({"extent": "part", "copies_1": "-1"}, "Enter a whole number"),
+        ({"reason": " "}, "Enter the reason"),
+    ],
+)
+def test_a_wrong_refund_is_explained_and_not_made(office: LocalOffice, typed: dict[str, str], message: str) -> None:
+    number = office.queue.paid_order()
+    page = office.submit(opened(office, number, "/refund"), "Refund", **{"reason": "Damaged."} | typed)
+    assert message in page.text
+    assert {name: page.value(name) for name in typed} == typed
+    assert office.queue.bill(number).refunds == ()
+
+
+def test_a_refund_whose_response_is_lost_is_not_made_again(office: LocalOffice) -> None:
+    number, office.queue.lose = office.queue.paid_order(), "ChangeBill"
+    page = office.submit(opened(office, number, "/refund"), "Refund", extent="part", amount="3", reason="Torn.")
+    assert page.status == 503
+    assert "This form has already made a refund." in office.submit(page, "Refund", amount="4").text
+    assert "Refunded £3.00" in office.submit(page, "Refund").text
+    assert office.queue.bill(number).refunded_cents == 300
+
+
+def test_two_open_refund_forms_do_not_both_refund(office: LocalOffice) -> None:
+    number = office.queue.paid_order()
+    for page in [opened(office, number, "/refund") for _ in range(2)]:
+        result = office.submit(page, "Refund", extent="part", amount="3", reason="Torn.")
+    assert STALE in result.text
+    assert "already has 1 refund, of £3.00 in total" in result.text
+
+
+def test_a_refund_that_stripe_has_not_made_is_not_called_done(office: LocalOffice) -> None:
+    office.queue.stripe_refunds = RefundState.PENDING
+    page = office.submit(opened(office, office.queue.paid_order(), "/refund"), "Refund", reason="Lost.")
+    assert "Requested a refund of £27.90" in page.text
+    assert "is pending at Stripe" in page.text
+
+
+def test_erasing_a_customer_keeps_only_the_orders_that_still_need_the_data(office: LocalOffice) -> None:
+    shipped, waiting = office.queue.paid_order(), office.queue.paid_order()
+    assert "Nothing was erased" in press(office, shipped, "Erase customer").text
+    page = office.submit(press(office, shipped, "Mark as shipped"), "Erase customer")
+    assert f"still needed for order {waiting}" in page.text
+    assert "The customer's personal data was erased." in page.text
+    assert "ada@example.com" not in page.html
+    assert "ada@example.com" in opened(office, waiting).text
+    assert office.activity()[-1] == f"Erased the customer of order {shipped} from 1 order."
