@@ -87,7 +87,7 @@ def show(book_id: str, seen: Mapping[str, str] | None = None) -> str:
 def edit(book_id: str) -> ResponseReturnValue:
     book, seen, saved = browsing.book_with_id(shop(), book_id), _seen(), ""
     try:
-        changed: dict[str, Any] = {name: text for name, text in _typed().items() if text != seen[name]}
+        changed: dict[str, Any] = {name: text for name, text in _typed().items() if forms.text(name) != seen[name]}
         # The stock changes by the difference that was typed, so a sale since the form was shown still counts.
         difference = forms.whole_number("copies", 0, QUANTITY_MAX) - int(seen["copies"]) if "copies" in changed else 0
         changed.pop("copies", None)

@@ -48,6 +48,8 @@ class ImportJob:
         self.outline = Outline()
         self.rows: BookRows | None = None
         self.preview: imports.ImportPreview | None = None
+        # These summarise the preview, and outlast it.
+        self.counts, self.books_total, self.rows_refused = "", 0, 0
         self.books_changed = 0
         self.error: ShopError | None = None
         # The fields above are final for the current step once this is set.
@@ -59,9 +61,14 @@ class ImportJob:
         def count(books_changed: int) -> None:
             self.books_changed = books_changed
 
+        def write() -> None:
+            imports.apply_import(self._shop, preview, skip_problems=True, on_progress=count)
+            # A long list takes hundreds of megabytes.
+            self.content, self.rows, self.preview = b"", None, None
+
         self.is_idle.clear()
         self.step = "apply"
-        self._start(lambda: imports.apply_import(self._shop, preview, skip_problems=True, on_progress=count))
+        self._start(write)
 
     def _read(self) -> None:
         options, file = self.options, io.BytesIO(self.content)
@@ -77,6 +84,8 @@ class ImportJob:
             on_outline=lambda outline: setattr(self, "outline", outline),
         )
         self.preview = imports.preview_import(self._shop, self.rows, again=options.again, restore=options.restore)
+        self.counts, self.books_total = self.preview.counts(), len(self.preview.changes)
+        self.rows_refused = len({problem.row for problem in self.preview.problems})
 
     def _start(self, work: Callable[[], None]) -> None:
         def run() -> None:

@@ -35,6 +35,7 @@ _WORDING: Final = {
     "with `books edit`": "on the Books page",
     ". Nothing is lost: repeat the command to resume": "",
     ", but without --again": "",
+    "such as copies=0,": "such as 0 copies,",
     "another command": "someone else",
 }
 _CHOICE: Final = re.compile(rf'\b({"|".join(FIELDS)})="([^"]*)"')
@@ -69,7 +70,6 @@ def show(job_id: str) -> str:
         job=job,
         is_idle=is_idle,
         problem=_problem(job.error) if is_idle and job.error else "",
-        counts=job.preview.counts() if is_idle and job.preview else None,
         labels=_LABELS,
         defaulted=_DEFAULTED,
         reworded=_reworded,
@@ -90,6 +90,8 @@ def preview(job_id: str) -> ResponseReturnValue:
         restore="restore" in request.form,
     )
     if job.step == "apply":
+        if not job.error:
+            return redirect(url_for(".show", job_id=job_id), 303)
         # A resumed import remembers `again`. Passing it once more would apply a list twice if the import had completed.
         options = replace(job.options, again=False)
     try:
@@ -110,7 +112,7 @@ def apply(job_id: str) -> ResponseReturnValue:
                 forms.show_error(error)
                 return show(job_id)
             job.apply(job.preview)
-            record(f"Started the import of “{job.name}”: {job.preview.counts()}", url_for("books.index"))
+            record(f"Started the import of “{job.name}”: {job.counts}", url_for("books.index"))
     return redirect(url_for(".show", job_id=job_id), 303)
 
 
