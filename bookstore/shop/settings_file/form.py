@@ -37,6 +37,7 @@ _METHODS: Final = {
 # Some causes name the syntax of the file, which a form does not show.
 _FORM_WORDS: Final = {
     r"^is missing: list codes.*": "name at least one country",
+    r"^must have from (.*) options": r"the shop needs from \1 delivery options",
     r"is not a two-letter ISO 3166 country code.*?(?=;|$)": "is not a country",
     r"must be either country codes.*": "name the countries, separated by commas",
     r"also serves \*": "also serves all other countries",

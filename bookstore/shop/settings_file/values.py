@@ -19,7 +19,7 @@ from utils.money_text import parse_amount
 
 EVERYWHERE: Final = "*"
 # ISO 4217 also has codes for funds, precious metals, units of account and tests.
-_NOT_SPENDABLE: Final = frozenset({
+NOT_SPENDABLE: Final = frozenset({
     "BOV", "CHE", "CHW", "CLF", "COU", "MXV", "USN", "UYI", "UYW", "XAD", "XAG", "XAU", "XBA", "XBB", "XBC", "XBD",
     "XDR", "XPD", "XPT", "XSU", "XTS", "XUA", "XXX",
 })  # fmt: skip
@@ -71,7 +71,7 @@ def url(value: object) -> str:
 
 def currency(value: object) -> str:
     code = spelling.code(line(value)).upper()
-    if code in _NOT_SPENDABLE:
+    if code in NOT_SPENDABLE:
         raise ValueError(f"{code} is not a currency in which customers can pay")
     if pycountry.currencies.get(alpha_3=code) is None:
         raise ValueError(f"{quoted(code)} is not a current ISO 4217 code, such as EUR, GBP, JPY or USD")
@@ -89,11 +89,15 @@ def locale(value: object) -> str:
         raise ValueError(problem) from None
 
 
+def time_zones() -> set[str]:
+    # "localtime" is a link to this machine's zone, and "Factory" is a placeholder.
+    return zoneinfo.available_timezones() - {"localtime", "Factory"}
+
+
 def time_zone(value: object) -> str:
     written = line(value)
     key = written.lower().replace(" ", "_")
-    # "localtime" is a link to this machine's zone, and "Factory" is a placeholder.
-    zones = {name.lower(): name for name in zoneinfo.available_timezones() - {"localtime", "Factory"}}
+    zones = {name.lower(): name for name in time_zones()}
     if key in zones:
         return zones[key]
     similar = sorted(name for name in zones if name.endswith(f"/{key}")) or difflib.get_close_matches(key, zones, 1)

@@ -1,0 +1,141 @@
+"""The settings pages and the setup guide."""
+
+from typing import Any
+from unittest import mock
+
+import pytest
+from msgspec.structs import replace
+
+from bookstore.shop import catalogue
+from bookstore.shop.settings import apply_settings, preview_settings, read_settings
+from bookstore.shop.settings_file.form import SECTIONS
+from db_node.database_machine import WriteAll
+from db_node.remembered_requests import RequestId
+from order_queue.commands import FinishMail
+from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.unit.bookstore.test_settings_form import SHOP
+from utils.domain.mail import MailState
+from utils.domain.settings import DeliveryOption, ShopSettings, Stripe
+from utils.rpc.errors import Unavailable
+from utils.settings import stored
+
+NOT_YET_LIVE = replace(SHOP, stripe=None, prepayment=None, on_collection=None)
+
+
+def store(office: LocalOffice, settings: ShopSettings) -> None:
+    apply_settings(office.shop, preview_settings(office.shop, settings), keep_prices=True)
+
+
+def save(office: LocalOffice, section: str, typed: dict[str, Any]) -> Page:
+    return office.submit(office.get(f"/office/settings/{section}"), "Save", **typed)
+
+
+@pytest.mark.parametrize("section", SECTIONS)
+def test_saving_an_untouched_page_changes_nothing(office: LocalOffice, section: str) -> None:
+    store(office, SHOP)
+    assert "Saved" in save(office, section, {}).text
+    assert read_settings(office.shop) == SHOP
+
+
+def test_a_form_that_is_sent_twice_adds_one_delivery_option(office: LocalOffice) -> None:
+    page = office.get("/office/settings/delivery")
+    for _ in range(2):
+        office.submit(page, "Save", **{"delivery[4].name": "Bicycle", "delivery[4].countries": "Estonia"})
+    assert read_settings(office.shop).delivery[3:] == (DeliveryOption("Bicycle", ("EE",)),)
+    assert office.activity() == ["Saved Currency and delivery: Delivery option 4."]
+
+
+def test_an_error_stands_beside_its_field_and_keeps_what_was_typed(office: LocalOffice) -> None:
+    page = save(office, "delivery", {"delivery[4].name": "<b>Bicycle", "delivery[2].price": "-1"})
+    assert page.status == 422
+    assert 'id="delivery[2].price-error">“Price” must not be negative.' in page.html
+    assert (page.value("delivery[4].name"), page.value("delivery[2].price")) == ("<b>Bicycle", "-1")
+    assert read_settings(office.shop) == ShopSettings()
+
+
+def test_a_stale_form_replaces_newer_settings_only_after_showing_them(office: LocalOffice) -> None:
+    stale = office.get("/office/settings/details")
+    save(office, "details", {"phone": "555 0100"})
+    refused = office.submit(stale, "Save", name="Lantern Books")
+    assert refused.status == 409
+    assert "Phone 555 0100 –" in refused.text
+    assert office.submit(refused, "Save").status == 409
+
+    save(office, "details", {"phone": "555 0199"})
+    refused = office.submit(refused, "Replace the newer settings")
+    assert read_settings(office.shop) == ShopSettings(phone="555 0199")
+    office.submit(refused, "Replace the newer settings")
+    assert read_settings(office.shop) == ShopSettings(name="Lantern Books")
+
+
+def test_a_form_keeps_a_newer_change_to_another_section(office: LocalOffice) -> None:
+    page = office.get("/office/settings/details")
+    save(office, "tax", {"tax.percent": "7"})
+    office.submit(page, "Save", name="Lantern Books")
+    settings = read_settings(office.shop)
+    assert (settings.name, settings.tax.percent) == ("Lantern Books", "7")
+
+
+def test_a_new_currency_shows_what_becomes_of_a_price_before_it_is_saved(office: LocalOffice) -> None:
+    catalogue.add_book(office.shop, "Emma", price="12.50", copies="3")
+    page = save(office, "delivery", {"currency": "GBP"})
+    assert "Emma: €12.50 becomes £12.50" in page.text
+    assert read_settings(office.shop).currency == "EUR"
+    office.submit(page, "Confirm and save")
+    assert read_settings(office.shop).currency == "GBP"
+
+
+def test_a_shop_that_cannot_go_live_is_told_what_it_lacks_and_where(office: LocalOffice) -> None:
+    text = save(office, "payments", {"payment.stripe": "on"}).text
+    assert "“Postal address” is missing, and a shop that takes real payments needs it. See Shop details." in text
+    assert "“Terms of sale” is missing, and a shop that takes real payments needs it. See Policies." in text
+
+
+@pytest.mark.parametrize("has_key", [True, False])
+def test_going_live_is_confirmed_with_what_is_still_to_do(office: LocalOffice, *, has_key: bool) -> None:
+    store(office, NOT_YET_LIVE)
+    office.shop.provider = mock.AsyncMock()
+    office.shop.provider.CheckProvider.side_effect = None if has_key else Unavailable("no key")
+    page = save(office, "payments", {"payment.stripe": "on"})
+    assert "Still to do: take a backup." in page.text
+    assert ("Stripe is not connected" in page.text) != has_key
+    assert not read_settings(office.shop).is_live
+
+    assert "Your shop is live." in office.submit(page, "Go live").text
+    assert read_settings(office.shop).stripe == Stripe()
+    assert office.queue.record(office.queue.order("card")).is_test
+    assert "Setup guide" not in office.get("/office/settings/").text
+    assert "anybody can order without paying" in save(office, "payments", {"payment.stripe": None}).text
+
+
+def test_saving_again_completes_a_change_that_the_queue_did_not_confirm(office: LocalOffice) -> None:
+    office.queue.lose = "SetLive"
+    page = save(office, "details", {"name": "Lantern Books"})
+    assert (page.status, page.value("name")) == (503, "Lantern Books")
+    assert "Saved Shop details." in office.submit(page, "Save").text
+    assert read_settings(office.shop).name == "Lantern Books"
+
+
+def test_damaged_settings_can_be_entered_again(office: LocalOffice) -> None:
+    office.database.apply(WriteAll({stored.HEADER_KEY: "{"}, RequestId("another command", 1)))
+    page = save(office, "details", {"name": "Lantern Books"})
+    assert "All other settings return to their defaults" in page.text
+    office.submit(page, "Confirm and save")
+    assert read_settings(office.shop) == ShopSettings(name="Lantern Books")
+
+
+def test_the_setup_guide_follows_the_facts(office: LocalOffice) -> None:
+    def guide() -> str:
+        return office.get("/office/settings/").text
+
+    assert "0 of 6 steps done" in guide()
+    store(office, NOT_YET_LIVE)
+    catalogue.add_book(office.shop, "Emma", price="12.50", copies="3")
+    record = office.queue.record(office.queue.order("card", notify=True))
+    assert "4 of 6 steps done" in guide()
+    office.queue.harness.commit(FinishMail(record.order_id, 0, MailState.SENT, None))
+    assert "5 of 6 steps done" in guide()
+    with mock.patch("bookstore.shop.health.last_backup_ms", return_value=1):
+        assert "6 of 6 steps done" in guide()
+    office.queue.lose = "ListOrders"
+    assert "Cannot check now" in guide()
