@@ -9,7 +9,7 @@ a row is written, and stored in `COLUMNS`.
 # ruff: noqa: S608
 
 from collections.abc import Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from typing import Any, Final
 
 import msgspec
@@ -60,19 +60,20 @@ _DERIVED_CONDITIONS: Final[dict[str, str]] = {
 }
 
 _DAY: Final = "(accepted_at AT TIME ZONE 'UTC')::date"
-# Clocks differ, so later positions do not always have later times. This query finds exact bounds for the positions in
-# a range of days, with two index lookups for each day that has orders.
-_POSITIONS: Final = f"""
-WITH RECURSIVE days AS (
-    (SELECT {_DAY} AS day, position FROM order_records WHERE {_DAY} >= %(first_day)s ORDER BY 1, 2 LIMIT 1)
+_BLOCK_DAYS: Final = 32
+_BLOCK: Final = f"date_bin('{_BLOCK_DAYS} days', accepted_at AT TIME ZONE 'UTC', 'epoch')::date"
+# Finds the lowest and highest position in a range of days or blocks, with two index lookups for each that has orders.
+_POSITIONS: Final = """
+WITH RECURSIVE steps AS (
+    (SELECT {step} AS day, position FROM order_records WHERE {step} >= %(first)s ORDER BY 1, 2 LIMIT 1)
     UNION ALL
-    SELECT following.* FROM days, LATERAL (
-        SELECT {_DAY}, position FROM order_records WHERE {_DAY} > days.day ORDER BY 1, 2 LIMIT 1
-    ) AS following WHERE days.day < %(last_day)s
+    SELECT following.* FROM steps, LATERAL (
+        SELECT {step}, position FROM order_records WHERE {step} > steps.day ORDER BY 1, 2 LIMIT 1
+    ) AS following WHERE steps.day < %(end)s
 )
 SELECT min(position) AS lowest, max((
-    SELECT position FROM order_records WHERE {_DAY} < days.day + 1 ORDER BY {_DAY} DESC, position DESC LIMIT 1
-)) AS highest FROM days WHERE day <= %(last_day)s
+    SELECT position FROM order_records WHERE {step} <= steps.day ORDER BY {step} DESC, position DESC LIMIT 1
+)) AS highest FROM steps WHERE day < %(end)s
 """
 
 _SALES: Final = f"""
@@ -113,8 +114,7 @@ async def find(cursor: _Cursor, wanted: OrderFilter, count: int, *, is_derived: 
     values = msgspec.structs.asdict(wanted) | _period(wanted.placed_from_ms, wanted.placed_before_ms or TIME_MS_MAX)
     values |= {"count": count, "nearby": _NEARBY}
     if wanted.placed_from_ms or wanted.placed_before_ms:
-        (bounds,) = await _rows(cursor, _POSITIONS, values)
-        values |= bounds
+        values |= await _positions(cursor, values["first_day"], values["last_day"] + timedelta(1))
         conditions.append("position BETWEEN %(lowest)s AND %(highest)s")
     alternatives: list[str] = ["customer_hash = %(customer_hash)s" if wanted.customer_hash else "true"]
     if wanted.customer_hash and wanted.or_with_address:
@@ -139,6 +139,23 @@ async def sum_sales(
         "excluding": list(excluding),
     }
     return [Sales(**row) for row in await _rows(cursor, _SALES, values)]
+
+
+async def _positions(cursor: _Cursor, first: date, end: date) -> _Row:
+    """Returns bounds for the positions of the orders from `first` until before `end`, which are days in UTC.
+
+    Clocks differ, so a later position can have an earlier time, and every day of the range must be looked at. Whole
+    blocks of days take one step each, which keeps a range of years fast.
+    """
+    epoch = date(1970, 1, 1)
+    blocks_start = min(end, first + timedelta((epoch - first).days % _BLOCK_DAYS))
+    blocks_end = max(blocks_start, end - timedelta((end - epoch).days % _BLOCK_DAYS))
+    found: list[int] = []
+    for step, start, stop in ((_DAY, first, blocks_start), (_BLOCK, blocks_start, blocks_end), (_DAY, blocks_end, end)):
+        if start < stop:
+            (row,) = await _rows(cursor, _POSITIONS.format(step=step), {"first": start, "end": stop})
+            found += filter(None, row.values())
+    return {"lowest": min(found, default=0), "highest": max(found, default=0)}
 
 
 async def _first(cursor: _Cursor, where: str, order: str, title: str, values: _Row) -> list[_Row]:

@@ -17,6 +17,8 @@ ALTER TABLE order_records
 CREATE INDEX order_records_to_derive ON order_records (position) WHERE derived_index IS DISTINCT FROM changed_index;
 CREATE INDEX order_records_by_status ON order_records (status, position);
 CREATE INDEX order_records_by_day ON order_records (((accepted_at AT TIME ZONE 'UTC')::date), position);
+CREATE INDEX order_records_by_32_days
+    ON order_records ((date_bin('32 days', accepted_at AT TIME ZONE 'UTC', 'epoch')::date), position);
 CREATE INDEX order_records_by_title ON order_records USING gin (title_trigrams) WITH (gin_pending_list_limit = 64);
 CREATE INDEX order_records_by_packing_list ON order_records ((sent->>'packing_list'), position) WHERE sent IS NOT NULL;
 CREATE INDEX order_records_sent ON order_records (position) WHERE sent IS NOT NULL;

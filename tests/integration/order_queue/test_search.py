@@ -2,8 +2,9 @@
 
 import asyncio
 import csv
+import random
 from collections.abc import Iterator
-from datetime import date
+from datetime import date, timedelta
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
@@ -220,6 +221,25 @@ def test_orders_with_the_same_position_stay_on_one_page(history: History, postgr
         database.execute("UPDATE order_records SET position = 6 WHERE order_id = ANY(%s)", (tied,))
     pages = [set(page.split()) for page in history.pages(OrderFilter(state="unpaid"), 2)]
     assert pages == [{"abandoned", "underpaid", "overdue"}, {"unpaid"}]
+
+
+def test_a_range_of_days_is_exact_although_times_are_not_in_the_sequence_of_positions(history: History) -> None:
+    offsets = random.Random(1).sample(range(100), 100)
+    template = history.queue.harness.machine.first_unrecorded(1)[0]
+    records = [
+        replace(
+            template,
+            order_id=words.order_id(100 + offset),
+            position=position,
+            order=replace(words.order(100 + offset), accepted_at_ms=NOW_MS + (10 + offset) * DAY_MS),
+        )
+        for position, offset in enumerate(offsets, 100)
+    ]
+    history.shop.run(history.store.write, records)
+    for first, last in [*((start, start + 1) for start in range(33)), (0, 99), (5, 70), (20, 51), (50, 999)]:
+        wanted = OrderFilter(first_day=DAY + timedelta(10 + first), last_day=DAY + timedelta(10 + last))
+        found = [words.number_of(record.order_id) - 100 for record in orders.list_orders(history.shop, wanted, "UTC")]
+        assert found == [offset for offset in offsets if first <= offset <= last]
 
 
 def test_an_old_order_is_found_by_its_exact_phone_number_and_always_by_a_complete_list(

@@ -1,0 +1,195 @@
+"""Measures whether a list of orders is slower in a large shop than in a small one.
+
+python -m benchmarks.order_lists [--orders N] [--repeats N]
+
+Each shop is one node of the queue with its own PostgreSQL. Both take 100 orders a day, so the large shop is older.
+Values that are rare match the same few orders in both, and these are the oldest. The benchmark times `find_orders` for
+a page of 50, alternating between the shops, and prints the medians and their ratio. It exits with 1 if a ratio is above
+2. Run it on an otherwise idle machine.
+"""
+
+import argparse
+import asyncio
+import contextlib
+import hashlib
+import os
+import random
+import statistics
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from datetime import UTC, date, datetime, timedelta
+from pathlib import Path
+
+import psycopg
+from msgspec.structs import replace
+from psycopg.sql import SQL, Identifier
+
+from benchmarks.processes import running, running_postgres, wait_until
+from bookstore.launcher.system import HOST, free_ports
+from bookstore.shop.connection import Shop
+from bookstore.shop.customers import CustomerData
+from bookstore.shop.orders import OrderFilter, find_orders
+from order_queue.record_store import RecordStore
+from utils.domain.bill import REVIEW, Bill, Closing, Notice
+from utils.domain.mail import Mail, MailKind
+from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
+from utils.domain.order_record import OrderRecord, OrderState, Sent
+
+SMALL, LARGE, RATIO_MAX = 2_000, 200_000, 2.0
+ORDERS_PER_DAY = 100
+ORDER_INTERVAL_MS = 86_400_000 // ORDERS_PER_DAY
+FIRST_DAY = date(2020, 1, 1)
+START_MS = int(datetime(2020, 1, 1, tzinfo=UTC).timestamp()) * 1_000
+# The first orders are the rare ones. The others, up to SMALL, are copied to fill the large shop.
+RARE = 20
+CUSTOMERS = CustomerData("the key of the benchmark's shop")
+WORDS = ("winter", "garden", "river", "night", "house", "letters", "silent", "island", "crown", "stone", "voyage")
+
+# Only the columns in _CHANGED differ between an order and its copies.
+_COPY = SQL("""
+INSERT INTO order_records SELECT {} FROM generate_series(%(first)s::int, %(last)s::int) AS number, LATERAL (
+    SELECT * FROM order_records WHERE position = %(rare)s + 1 + number %% (%(small)s - %(rare)s) OFFSET 0
+) AS original
+""")
+_CHANGED = {
+    "order_id": SQL("md5(number::text)"),
+    "position": SQL("number"),
+    "ended_index": SQL("number"),
+    "customer_hash": SQL("md5('customer' || number / 3)"),
+    "accepted_at": SQL("accepted_at + (number - position) * %(interval)s"),
+}
+
+
+def sample(number: int) -> OrderRecord:
+    """Most orders are paid and shipped. One in 20 has lapsed, and one in 20 was rejected."""
+    order_id, chance = hashlib.md5(str(number).encode(), usedforsecurity=False).hexdigest(), random.Random(number)
+    title = "The Bestseller" if number % 10 == 0 else f"The {' '.join(chance.sample(WORDS, 3))}"
+    order = QueuedOrder(
+        order_id,
+        (PricedItem("Война и мир" if number <= RARE else title, 1, 1_250),),
+        0,
+        1_250,
+        PaymentInstrument(PaymentMethod.PREPAYMENT, "", ""),
+        accepted_at_ms=START_MS + (number - 1) * ORDER_INTERVAL_MS,
+        customer_hash=CUSTOMERS.hash_of("ada@example.com" if number <= RARE else f"{number // 3}@example.com"),
+        terms=BillTerms(),
+    )
+    paid = Bill(1_250, received_cents=1_250, is_paid=True)
+    # An event history and an address make a row as wide as a real one.
+    history, address = tuple(chance.randbytes(40) for _ in range(25)), chance.randbytes(150)
+    record = OrderRecord(order_id, OrderState.APPROVED, number, bytes(32), order=order, ended_index=number, bill=paid)
+    record = replace(record, story=history, delivery=address)
+    if number <= RARE:
+        held = replace(paid, notices=(Notice(REVIEW, "Review this order."),))
+        return (
+            record,
+            replace(record, bill=Bill(1_250, due_at_ms=START_MS)),
+            replace(record, bill=held, order=replace(order, review_reasons=(Reason("risk", "A high risk."),))),
+            replace(record, mails=(Mail(MailKind.RECEIPT),)),
+        )[number % 4]
+    if number % 20 == 1:
+        return replace(record, bill=Bill(1_250, closing=Closing.EXPIRED, restocked=True))
+    if number % 20 == 2:
+        return replace(record, state=OrderState.REJECTED, bill=None, delivery=b"")
+    return replace(record, sent=Sent("ada", f"list-{number // ORDERS_PER_DAY}", order.accepted_at_ms))
+
+
+def filters(orders: int) -> dict[str, OrderFilter]:
+    last_day = FIRST_DAY + timedelta(orders // ORDERS_PER_DAY - 1)
+    return {
+        "all": OrderFilter(),
+        **{state: OrderFilter(state=state) for state in ("approved", "rejected", "lapsed", "unpaid", "pending")},
+        "shipped": OrderFilter(sent=True),
+        "to pack": OrderFilter(sent=False),
+        "overdue": OrderFilter(overdue=True),
+        "attention": OrderFilter(attention=True),
+        "review": OrderFilter(review=True),
+        "waiting mail": OrderFilter(mail_waiting=True),
+        "first day": OrderFilter(day=FIRST_DAY),
+        "last day": OrderFilter(day=last_day),
+        "absent day": OrderFilter(day=date(1999, 1, 1)),
+        "last week": OrderFilter(first_day=last_day - timedelta(6)),
+        "first half": OrderFilter(last_day=FIRST_DAY + (last_day - FIRST_DAY) / 2),
+        "all days": OrderFilter(first_day=FIRST_DAY, last_day=last_day),
+        "common title": OrderFilter(title_part="bestseller"),
+        "common letter": OrderFilter(title_part="e"),
+        "rare title": OrderFilter(title_part="война"),
+        "absent title": OrderFilter(title_part="the winter zebra"),
+        "absent letters": OrderFilter(title_part="eq"),
+        "id": OrderFilter(id_prefix=sample(1).order_id[:8]),
+        "absent id": OrderFilter(id_prefix="0123456789"),
+        "customer": OrderFilter(contact="ada@example.com"),
+        "absent customer": OrderFilter(contact="nobody@example.com"),
+        "absent phone": OrderFilter(contact="+44 20 7946 0000"),
+        "shipped title": OrderFilter(sent=True, title_part="bestseller"),
+        "unpaid, all days": OrderFilter(state="unpaid", first_day=FIRST_DAY),
+    }
+
+
+async def fill(url: str, orders: int) -> None:
+    store = RecordStore(url)
+    for first in range(1, SMALL, 500):
+        await store.write([sample(number) for number in range(first, first + 500)])
+    await store.close()
+    values = {"first": SMALL + 1, "last": orders, "rare": RARE, "small": SMALL}
+    async with await psycopg.AsyncConnection.connect(url, autocommit=True) as connection:
+        await connection.execute("ANALYZE order_records")
+        table = await connection.execute("SELECT * FROM order_records LIMIT 0")
+        columns = SQL(", ").join(_CHANGED.get(one.name, Identifier(one.name)) for one in table.description or ())
+        interval = timedelta(milliseconds=ORDER_INTERVAL_MS)
+        await connection.execute(_COPY.format(columns), values | {"interval": interval})
+        # Autovacuum would do this within a minute, in the middle of the measurement.
+        await connection.execute("VACUUM ANALYZE order_records")
+
+
+def _accepts_connections(url: str) -> bool:
+    with contextlib.suppress(psycopg.OperationalError), psycopg.connect(url, connect_timeout=2):
+        return True
+    return False
+
+
+@contextlib.contextmanager
+def shop_with(orders: int) -> Iterator[Shop]:
+    with tempfile.TemporaryDirectory() as folder, running_postgres(Path(folder)) as (url, server):
+        wait_until(lambda: _accepts_connections(url), [server])
+        asyncio.run(fill(url, orders))
+        port = free_ports(("queue",))["queue"]
+        address = f"{HOST}:{port}"
+        node = {"NODE_ID": "queue", "BIND_HOST": HOST, "PORT": str(port), "RAFT_PEERS": f"queue={address}"}
+        environment = {**os.environ, **node, "DATA_DIR": f"{folder}/queue", "DATABASE_URL": url}
+        with (
+            running((sys.executable, "-m", "order_queue"), environment, Path(folder, "queue.log")),
+            Shop(queue_nodes=[address], customers=CUSTOMERS) as shop,
+        ):
+            yield shop
+
+
+def timed(shop: Shop, wanted: OrderFilter) -> tuple[float, int]:
+    """Returns the milliseconds that the first page takes, and its number of orders."""
+    start = time.perf_counter()
+    page = find_orders(shop, wanted, time_zone="UTC")
+    return (time.perf_counter() - start) * 1_000, len(page.orders)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--orders", type=int, default=LARGE, help="the size of the large shop")
+    parser.add_argument("--repeats", type=int, default=21)
+    arguments = parser.parse_args()
+    ratios = []
+    with shop_with(SMALL) as small, shop_with(arguments.orders) as large:
+        print(f"{'filter':18}{'orders shown':>14}{SMALL:>12,}{arguments.orders:>12,}{'ratio':>8}")
+        for (name, of_small), of_large in zip(filters(SMALL).items(), filters(arguments.orders).values(), strict=True):
+            runs = [(timed(small, of_small), timed(large, of_large)) for _ in range(arguments.repeats)]
+            small_ms, large_ms = (statistics.median(run[side][0] for run in runs) for side in (0, 1))
+            ratios.append(large_ms / small_ms)
+            shown = f"{runs[0][0][1]} and {runs[0][1][1]}"
+            print(f"{name:18}{shown:>14}{small_ms:>9.1f} ms{large_ms:>9.1f} ms{ratios[-1]:>8.2f}", flush=True)
+    print(f"The highest ratio is {max(ratios):.2f}.")
+    raise SystemExit(int(max(ratios) > RATIO_MAX))
+
+
+if __name__ == "__main__":
+    main()
