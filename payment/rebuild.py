@@ -21,7 +21,7 @@ from msgspec.structs import replace
 
 from payment.payments import Charge, Payment, Payments, PaymentState
 from payment.simulated_gateway import SimulatedGateway
-from utils.durable_files import sync_directory, write_durably
+from utils.durable_files import sync_directory
 from utils.observe.logging import get_logger
 from utils.pb import two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
@@ -44,7 +44,8 @@ def mark_if_new(journal: Path) -> Path:
     marker = journal.with_name(REBUILDING_FILE)
     if not journal.exists() or not journal.stat().st_size:
         journal.parent.mkdir(parents=True, exist_ok=True)
-        write_durably(marker, "")
+        marker.touch()
+        sync_directory(journal.parent)
     return marker
 
 
