@@ -72,7 +72,7 @@ class Target:
             except BaseException:
                 # The markers go last, in case this process is killed meanwhile.
                 _delete(path for path in _contents(volumes) if path.name != UNFINISHED_RESTORE)
-                _delete(sorted(self._used(volumes), key=lambda path: path in nodes))
+                _delete(_contents(nodes) if self.database_url else self._written_locally(volumes))
                 raise
             for node in nodes:
                 (node / UNFINISHED_RESTORE).unlink()
@@ -81,11 +81,13 @@ class Target:
     def _check_unused(self, nodes: list[Path], volumes: list[Path]) -> None:
         used = [node for node in nodes if _contents([node])]
         is_unfinished = used and all((node / UNFINISHED_RESTORE).exists() for node in used)
-        if not is_unfinished and (found := self._used(volumes)):
+        if not is_unfinished and (found := _contents(volumes if self.database_url else [self.directory])):
             raise RefusedError(f"{found[0]} exists, and a restore never overwrites anything: use an empty directory")
 
-    def _used(self, volumes: list[Path]) -> list[Path]:
-        return _contents(volumes if self.database_url else [self.directory])
+    def _written_locally(self, volumes: list[Path]) -> list[Path]:
+        """Leaves out any other file, which someone may have put here after a killed restore."""
+        others = (self.directory / name for name in (POSTGRES, "secrets", "sample_books", "cluster_nodes"))
+        return [path for path in (*others, *volumes) if path.exists()]
 
 
 def _contents(folders: Iterable[Path]) -> list[Path]:

@@ -90,8 +90,11 @@ def _exit_on_error(outcome: str) -> Iterator[None]:
         yield
     except ShopError as error:
         sys.exit(f"{outcome}: {error_text(error)}")
-    except (ConfigError, OSError) as error:
+    except ConfigError as error:
         sys.exit(f"{outcome}: {error}")
+    except OSError as error:
+        cause = f"{error.filename}: {error.strerror}" if error.filename else error.strerror or error
+        sys.exit(f"{outcome}: {cause}")
 
 
 def _make_key(_: Path, arguments: argparse.Namespace) -> None:
@@ -127,15 +130,17 @@ def _back_up(data_directory: Path, arguments: argparse.Namespace) -> None:
 
 
 def _back_up_once(data_directory: Path, arguments: argparse.Namespace, recipients: list[Any]) -> None:
-    addresses = {name: addressed_nodes(data_directory, arguments, name) for name in (*NODE_PREFIXES, *PARTICIPANTS)}
     with _exit_on_error("No backup was written"):
+        database_url = _database_url(data_directory)
+        names = (*NODE_PREFIXES, *PARTICIPANTS)
+        addresses = {name: addressed_nodes(data_directory, arguments, name) for name in names}
         if is_remote():
             sample_books = from_environment(_RemoteSettings).sample_books
         else:
             sample_books = (data_directory / "sample_books").read_text()
-        source = create.Source(data_directory, addresses, _database_url(data_directory), sample_books)
+        source = create.Source(data_directory, addresses, database_url, sample_books)
         backup = create.back_up(source, arguments.file, recipients, is_dated=bool(arguments.keep))
-    size = f"{backup.path.stat().st_size / 1e6:,.1f} MB"
+    size = f"{max(0.1, backup.path.stat().st_size / 1e6):,.1f} MB"
     print(f"Wrote {backup.path} ({size}, {'encrypted' if recipients else 'not encrypted'}).", flush=True)
     if backup.not_recorded:
         print(f"The shop does not know of this backup: {backup.not_recorded}", file=sys.stderr)

@@ -14,6 +14,7 @@ from bookstore.back_office.store import Store
 from bookstore.backup import create, restore, tables
 from bookstore.backup.target import Target
 from bookstore.launcher import postgres
+from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.system import PAYMENT, POSTGRES
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
 from bookstore.testing.running import RunningSystem
@@ -149,6 +150,16 @@ def test_a_failed_restore_leaves_no_shop_and_a_killed_one_can_be_repeated(
         claim(volumes.directory / "db-node1", "engine", "STORE", "raft", "")
     restore.restore(backed_up[0], volumes)
     assert not list(volumes.directory.rglob(UNFINISHED_RESTORE))
+
+
+def test_a_failed_local_restore_removes_only_its_own_files(backed_up: tuple[Path, str], tmp_path: Path) -> None:
+    (tmp_path / "db-node1").mkdir()
+    (tmp_path / "db-node1" / UNFINISHED_RESTORE).touch()
+    (tmp_path / "notes.txt").touch()
+    no_postgres = mock.patch.object(postgres, "prepare", side_effect=PostgresError("it is not installed"))
+    with no_postgres, pytest.raises(UnavailableError, match="not installed"):
+        restore.restore(backed_up[0], Target(tmp_path))
+    assert {path.name for path in tmp_path.iterdir()} == {"notes.txt", "system.lock"}
 
 
 def test_lost_records_are_added_only_to_their_own_shop_and_replace_no_row(
