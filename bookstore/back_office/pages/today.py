@@ -1,0 +1,114 @@
+"""Today: what to pack, what is unpaid, what needs attention, low stock, and a chart of sales.
+
+The parts of the page are loaded concurrently. A part whose service is down or slow says so, and the others still show.
+"""
+
+import concurrent.futures
+from dataclasses import dataclass
+from datetime import date
+from typing import Any, Final
+
+from flask import Blueprint, render_template
+
+from bookstore.back_office.context import config, display_settings, shop
+from bookstore.shop import browsing, health, orders, reports
+from bookstore.shop.errors import ShopError
+from bookstore.shop.orders import OrderFilter
+from utils.domain.order_number import order_number
+from utils.domain.sales import Sales
+from utils.pb.order_queue_pb2 import OrderRecord
+
+blueprint = Blueprint("today", __name__)
+
+_CHART_DAYS: Final = 30
+# A list shows this many entries, and links to the rest.
+_SHOWN: Final = 5
+# A call to a cluster that is down retries for longer than anybody would wait for this page.
+_WAIT_S: Final = 8.0
+_LISTS: Final = {
+    "to_pack": OrderFilter(sent=False),
+    "unpaid": OrderFilter(state="unpaid"),
+    "attention": OrderFilter(attention=True),
+    "review": OrderFilter(review=True),
+}
+
+
+@dataclass(frozen=True)
+class _Chart:
+    days: dict[date, Sales]
+    # The amount at the top of the chart.
+    top_cents: int
+
+
+@blueprint.get("/")
+def index() -> str:
+    connection, pool = shop(), concurrent.futures.ThreadPoolExecutor(len(_LISTS) + 4)
+    calls: dict[str, concurrent.futures.Future[Any]] = {
+        name: pool.submit(orders.find_orders, connection, wanted, count=orders.PAGE_SIZE_MAX - 1)
+        for name, wanted in _LISTS.items()
+    }
+    calls["late_mail"] = pool.submit(reports.orders_with_late_mail, connection)
+    calls["problems"] = pool.submit(health.problems, connection, _nodes())
+    calls["low_stock"] = pool.submit(browsing.low_stock, connection, count=_SHOWN)
+    settings = display_settings()
+    today = reports.today(settings.time_zone)
+    calls["sales"] = pool.submit(
+        reports.daily_sales, connection, today, _CHART_DAYS, settings.currency, settings.time_zone
+    )
+    pool.shutdown(wait=False)
+    concurrent.futures.wait(calls.values(), _WAIT_S)
+    parts = {name: _result(call) for name, call in calls.items()}
+    return render_template(
+        "today/index.html",
+        **parts,
+        today=today,
+        shown=_SHOWN,
+        alerts=_alerts(parts["attention"], parts["review"]),
+        chart=parts["sales"] and _chart(parts["sales"]),
+        order_number=order_number,
+        titles=_titles,
+        currency_of=orders.currency_of,
+        is_overdue=orders.is_overdue,
+        late_minutes=reports.MAIL_LATE_AFTER_S // 60,
+    )
+
+
+def _result(call: concurrent.futures.Future[Any]) -> Any:
+    """Returns None if the call has failed or is still running."""
+    try:
+        return call.result(timeout=0)
+    except (ShopError, TimeoutError):
+        return None
+
+
+def _nodes() -> health.Nodes:
+    def single(address: str) -> tuple[str, ...]:
+        return (address,) if address else ()
+
+    return health.Nodes(
+        database=config().db_nodes,
+        queue=config().order_queue,
+        executors=config().order_executor,
+        payment=single(config().payment_service),
+        verification=single(config().transaction_verification),
+        fraud_detection=single(config().fraud_detection),
+        suggestions=single(config().suggestions),
+    )
+
+
+def _alerts(*pages: orders.OrderPage | None) -> list[tuple[OrderRecord, list[str]]]:
+    """Returns each order once, with its problems. In test mode, an order that is marked for review has none."""
+    records = {record.order_id: record for page in pages if page for record in page.orders}
+    return [(record, orders.problems(record, with_commands=False)) for record in records.values()]
+
+
+def _titles(record: OrderRecord) -> str:
+    first, *others = orders.items_of(record.order)
+    return f"{first.display_title} and {len(others)} more" if others else first.display_title
+
+
+def _chart(days: dict[date, Sales]) -> _Chart:
+    highest = max(sales.net_cents for sales in days.values())
+    magnitude = 10 ** (len(str(highest)) - 1)
+    # The top is a round amount whose half is round too.
+    return _Chart(days, next(step * magnitude for step in (2, 4, 6, 8, 10) if step * magnitude >= highest))
