@@ -91,7 +91,8 @@ class MutualTls(Credentials):
             return None if served == previous else _server_configuration(served)
 
         initial = _server_configuration(served)
-        return grpc.dynamic_ssl_server_credentials(initial, if_renewed, require_client_authentication=True)
+        # gRPC documents None as "unchanged", but its type stubs do not allow it.
+        return grpc.dynamic_ssl_server_credentials(initial, if_renewed, require_client_authentication=True)  # type: ignore[arg-type]
 
     def expiry_error(self) -> str | None:
         return self._files.expiry_error()
