@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from bookstore.shop.orders import bill_of, items_of, mails_of, money, sandbox_warning
-from utils.domain.bill import REVIEW, Bill, BillRefund, Closing, RefundState
+from utils.domain.bill import OWED, REVIEW, Bill, BillRefund, Closing, RefundState
 from utils.domain.mail import MailKind, MailState
 from utils.pb.order_queue_pb2 import OrderRecord
 
@@ -118,7 +118,8 @@ def _refund_event(record: OrderRecord, refund: BillRefund) -> Event:
     stock = "restocked" if refund.restocked else "being restocked" if refund.restock else "not restocked"
     items = [item for item in items_of(record.order) if item.title in refund.copies]
     books = [f"{refund.copies[item.title]} × {item.display_title}: {stock}" for item in items]
-    return _event(text, refund.requested_at_ms, refund.operator, refund.reason, *books, refund.detail)
+    why_owed = refund.detail if refund.state in OWED else ""
+    return _event(text, refund.requested_at_ms, refund.operator, refund.reason, *books, why_owed)
 
 
 def _event(text: str, at_ms: int, operator: str, *details: str) -> Event:

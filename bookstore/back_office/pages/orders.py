@@ -4,11 +4,11 @@ import itertools
 from datetime import date
 from typing import Any, Final
 
-from flask import Blueprint, Response, render_template, request
+from flask import Blueprint, Response, render_template, request, url_for
 from msgspec.structs import replace
 
 from bookstore.back_office import forms
-from bookstore.back_office.context import display_settings, shop
+from bookstore.back_office.context import display_settings, office, shop
 from bookstore.shop import order_timeline, orders, parcels, slips
 from bookstore.shop.customers import address_lines
 from bookstore.shop.errors import InvalidInputError, NotFoundError
@@ -60,6 +60,7 @@ class Order:
     def __init__(self, record: OrderRecord) -> None:
         self.record, self.facts = record, order_record_from_proto(record)
         self.id, self.number = record.order_id, order_number(record.position)
+        self.url = url_for("orders.show", order_id=self.id)
         self.bill, self.state = self.facts.bill, orders.state_of(record)
         self.items, self.currency = orders.items_of(record.order), orders.currency_of(record.order)
         self.delivery = shop().require_customers().delivery(record) if record.delivery else None
@@ -71,7 +72,8 @@ class Order:
     @property
     def can_be_refunded(self) -> bool:
         if self.bill is None:
-            return self.facts.is_sold
+            # A test order is no sale, but a refund still returns its copies to stock.
+            return self.state == "approved" and self.facts.refund is None
         return self.bill.is_paid and bool(self.bill.refundable_cents or self.facts.items_left)
 
     @property
@@ -162,6 +164,7 @@ def show(order_id: str) -> str:
         order=order,
         billing_address=addresses.address_lines(delivery.customer.name, billing) if delivery and billing else [],
         events=order_timeline.timeline(record),
+        changes=office().store.activity(PAGE_SIZE, link=order.url),
         emails=order_timeline.emails(record),
         has_leftovers=bool(orders.unshipped_leftovers(record)),
     )

@@ -42,7 +42,7 @@ def _change(path: str, page: Callable[[str], str] = show) -> Callable[[_Change],
             except ShopError as error:
                 _show_error(order, error)
                 return page(order.id)
-            return forms.done(message, _url(order), link=_url(order))
+            return forms.done(message, order.url, link=order.url)
 
         return change
 
@@ -51,14 +51,10 @@ def _change(path: str, page: Callable[[str], str] = show) -> Callable[[_Change],
 
 def _show_error(order: Order, error: ShopError, field: str = "") -> None:
     if isinstance(error, UnavailableError):
-        record(f"Sent a change to order {order.number}, which the shop did not confirm.", _url(order))
+        record(f"Sent a change to order {order.number}, which the shop did not confirm.", order.url)
     # Services name an order by its id, which the owner never sees.
     text = str(error).replace(order.id, order.number)
     forms.show_error(type(error)(text, code=error.code, argument=error.argument), field)
-
-
-def _url(order: Order) -> str:
-    return url_for("orders.show", order_id=order.id)
 
 
 @_change("paid")
@@ -131,7 +127,7 @@ def ship_many() -> ResponseReturnValue:
             if isinstance(error, UnavailableError):
                 break
         else:
-            record(f"Marked order {order.number} as shipped.", _url(order))
+            record(f"Marked order {order.number} as shipped.", order.url)
             shipped += 1
     if shipped:
         flash(f"Marked {count(shipped, 'order')} as shipped.")

@@ -1,6 +1,7 @@
 """The Orders page: lists, searches, one order, and packing slips."""
 
 import re
+from unittest import mock
 
 import pytest
 from msgspec.structs import replace
@@ -13,6 +14,7 @@ from utils.catalogue.details import BookDetails, encode
 from utils.db_client.keys import details_key
 from utils.domain import bill_events as events
 from utils.domain.order import Address, Customer, PricedItem, Reason
+from utils.rpc.errors import Unavailable
 
 GRACE = replace(ADA, customer=Customer("Grace", "+372 5555 1234"))
 MARKUP = '"><script>alert(1)</script>'
@@ -106,6 +108,15 @@ def test_slips_show_the_books_and_change_nothing(office: LocalOffice) -> None:
     assert f"Order {unpaid} has no slip: it is waiting for payment." in page.text
     assert not office.queue.record(number).is_sent
     assert not [path for path in office.queue.folder.rglob("*") if path.is_file() and b"Main St" in path.read_bytes()]
+
+
+def test_slips_are_printed_while_the_database_is_down(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:
+    office.queue.paid_order()
+    for method in ("read", "read_all"):
+        monkeypatch.setattr(office.shop.database, method, mock.AsyncMock(side_effect=Unavailable("no node leads")))
+    page = office.get("/office/orders/slips")
+    assert "the slips may lack authors and ISBNs" in page.text
+    assert "1 Main St" in page.text
 
 
 def test_another_key_is_not_mistaken_for_an_erasure(office: LocalOffice) -> None:

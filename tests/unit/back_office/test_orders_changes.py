@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from order_queue import commands
 from tests.unit.back_office.local_office import LocalOffice, Page
 from utils.domain import bill_events as events
 from utils.domain.bill import BillState, RefundState
@@ -101,6 +102,7 @@ def test_an_address_is_checked_and_a_stale_one_is_not_saved(office: LocalOffice)
     assert (STALE in page.text, page.value("street")) == (True, "3 Elm St")
     assert "The saved address is: Bob, 2 Oak St" in page.text
     assert office.activity() == [f"Corrected the address of order {number}."]
+    assert f"Changes in the back office {office.activity()[0]}" in opened(office, number).text
 
 
 @pytest.mark.parametrize(
@@ -122,8 +124,10 @@ def test_a_refund_form_that_is_sent_twice_refunds_once(
     assert len(office.queue.bill(number).refunds) == 1
 
 
-def test_a_test_payment_is_refunded_as_a_whole(office: LocalOffice) -> None:
-    page = office.submit(opened(office, office.queue.order("card"), "/refund"), "Refund", reason="Lost.")
+def test_a_test_payment_is_refunded_as_a_whole_even_after_going_live(office: LocalOffice) -> None:
+    number = office.queue.order("card")
+    office.queue.harness.commit(commands.SetLive(live=True))
+    page = office.submit(opened(office, number, "/refund"), "Refund", reason="Lost.")
     assert "A refund of £27.90 is in progress." in page.text
 
 
