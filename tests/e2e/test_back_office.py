@@ -24,7 +24,9 @@ def test_the_owner_logs_in_under_mutual_tls_and_the_shop_sells_without_the_back_
         link = system.back_office_link()
         token = re.findall(r'name="csrf_token" value="(.*?)"', browser.get(link).text)[0]
         browser.post(link, data={"csrf_token": token, "password": PASSWORD, "repeated": PASSWORD})
-        assert browser.get(f"{system.back_office}activity/").status_code == 200
+        assert (
+            "Book A" in browser.get(f"{system.back_office}books/", params={"q": "Book A"}).text.partition("<tbody")[2]
+        )
 
         os.kill(pid := system.pid(BACK_OFFICE), signal.SIGSTOP)
         order = browser.post(f"{system.orchestrator_url}/checkout", json=order_body(("Book A", 1)))

@@ -8,16 +8,18 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from html.parser import HTMLParser
 from pathlib import Path
-from typing import Any
+from typing import Any, ClassVar
 from unittest import mock
 
+import jinja2
+from jinja2.bccache import Bucket
 from werkzeug.serving import make_server
 from werkzeug.test import TestResponse
 
 from bookstore.back_office.app import connect, create_app
 from bookstore.back_office.config import BackOfficeConfig
 from bookstore.back_office.store import Store
-from bookstore.shop import connection
+from bookstore.shop import connection, health
 from order_queue.archive_servicer import ArchiveServicer
 from tests.unit.bookstore.local_database import LocalDatabase
 from tests.unit.bookstore.local_queue import KEY, LocalQueue
@@ -85,6 +87,18 @@ class Page(HTMLParser):
         self._words.append(data)
 
 
+class _CompiledTemplates(jinja2.BytecodeCache):
+    """Lets all tests share the compiled templates, because compiling them takes longer than most tests."""
+
+    _code: ClassVar[dict[str, bytes]] = {}
+
+    def load_bytecode(self, bucket: Bucket) -> None:
+        bucket.bytecode_from_string(self._code.get(bucket.key, b""))
+
+    def dump_bytecode(self, bucket: Bucket) -> None:
+        self._code[bucket.key] = bucket.bytecode_to_string()
+
+
 class LocalOffice:
     """Every request follows redirects. Paths start with /office."""
 
@@ -93,6 +107,7 @@ class LocalOffice:
         self.now_s: float | None = None
         self.store = Store(config.directory, lambda: self.now_s or time.time())
         self.app = create_app(config, shop, self.store)
+        self.app.jinja_env.bytecode_cache = _CompiledTemplates()
         self.client = self.app.test_client()
 
     def log_in(self) -> None:
@@ -149,6 +164,8 @@ def local_office(folder: Path, **settings: Any) -> Iterator[LocalOffice]:
     with (
         mock.patch.object(connection, "DatabaseClient", database.client),
         mock.patch.object(connection, "ClusterChannel", return_value=queue),
+        # The addresses are placeholders, so Today must not probe them.
+        mock.patch("bookstore.back_office.pages.today._nodes", health.Nodes),
         connect(config) as shop,
     ):
         yield LocalOffice(config, shop, database, queue)
