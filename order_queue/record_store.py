@@ -58,8 +58,10 @@ WHERE EXCLUDED.changed_index > EXCLUDED.ended_index AND order_records.changed_in
     SQL(", ").join(SQL("{0} = EXCLUDED.{0}").format(Identifier(name)) for name in _CHANGING),
 )
 
+# Every search runs this query. PostgreSQL expects nearly all rows to match, and would scan the table if any index but
+# order_records_to_derive had this sort order.
 _UNDERIVED: Final = """
-SELECT * FROM order_records WHERE derived_index IS DISTINCT FROM changed_index ORDER BY position DESC LIMIT %s
+SELECT * FROM order_records WHERE derived_index IS DISTINCT FROM changed_index ORDER BY changed_index DESC LIMIT %s
 """
 # The `changed_index` check skips a row that was changed after it was read.
 _DERIVE: Final = SQL("""

@@ -186,13 +186,13 @@ def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersReque
     first = max(filter(None, (wanted.day, wanted.first_day)), default=None)
     last = min(filter(None, (wanted.day, wanted.last_day)), default=None)
     return ListOrdersRequest(
-        status=wanted.state,
+        status=wanted.state or "",
         to_be_sent=wanted.sent is False,
-        is_sent=wanted.sent,
+        is_sent=bool(wanted.sent),
         placed_from_ms=day_start_ms(first, time_zone) if first else 0,
         placed_before_ms=day_start_ms(last, time_zone, days_later=1) if last else 0,
         title_part=spelling.key(wanted.title_part or ""),
-        id_prefix=wanted.id_prefix,
+        id_prefix=wanted.id_prefix or "",
         customer_hash=shop.require_customers().hash_of(wanted.contact) if wanted.contact else "",
         or_with_address=_is_phone_number(wanted.contact or ""),
         due_before_ms=time.time_ns() // 1_000_000 if wanted.overdue else 0,

@@ -14,7 +14,8 @@ ALTER TABLE order_records
     ADD COLUMN tax_refunded_cents bigint,
     -- Differs from changed_index if an earlier program wrote the row. The queue then derives the columns again.
     ADD COLUMN derived_index bigint;
-CREATE INDEX order_records_to_derive ON order_records (position) WHERE derived_index IS DISTINCT FROM changed_index;
+CREATE INDEX order_records_to_derive ON order_records (changed_index)
+    WHERE derived_index IS DISTINCT FROM changed_index;
 CREATE INDEX order_records_by_status ON order_records (status, position);
 CREATE INDEX order_records_by_day ON order_records (((accepted_at AT TIME ZONE 'UTC')::date), position);
 CREATE INDEX order_records_by_32_days
