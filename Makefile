@@ -1,5 +1,5 @@
 # Each target installs what it needs. It requires only Python 3.11+, make and a package registry.
-.PHONY: bench-against bench-catalogue bench-growth bench-telemetry sbom audit help setup up down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-compose last-copy sim mutants planted model linearizability golden
+.PHONY: bench-against bench-catalogue bench-orders bench-growth bench-telemetry sbom audit help setup up down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-compose last-copy sim mutants planted model linearizability golden
 .DEFAULT_GOAL := help
 
 export UV_PYTHON_DOWNLOADS := never
@@ -101,6 +101,9 @@ bench-against: setup ## Compares the orders/s of this checkout with those of ano
 
 bench-catalogue: setup ## Compares shops of 2,000, 20,000 and 200,000 books with the sample shop (BOOKS="n ...")
 	@$(PYTHON) -m benchmarks.catalogue $(if $(BOOKS),--books $(BOOKS))
+
+bench-orders: setup ## Compares lists of orders in shops of 2,000 and 200,000 orders
+	@$(PYTHON) -m benchmarks.order_lists
 
 bench-growth: setup ## Shows the load of each process when a bookstore is saturated, also with more orchestrators
 	@$(PYTHON) -m benchmarks.growth $(if $(SECONDS),--seconds $(SECONDS)) $(if $(CELLS),--cells $(CELLS)) $(if $(CLIENTS),--clients $(CLIENTS))
