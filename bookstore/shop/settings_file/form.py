@@ -71,7 +71,8 @@ def fingerprint(settings: ShopSettings, section: str) -> str:
 
 def read_form(settings: ShopSettings, section: str, fields: Fields) -> ShopSettings:
     """Returns `settings` with one section replaced. Raises InvalidSettingsError, with a sentence for each field."""
-    document, problems = as_document(settings), {}
+    document = as_document(settings)
+    problems: dict[str, str] = {}
     # Removed and empty rows are left out, so an option's number in the file can differ from that in the form.
     rows = [row for row in delivery_rows(fields) if _is_filled(fields, row)] if section == "delivery" else []
     match section:
