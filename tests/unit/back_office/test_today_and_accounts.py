@@ -8,12 +8,14 @@ from typing import Any, NoReturn
 import pytest
 from openpyxl import load_workbook
 
+from bookstore.back_office import context
 from bookstore.back_office.pages import today
 from bookstore.shop import browsing, catalogue, health, reports
 from tests.unit.back_office.local_office import LocalOffice
 from utils.domain import bill_events as events
 from utils.domain.bill import RefundState
 from utils.domain.order import BillTerms, PricedItem, Reason
+from utils.domain.settings import ShopSettings
 from utils.rpc.errors import Unavailable
 
 DAY_MS = 86_400_000
@@ -29,9 +31,8 @@ async def down(*_: object, **__: object) -> NoReturn:
 
 
 @pytest.fixture(autouse=True)
-def fixed_day_and_no_servers(monkeypatch: pytest.MonkeyPatch) -> None:
+def fixed_day(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(reports, "today", lambda _: date(2030, 3, 31))
-    monkeypatch.setattr(today, "_nodes", health.Nodes)
 
 
 def test_a_new_shop_has_nothing_to_do(office: LocalOffice) -> None:
@@ -59,12 +60,20 @@ def test_today_shows_the_work_of_the_day(office: LocalOffice, monkeypatch: pytes
     assert "To pack 1 Unpaid 3 Needs attention 4" in text
     assert f"{paid} <b>Emma</b> €27.90" in text
     assert f"{overdue} Emma and 1 more Overdue £27.90" in text
-    assert f"{held} Held: This order has a high risk of fraud." in text
-    assert f"{owed} Held: The refund of 27.90 GBP failed. A refund of £27.90 is owed." in text
+    assert f"{held} This order has a high risk of fraud." in text
+    assert f"{owed} The refund of 27.90 GBP failed. A refund of £27.90 is owed." in text
     assert f"Email about 1 order has waited for more than 15 minutes. Check your mail server: {late}." in text
     assert "The last backup is 9 days old." in text
     assert "€27.90 from 1 paid order in the last 30 days" in text
     assert text.endswith("Persuasion 1 left")
+
+
+def test_the_chart_follows_a_change_of_currency(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:
+    office.queue.paid_order(currency="EUR")
+    office.queue.paid_order(currency="GBP")
+    assert "€40.00€20.00€0.00" in office.get("/office/").text
+    monkeypatch.setattr(context, "read_settings", lambda _: ShopSettings(currency="GBP"))
+    assert "£40.00£20.00£0.00" in office.get("/office/").text
 
 
 def test_stock_shows_while_the_orders_are_unavailable(office: LocalOffice) -> None:
