@@ -132,6 +132,39 @@ def test_payment_rebuilds_its_journal_while_orders_and_audits_run(owner: Owner) 
     assert "the journal was lost" in (owner.system.data_directory / "logs" / f"{PAYMENT}.log").read_text()
 
 
+def test_an_order_completes_although_payments_vote_was_lost(owner: Owner) -> None:
+    log = owner.system.data_directory / "logs" / f"{PAYMENT}.log"
+    votes = log.read_text().count("answered a prepare")
+    database = [owner.system.pid(node) for node in DB_NODES]
+    with ThreadPoolExecutor() as threads:
+        try:
+            # The coordinator keeps payment's vote while it waits for the database's.
+            for pid in database:
+                os.kill(pid, signal.SIGSTOP)
+            order = threads.submit(owner.sell)
+            eventually(lambda: log.read_text().count("answered a prepare") > votes, "payment has voted")
+            with owner.losing_disk(PAYMENT):
+                pass
+        finally:
+            for pid in database:
+                os.kill(pid, signal.SIGCONT)
+        order.result()
+    eventually(lambda: not (owner.system.data_directory / PAYMENT / "rebuilding").exists(), "the journal is complete")
+    owner.check_nothing_is_lost()
+
+
+def test_a_damaged_journal_is_rebuilt_once_it_is_moved_aside(owner: Owner) -> None:
+    folder = owner.system.data_directory / PAYMENT
+    with owner.losing_disk(PAYMENT):
+        folder.mkdir()
+        (folder / "payment.sqlite").write_bytes(b"not a journal" * 1_000)
+    eventually(lambda: "move its directory aside" in owner.system.state.process(PAYMENT).problem, "the advice shows")
+    folder.rename(folder.with_name(f"{PAYMENT}.damaged"))
+    owner.sell()
+    eventually(lambda: not (folder / "rebuilding").exists(), "the journal is complete", 120)
+    owner.check_nothing_is_lost()
+
+
 def test_postgresql_is_filled_from_the_queue_and_the_last_backup(owner: Owner, tmp_path: Path) -> None:
     Image.new("RGB", (80, 120), "teal").save(tmp_path / "dune.jpg")
     owner.run("books", "cover", "dune", tmp_path / "dune.jpg")
@@ -164,7 +197,7 @@ def test_the_back_office_gets_a_new_password(owner: Owner) -> None:
     with owner.losing_disk(BACK_OFFICE):
         owner.sell()
     with httpx.Client(timeout=120, trust_env=False) as browser:
-        eventually(lambda: (owner.system.data_directory / BACK_OFFICE).exists(), "the back office has started")
+        eventually((owner.system.data_directory / BACK_OFFICE).exists, "the back office has started")
         owner.wait_until_healthy()
         link = owner.system.back_office_link()
         token = re.findall(r'name="csrf_token" value="(.*?)"', browser.get(link).text)[0]
