@@ -11,6 +11,8 @@ from playwright.sync_api import Browser, Page
 from bookstore.testing.running import RunningSystem
 from tests.page.visit import defects_of, open_shop
 from tests.support.chromium import SCREENSHOTS, launched_chromium
+from tests.support.fake_stripe import FakeStripe
+from tests.support.mail_server import MailServer
 
 _T = TypeVar("_T")
 
@@ -29,6 +31,18 @@ def page(browser: Browser, system: RunningSystem) -> Iterator[Page]:
     yield page
     page.context.close()
     assert defects == []
+
+
+@pytest.fixture
+def stripe() -> Iterator[FakeStripe]:
+    with FakeStripe() as stripe:
+        yield stripe
+
+
+@pytest.fixture
+def mail() -> Iterator[MailServer]:
+    with MailServer() as server:
+        yield server
 
 
 @pytest.fixture

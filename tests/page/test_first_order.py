@@ -76,18 +76,6 @@ def run(commands: str, system: RunningSystem, directory: Path) -> str:
 
 
 @pytest.fixture
-def stripe() -> Iterator[FakeStripe]:
-    with FakeStripe() as stripe:
-        yield stripe
-
-
-@pytest.fixture
-def mail() -> Iterator[MailServer]:
-    with MailServer() as server:
-        yield server
-
-
-@pytest.fixture
 def system(tmp_path: Path, stripe: FakeStripe, mail: MailServer) -> Iterator[RunningSystem]:
     """The shop of the guide's first step, on free ports."""
     variables = {"STRIPE_SECRET_KEY": stripe.key, "STRIPE_API_BASE": stripe.url}

@@ -8,11 +8,10 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
-from tests.page.visit import expect_approved, expect_rejected, open_shop, order
+from tests.page.visit import expect_approved, expect_rejected, open_shop, order, violations
 from tests.support.chromium import needs_chromium
 
 pytestmark = [pytest.mark.system, needs_chromium]
@@ -112,12 +111,3 @@ def test_every_state_fits_the_screen_and_is_accessible(
 def test_axe_detects_a_deliberate_violation(page: Page) -> None:
     page.evaluate("document.documentElement.removeAttribute('lang')")
     assert violations(page) == ["html-has-lang: html"]
-
-
-def violations(page: Page) -> list[str]:
-    """Returns the rule and location of each accessibility violation that axe finds."""
-    found = Axe().run(page).response["violations"]
-    return [
-        f"{violation['id']}: {', '.join(str(part) for node in violation['nodes'] for part in node['target'])}"
-        for violation in found
-    ]
