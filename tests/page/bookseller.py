@@ -3,10 +3,10 @@
 from pathlib import Path
 from typing import Final
 
-from playwright.sync_api import Browser, Locator, Page, ViewportSize, expect
+from playwright.sync_api import Browser, Locator, ViewportSize, expect
 
 from tests.page.visit import defects_of, violations
-from tests.support.chromium import new_page
+from tests.support.chromium import TIMEOUT_MS, new_page
 from tests.support.waiting import eventually
 
 DESKTOP: Final = ViewportSize(width=1280, height=800)
@@ -25,11 +25,13 @@ class Bookseller:
     def open(self, entry: str, *links: str) -> None:
         """Opens an entry of the menu, and follows links from there."""
         self.page.get_by_role("navigation", name="Main").get_by_role("link", name=entry).click()
+        self.page.wait_for_load_state()
         for link in links:
             self.follow(link)
 
     def follow(self, link: str) -> None:
         self.main.get_by_role("link", name=link, exact=True).first.click()
+        self.page.wait_for_load_state()
 
     def fill(self, values: dict[str, str], within: Locator | None = None) -> None:
         """Fills in fields by their labels."""
@@ -46,8 +48,19 @@ class Bookseller:
         for text in texts:
             expect(self.main).to_contain_text(text, use_inner_text=True)
 
+    def reloads_until(self, *texts: str) -> None:
+        """Waits for what the shop does in the background. Today also omits a part that is slow to load."""
+
+        def is_shown() -> bool:
+            shown = self.main.inner_text()
+            if not (has_all := all(text in shown for text in texts)):
+                self.page.reload()
+            return has_all
+
+        eventually(is_shown, f"the page shows {texts}", TIMEOUT_MS / 1_000)
+
     def look(self, name: str) -> None:
-        """Checks the page on both screens, and saves screenshots. The other screen is checked in dark mode."""
+        """Checks the page on both screens, and saves a screenshot. The other screen is checked in dark mode."""
         page = self.page
         page.wait_for_load_state()
         own = page.viewport_size
@@ -56,11 +69,11 @@ class Bookseller:
         for size in (PHONE if own == DESKTOP else DESKTOP, own):
             page.set_viewport_size(size)
             page.emulate_media(color_scheme="light" if size == own else "dark")
-            where = f"office-{name}-{size['width']}"
-            page.screenshot(path=self._screenshots / f"{where}.png", full_page=True, caret="initial")
+            where = f"{name} at {size['width']} px"
             self.defects += [f"{where}: {violation}" for violation in violations(page)]
             if page.evaluate("document.documentElement.scrollWidth") > size["width"]:
                 self.defects.append(f"{where}: the page is wider than the screen")
+        page.screenshot(path=self._screenshots / f"office-{name}.png", full_page=True, caret="initial")
 
     @property
     def main(self) -> Locator:
@@ -70,8 +83,3 @@ class Bookseller:
 def marked(*labels: str) -> dict[str, str]:
     """Returns a value with markup for each field."""
     return {label: f"{label} {MARKUP}" for label in labels}
-
-
-def reload_until(page: Page, text: str) -> None:
-    """Waits for something that the shop does in the background."""
-    eventually(lambda: page.reload() and text in page.locator("body").inner_text(), f"the page shows {text}")

@@ -16,7 +16,7 @@ from PIL import Image
 from playwright.sync_api import Browser, FilePayload, expect
 
 from bookstore.testing.running import RunningSystem
-from tests.page.bookseller import MARKUP, PHONE, Bookseller, marked, reload_until
+from tests.page.bookseller import MARKUP, PHONE, Bookseller, marked
 from tests.page.visit import open_shop, order
 from tests.support.chromium import TIMEOUT_MS, hook, needs_chromium
 from tests.support.fake_stripe import FakeStripe
@@ -56,8 +56,8 @@ def test_a_day_in_the_shop(
 
     owner.page.set_viewport_size(PHONE)
     owner.open("Today")
-    reload_until(owner.page, "£27.90 from 1 paid order")
-    owner.sees("To pack\n1", "Unpaid\n1")
+    owner.reloads_until("£27.90 from 1 paid order", "To pack\n1", "Unpaid\n1")
+    expect(owner.main).not_to_contain_text("€")
     owner.look("today")
     approve_and_mark_paid(owner, by_transfer)
     correct_and_ship(owner, by_card)
@@ -74,13 +74,13 @@ def test_a_day_in_the_shop(
 def log_in(owner: Bookseller, link: str) -> None:
     owner.page.goto(link)
     owner.look("password")
-    password = dict.fromkeys(("New password", "Repeat the password"), MARKUP)
-    owner.fill(password)
-    owner.press("Set password", "Your shop is in test mode")
+    owner.fill({"New password": MARKUP, "Repeat the password": MARKUP})
+    owner.press("Set password", "Low stock")
     owner.page.get_by_role("button", name="Log out").click()
     owner.fill({"Password": MARKUP, "Your name (optional)": MARKUP})
     owner.look("login")
-    owner.press("Log in", "There is nothing to pack.")
+    owner.press("Log in", "Low stock")
+    owner.reloads_until("Your shop is in test mode", "There is nothing to pack.")
     owner.look("today-empty")
     for entry, text in {"Orders": "No orders yet", "Books": "Add your first books", "Accounts": "No sales"}.items():
         owner.open(entry)
@@ -89,7 +89,7 @@ def log_in(owner: Bookseller, link: str) -> None:
 
 
 def describe_the_shop(owner: Bookseller, url: str) -> None:
-    owner.open("Today", "Finish setting up your shop", "Enter your shop’s details")
+    owner.open("Settings", "Enter your shop’s details")
     owner.fill(marked("Shop name", "Postal address", "Email address", "Phone", "Web address", "Time zone"))
     owner.press("Save", "is not one plain email address")
     owner.look("details")
@@ -243,7 +243,7 @@ def refund_and_erase(owner: Bookseller, number: str) -> None:
     owner.page.get_by_label(f"Copies of {EMMA}").fill("1")
     owner.look("refund")
     owner.press("Refund", f"£12.50 for order {number}.")
-    reload_until(owner.page, "Partly refunded")
+    owner.reloads_until("Partly refunded")
     owner.sees(f"Reason for the refund {MARKUP}")
     owner.look("order")
     owner.page.get_by_text("Erase personal data").click()
@@ -258,7 +258,7 @@ def close_the_day(owner: Bookseller) -> None:
     owner.fill({"First day": str(datetime.now(UTC).date() - timedelta(days=1))})
     with owner.page.expect_navigation():
         owner.page.get_by_role("button", name="Show totals").click()
-    reload_until(owner.page, "Net sales\n£468.30")
+    owner.reloads_until("Net sales\n£468.30")
     owner.look("accounts")
     with owner.page.expect_download() as download:
         owner.page.get_by_role("button", name="Download CSV").click()
