@@ -341,6 +341,14 @@ async def test_events_come_in_bounded_pages_without_a_gap(provider, stripe, monk
     assert tuple(entry for page in pages for entry in page.entries) == everything.entries
 
 
+async def test_events_start_over_if_stripe_no_longer_knows_the_cursor(provider, stripe) -> None:
+    await paid(provider, stripe)
+    stripe.advance(2 * DAY_S)
+    billed = await paid(provider, stripe)
+    page = await provider.events(int((time.time() + DAY_S) * 1_000), "evt_expired")
+    assert ([order_id for order_id, _ in page.entries], page.next) == ([billed.order.order_id], "")
+
+
 async def test_foreign_and_strange_events_are_skipped(provider, stripe) -> None:
     line = {"quantity": 1, "price_data": {"currency": "usd", "unit_amount": 900, "product_data": {"name": "Tea"}}}
     tags = {"metadata": {"order_id": "1041"}}
