@@ -20,7 +20,9 @@ async def list_commits(archive: Any, election: Election, after: int) -> ListComm
     if page.orders and page.orders[-1].position >= election.decisions.finished_below:
         # A deposed leader could lack a decision that is not fully acknowledged. Only the leader can record this no-op.
         await election.record([PublishFinished(0)], epoch=election.status.epoch)
-    response = ListCommitsResponse(next=page.next, finished_below=election.decisions.finished_below)
+    response = ListCommitsResponse(
+        next=page.next, finished_below=election.decisions.finished_below, is_partial=page.is_partial
+    )
     for record in page.orders:
         decision = election.decisions.decision(record.order_id)
         is_undecided = decision is None and record.state == OrderRecord.STATE_PENDING

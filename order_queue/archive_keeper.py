@@ -4,7 +4,7 @@
 |---|---|
 | is slow or down | clears nothing for eviction, so the orders stay in the queue |
 | has restarted, perhaps empty or from an old copy | compares every order in the queue, and writes those that differ |
-| lacks orders that were evicted | counts them and raises an alarm, until they are restored from a backup |
+| lacks orders that were evicted | counts them and raises an alarm, until the loss is repaired or accepted |
 
 Writes are idempotent and never replace a newer row, so a deposed leader does no harm.
 """
@@ -21,6 +21,7 @@ from order_queue.wakeups import UNRECORDED, Wakeups
 from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
+from utils.rpc.errors import FailedPrecondition
 
 log = get_logger()
 
@@ -42,7 +43,7 @@ class ArchiveKeeper:
         self._compared: tuple[int, str] | None = None
         # PostgreSQL must have `_expected` orders that were completed up to the log index `_expected_at`.
         self._expected = self._expected_at = 0
-        # The number of evicted orders that PostgreSQL lacks.
+        # The number of evicted orders that PostgreSQL lacks, without those whose loss is accepted.
         self.missing = 0
 
     async def run(self) -> None:
@@ -69,10 +70,27 @@ class ArchiveKeeper:
                 await self._compare_all()
             elif not self.missing:
                 return
-            missing = max(0, self._expected - await self._store.count_completed(self._expected_at))
+            lost = max(0, self._expected - await self._store.count_completed(self._expected_at))
+            accepted = (await self._store.last_backup()).accepted_loss
+            if lost < accepted:
+                # Orders were restored after all. The surplus would hide a later loss.
+                await self._store.set_accepted_loss(lost)
+            missing = max(0, lost - accepted)
             if missing > self.missing:
                 log.error("alarm: PostgreSQL has lost order records; restore them from a backup", orders=missing)
             self._compared, self.missing = now, missing
+
+    async def accept_loss(self, orders: int) -> None:
+        """Stops counting the missing orders, if there are any. Raises FailedPrecondition unless they are `orders`."""
+        await self.check(thorough=True)
+        async with self._lock:
+            if not self.missing:
+                return
+            if orders != self.missing:
+                raise FailedPrecondition(f"the number of lost orders is {self.missing}, not {orders}")
+            await self._store.set_accepted_loss((await self._store.last_backup()).accepted_loss + orders)
+            self.missing = 0
+        log.warning("the owner has accepted the loss of order records", orders=orders)
 
     async def clear_for_eviction(self, up_to_index: int, orders_max: int, *, is_forced: bool) -> int:
         """Returns the index up to which orders may be evicted, after making sure that PostgreSQL has them.
@@ -93,7 +111,9 @@ class ArchiveKeeper:
     async def last_backup(self) -> LastBackup:
         last = await self._store.last_backup()
         evicted = self._machine.completed_count - self._machine.remembered_count
-        return last if last.finished_at_ms else LastBackup(unprotected=max(0, evicted - self.missing))
+        if last.finished_at_ms:
+            return last
+        return LastBackup(unprotected=max(0, evicted - self.missing - last.accepted_loss))
 
     async def record_backup(self, up_to_index: int) -> None:
         await self.check()

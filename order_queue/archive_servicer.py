@@ -24,7 +24,9 @@ class ArchiveServicer(ListingServicer, archive_pb2_grpc.ArchiveServiceServicer):
 
     async def CheckArchive(self, request: pb.CheckArchiveRequest, context: Any) -> pb.CheckArchiveResponse:
         await self._confirm_leadership(context)
-        response = pb.CheckArchiveResponse(is_live=self._machine.is_live)
+        response = pb.CheckArchiveResponse(
+            is_live=self._machine.is_live, evicted_ids=filter(self._machine.is_evicted, request.order_ids)
+        )
         if self._keeper is not None:
             unrecorded = self._machine.first_unrecorded_index
             response.recorded_up_to = unrecorded - 1 if unrecorded else self._node.status.last_applied
@@ -44,18 +46,25 @@ class ArchiveServicer(ListingServicer, archive_pb2_grpc.ArchiveServiceServicer):
                 await self._keeper.record_backup(request.recorded_up_to)
         return pb.RecordBackupResponse()
 
-    async def ListOutcomes(
-        self, request: fulfilment_pb2.ListOrdersRequest, context: Any
-    ) -> fulfilment_pb2.ListOrdersResponse:
+    async def AcceptLoss(self, request: pb.AcceptLossRequest, context: Any) -> pb.AcceptLossResponse:
         await self._confirm_leadership(context)
+        if self._keeper is not None:
+            with _postgres_errors():
+                await self._keeper.accept_loss(request.orders)
+        return pb.AcceptLossResponse()
+
+    async def ListOutcomes(self, request: fulfilment_pb2.ListOrdersRequest, context: Any) -> pb.ListOutcomesResponse:
+        await self._confirm_leadership(context)
+        is_partial = False
         if self._keeper is not None and self._machine.completed_count:
             # A PostgreSQL that has just lost its disk would otherwise pass for a shop without orders.
             with _postgres_errors():
                 await self._keeper.check()
+            is_partial = self._keeper.missing > 0
         page = await self.ListOrders(fulfilment_pb2.ListOrdersRequest(after=request.after), context)
         for record in page.orders:
             record.ClearField("delivery")
-        return page
+        return pb.ListOutcomesResponse(orders=page.orders, next=page.next, is_partial=is_partial)
 
 
 @contextlib.contextmanager

@@ -7,20 +7,25 @@ import msgspec
 
 from order_queue.record_store import RecordStore
 
-# The table is lost together with the orders, after which the shop acts as if it had no backup. That is the safe side,
-# so the table needs neither a replica nor a place in a backup.
+# The table is lost together with the orders, after which the shop acts as if it had no backup and had accepted no
+# loss. That is the safe side, so the table needs neither a replica nor a place in a backup.
 _LAST_BACKUP: Final = """
 CREATE TABLE IF NOT EXISTS last_backup (
     is_only_row    boolean PRIMARY KEY DEFAULT true CHECK (is_only_row),
     finished_at_ms bigint NOT NULL,
     up_to_index    bigint NOT NULL,
-    unprotected    bigint NOT NULL
+    unprotected    bigint NOT NULL,
+    accepted_loss  bigint NOT NULL DEFAULT 0
 )
 """
 _RECORD_BACKUP: Final = """
 INSERT INTO last_backup VALUES (true, extract(epoch FROM now()) * 1000, %s, 0) ON CONFLICT (is_only_row) DO UPDATE
 SET finished_at_ms = EXCLUDED.finished_at_ms, up_to_index = EXCLUDED.up_to_index, unprotected = 0
 WHERE last_backup.up_to_index <= EXCLUDED.up_to_index
+"""
+_ACCEPT_LOSS: Final = """
+INSERT INTO last_backup VALUES (true, 0, 0, 0, %s) ON CONFLICT (is_only_row) DO UPDATE
+SET accepted_loss = EXCLUDED.accepted_loss
 """
 _INCARNATION: Final = "SELECT concat(pg_postmaster_start_time(), pg_relation_filenode('order_records')) AS incarnation"
 _CHANGED: Final = """
@@ -35,6 +40,8 @@ class LastBackup(msgspec.Struct, frozen=True):
     up_to_index: int = 0
     # The number of orders that were evicted with a later change.
     unprotected: int = 0
+    # The number of lost orders that, according to the owner, no backup has.
+    accepted_loss: int = 0
 
 
 class ArchiveStore(RecordStore):
@@ -69,6 +76,10 @@ class ArchiveStore(RecordStore):
     async def record_backup(self, up_to_index: int) -> None:
         async with self._cursor() as cursor:
             await cursor.execute(_RECORD_BACKUP, (up_to_index,))
+
+    async def set_accepted_loss(self, orders: int) -> None:
+        async with self._cursor() as cursor:
+            await cursor.execute(_ACCEPT_LOSS, (orders,))
 
     async def add_unprotected(self, orders: int) -> None:
         async with self._cursor() as cursor:

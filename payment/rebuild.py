@@ -7,6 +7,7 @@ none. A lost vote needs no repair unless it led to a commit.
 | what happens | the result |
 |---|---|
 | The executors, the queue or PostgreSQL is slow or down. | The page is requested again. |
+| PostgreSQL has lost orders. | The rebuild adds the others, and starts over once the loss is repaired or accepted. |
 | This process crashes. | The marker file is still there, so the rebuild starts over. Every step is idempotent. |
 | A vote or a refund from the lost journal takes effect later. | Unsettled orders are read again until they settle. |
 """
@@ -68,11 +69,20 @@ class Rebuild:
 
     async def run(self, coordinator: Any) -> None:
         """Returns once the journal has every committed order. `coordinator` is a stub of CoordinatorService."""
+        while not await self._restore_listed(coordinator):
+            # The owner may take days, and each request makes the queue count the records.
+            while (await self._restore_page(coordinator, 0)).is_partial:  # noqa: ASYNC110 - another process changes it
+                await asyncio.sleep(5 * _PAUSE_S_MAX)
+        log.info("the journal is complete", restored=self._restored)
+
+    async def _restore_listed(self, coordinator: Any) -> bool:
+        """Returns False if the list lacked orders that PostgreSQL has lost."""
         page = await self._restore_page(coordinator, 0)
-        unsettled = set(page.unsettled)
+        unsettled, is_partial = set(page.unsettled), page.is_partial
         while page.next:
             page = await self._restore_page(coordinator, page.next)
             unsettled.update(page.unsettled)
+            is_partial |= page.is_partial
         # Later orders are not followed, because this journal has had their votes from the start.
         while waiting := sorted(unsettled):
             await asyncio.sleep(_PAUSE_S_MAX)
@@ -81,7 +91,8 @@ class Rebuild:
                 read = {position for position in waiting if not page.next or position <= page.next}
                 unsettled -= read - set(page.unsettled)
                 waiting = waiting[len(read) :]
-        log.info("the journal is complete", restored=self._restored)
+                is_partial |= page.is_partial
+        return not is_partial
 
     async def _restore_page(self, coordinator: Any, after: int) -> pb.ListCommitsResponse:
         tries = 0

@@ -1,6 +1,7 @@
 """`python -m bookstore audit`: checks that the orders agree with the payments, refunds and reservations.
 
     python -m bookstore audit
+    python -m bookstore audit --accept-lost-orders 12
 
 The shop keeps selling meanwhile. With Stripe, the audit also lists payments there that no order knows. The exit status
 is 0 if everything agrees, 1 if there is a mismatch, and 2 if the audit could not be completed.
@@ -14,6 +15,7 @@ from typing import Final, NoReturn
 from bookstore.cli import hints
 from bookstore.cli.nodes import Commands, addressed_nodes, error_text
 from bookstore.launcher.system import PAYMENT
+from bookstore.shop import health
 from bookstore.shop.audit import audit
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
@@ -23,12 +25,25 @@ _INCOMPLETE: Final = 2
 
 
 def add_parser(commands: Commands) -> None:
-    commands.add_parser(
+    parser = commands.add_parser(
         "audit",
         help="check the orders against payments, refunds and reservations",
         description=hints.description(__doc__),
         formatter_class=argparse.RawDescriptionHelpFormatter,
-    ).set_defaults(run=run)
+    )
+    parser.add_argument(
+        "--accept-lost-orders",
+        type=_count,
+        metavar="COUNT",
+        help="instead of auditing, stop reporting the orders that PostgreSQL has lost and no backup has",
+    )
+    parser.set_defaults(run=run)
+
+
+def _count(text: str) -> int:
+    if not text.isdecimal() or not 0 < int(text) < 2**63:
+        raise argparse.ArgumentTypeError("expected the number of lost orders that the audit reports")
+    return int(text)
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
@@ -39,6 +54,9 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     except SystemExit as stopped:
         _give_up(str(stopped.code))
     with Shop(queue_nodes=queue, database_nodes=database, payment_node=payment) as shop:
+        if arguments.accept_lost_orders:
+            _accept_loss(shop, arguments.accept_lost_orders)
+            return
         try:
             report = audit(shop)
         except ShopError as error:
@@ -48,6 +66,14 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     print(f"Orders: {report.orders:,}. Payments: {report.payments:,}. Mismatches: {len(report.mismatches):,}.")
     if report.mismatches:
         sys.exit(_MISMATCH)
+
+
+def _accept_loss(shop: Shop, orders: int) -> None:
+    try:
+        health.accept_loss(shop, orders)
+    except ShopError as error:
+        _give_up(f"The loss could not be accepted: {error_text(error)}")
+    print("No lost order is reported any more. Make a backup now.")
 
 
 def _give_up(message: str) -> NoReturn:

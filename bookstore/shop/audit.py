@@ -6,6 +6,7 @@ again. A difference counts only if its order was the same both times, because th
 
 import contextlib
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 import msgspec
 
@@ -19,6 +20,7 @@ from bookstore.shop.audit_sources import (
     read_reservations,
 )
 from bookstore.shop.connection import Shop
+from bookstore.shop.errors import UnavailableError
 from bookstore.shop.orders import iter_orders
 from bookstore.shop.settings import read_settings
 from utils.domain import audit as rules, bill_events
@@ -27,6 +29,8 @@ from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.money_text import display_amount
 from utils.rpc.convert import order_record_from_proto
+
+_IDS_PER_CALL: Final = 1_000
 
 
 class Mismatch(msgspec.Struct, frozen=True):
@@ -81,8 +85,11 @@ def audit(shop: Shop) -> Report:
         orders[record.order_id] = _facts(record)
         if record.order is not None and record.order.terms is not None:
             shop_names.add(record.order.terms.shop_name)
-    sources = _Sources(read_journal(shop), read_reservations(shop), read_ledger(shop), shop_names)
-    journal, paid = sources.journal, sources.ledger.payments if sources.ledger else {}
+    if (journal := read_journal(shop)) is None:
+        advice = _loss_advice(archive.missing) if archive.missing else "try again later"
+        raise UnavailableError(f"the payment service is rebuilding its journal: {advice}")
+    sources = _Sources(journal, read_reservations(shop), read_ledger(shop), shop_names)
+    paid = sources.ledger.payments if sources.ledger else {}
     unknown = (journal.captures.keys() | journal.held | sources.reserved | paid.keys()) - orders.keys()
     suspects = {
         order_id: broken
@@ -90,12 +97,30 @@ def audit(shop: Shop) -> Report:
         if (broken := list(_check(order_id, orders.get(order_id, _Facts()), sources)))
     }
     mismatches, changing = _confirm(shop, suspects, orders)
+    lost = _accepted_as_lost(shop, [it.order_id for it in mismatches if not it.number])
+    mismatches = [it for it in mismatches if it.order_id not in lost or it.rule in (Rule.RESERVED, Rule.HELD)]
     if archive.missing:
-        detail = f"PostgreSQL has lost {archive.missing:,}; `restore --records` brings back those that a backup has"
-        mismatches.insert(0, Mismatch(Rule.NOT_RECORDED, "", "", detail))
+        mismatches.insert(0, Mismatch(Rule.NOT_RECORDED, "", "", _loss_advice(archive.missing)))
     notes = [problem.text for problem in health.archive_problems(archive)]
-    notes += _notes(orders, sources, changing)
+    notes += _notes(orders, sources, changing, len(lost))
     return Report(len(orders), len(journal.captures) + sum(map(len, paid.values())), mismatches, notes)
+
+
+def _loss_advice(missing: int) -> str:
+    return (
+        f"PostgreSQL has lost {missing:,}; `restore --records` brings back the orders that a backup has."
+        f" If no backup has them, run `audit --accept-lost-orders {missing}`"
+    )
+
+
+def _accepted_as_lost(shop: Shop, unlisted: Sequence[str]) -> set[str]:
+    """The queue keeps the id of every evicted order, which tells a lost order from one that never existed."""
+    lost: set[str] = set()
+    for start in range(0, len(unlisted), _IDS_PER_CALL):
+        archive = health.check_archive(shop, order_ids=unlisted[start : start + _IDS_PER_CALL])
+        if not archive.missing:
+            lost.update(archive.evicted_ids)
+    return lost
 
 
 def _records(shop: Shop) -> Iterator[OrderRecord]:
@@ -175,7 +200,7 @@ def _is_behind(record: OrderRecord, events: Sequence[bill_events.BillEvent]) -> 
     return False
 
 
-def _notes(orders: dict[str, _Facts], sources: _Sources, changing: int) -> Iterator[str]:
+def _notes(orders: dict[str, _Facts], sources: _Sources, changing: int, lost: int) -> Iterator[str]:
     ledger = sources.ledger
     modes = [order.is_sandbox for order in orders.values() if order.is_sandbox is not None]
     foreign = [
@@ -186,11 +211,10 @@ def _notes(orders: dict[str, _Facts], sources: _Sources, changing: int) -> Itera
     ]
     for count, what in (
         (changing + sum(it.is_pending or it.refund_code == "" for it in orders.values()), "orders in progress"),
+        (lost, "payments for lost orders"),
         (len(modes) if ledger is None else 0, "orders with Stripe, because STRIPE_SECRET_KEY is not set"),
         (modes.count(not ledger.is_sandbox) if ledger else 0, "orders from Stripe's other mode (sandbox or live)"),
         (len(foreign), f"payments at Stripe to other shops: {', '.join(sorted({it.shop_name for it in foreign}))}"),
     ):
         if count:
             yield f"Not checked: {what} ({count:,})."
-    if sources.journal.is_rebuilding:
-        yield "The payment service is still comparing its new journal with the orders, so captures may be missing."

@@ -24,7 +24,6 @@ class Journal(msgspec.Struct, frozen=True):
 
     captures: dict[str, Capture]
     held: set[str]
-    is_rebuilding: bool
 
 
 class Ledger(msgspec.Struct, frozen=True):
@@ -35,14 +34,15 @@ class Ledger(msgspec.Struct, frozen=True):
     is_sandbox: bool
 
 
-def read_journal(shop: Shop) -> Journal:
+def read_journal(shop: Shop) -> Journal | None:
+    """Returns None if the service is rebuilding its journal, which may then lack any capture."""
     page = shop.run(shop.payments.ListCaptures, ListCapturesRequest(), timeout=TIMEOUT_S)
-    journal = Journal({}, set(page.held_order_ids), page.is_rebuilding)
-    while page.captures:
+    journal = Journal({}, set(page.held_order_ids))
+    while page.captures and not page.is_rebuilding:
         journal.captures.update((capture.order_id, capture) for capture in page.captures)
         request = ListCapturesRequest(after_order_id=page.captures[-1].order_id)
         page = shop.run(shop.payments.ListCaptures, request, timeout=TIMEOUT_S)
-    return journal
+    return None if page.is_rebuilding else journal
 
 
 def read_reservations(shop: Shop) -> set[str]:

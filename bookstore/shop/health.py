@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import time
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Literal
 
@@ -12,7 +13,7 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from utils.config import variable
-from utils.pb.archive_pb2 import CheckArchiveRequest, CheckArchiveResponse, RecordBackupRequest
+from utils.pb.archive_pb2 import AcceptLossRequest, CheckArchiveRequest, CheckArchiveResponse, RecordBackupRequest
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 
@@ -64,9 +65,9 @@ def problems(shop: Shop, nodes: Nodes) -> list[Problem]:
     return shop.run(ask_all)
 
 
-def check_archive(shop: Shop, *, thorough: bool = False) -> CheckArchiveResponse:
+def check_archive(shop: Shop, *, thorough: bool = False, order_ids: Sequence[str] = ()) -> CheckArchiveResponse:
     """Has the queue write again what PostgreSQL lacks. Returns what is still missing, and what a backup would cover."""
-    request = CheckArchiveRequest(thorough=thorough)
+    request = CheckArchiveRequest(thorough=thorough, order_ids=order_ids)
     status: CheckArchiveResponse = shop.run(shop.archive.CheckArchive, request, timeout=_ARCHIVE_TIMEOUT_S)
     return status
 
@@ -74,6 +75,11 @@ def check_archive(shop: Shop, *, thorough: bool = False) -> CheckArchiveResponse
 def record_backup(shop: Shop, recorded_up_to: int) -> None:
     """Records a finished backup. `recorded_up_to` is from a `check_archive` that returned before the backup began."""
     shop.run(shop.archive.RecordBackup, RecordBackupRequest(recorded_up_to=recorded_up_to), timeout=_ARCHIVE_TIMEOUT_S)
+
+
+def accept_loss(shop: Shop, orders: int) -> None:
+    """Stops reporting the orders that PostgreSQL has lost. Raises RefusedError if their number is not `orders`."""
+    shop.run(shop.archive.AcceptLoss, AcceptLossRequest(orders=orders), timeout=_ARCHIVE_TIMEOUT_S)
 
 
 def last_backup_ms(shop: Shop) -> int:

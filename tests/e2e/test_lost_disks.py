@@ -204,3 +204,21 @@ def test_the_back_office_gets_a_new_password(owner: Owner) -> None:
         browser.post(link, data={"csrf_token": token, "password": "a new password", "repeated": "a new password"})
         assert browser.get(f"{owner.system.back_office}activity/").status_code == 200
     owner.check_nothing_is_lost()
+
+
+def test_without_a_backup_the_owner_accepts_the_loss_and_payments_rebuild_completes(owner: Owner) -> None:
+    """This test comes last, because it loses orders for good."""
+    owner.system.stop()
+    for process in (POSTGRES, PAYMENT):
+        shutil.rmtree(owner.system.data_directory / process)
+    owner.system.start()
+    owner.wait_until_healthy()
+    owner.sell()
+    refused = owner.attempt("audit")
+    assert refused.returncode == 2
+    (lost,) = map(int, re.findall(r"--accept-lost-orders (\d+)", refused.stderr))
+    owner.run("audit", "--accept-lost-orders", lost + 1, status=2)
+    owner.run("audit", "--accept-lost-orders", lost)
+    eventually(lambda: not (owner.system.data_directory / PAYMENT / "rebuilding").exists(), "the journal is complete")
+    left = len(owner.codes) - lost
+    assert f"Orders: {left:,}. Payments: {left:,}. Mismatches: 0." in owner.run("audit")

@@ -3,8 +3,11 @@
 isort:skip_file
 """
 
+from collections import abc as _abc
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+from utils.pb import order_queue_pb2 as _order_queue_pb2
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -25,16 +28,22 @@ class CheckArchiveRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     THOROUGH_FIELD_NUMBER: _builtins.int
+    ORDER_IDS_FIELD_NUMBER: _builtins.int
     thorough: _builtins.bool
     """If false, the orders are compared only if PostgreSQL has restarted or the leader has changed since the last time."""
+    @_builtins.property
+    def order_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The orders to look up for `evicted_ids`."""
+
     def __init__(
         self,
         *,
         thorough: _builtins.bool = ...,
+        order_ids: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["thorough", b"thorough"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["order_ids", b"order_ids", "thorough", b"thorough"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -49,15 +58,20 @@ class CheckArchiveResponse(_message.Message):
     UNPROTECTED_FIELD_NUMBER: _builtins.int
     LAST_BACKUP_MS_FIELD_NUMBER: _builtins.int
     IS_LIVE_FIELD_NUMBER: _builtins.int
+    EVICTED_IDS_FIELD_NUMBER: _builtins.int
     recorded_up_to: _builtins.int
     """PostgreSQL has every change up to this index of the queue's log, except for the `missing` orders."""
     missing: _builtins.int
-    """The number of evicted orders that PostgreSQL has lost. Only a backup can have them."""
+    """The number of evicted orders that PostgreSQL has lost, without those whose loss the owner has accepted."""
     unprotected: _builtins.int
     """The number of evicted orders whose latest change is in PostgreSQL, but in no backup."""
     last_backup_ms: _builtins.int
     """When the last backup finished, in Unix milliseconds, or 0 if none is recorded."""
     is_live: _builtins.bool
+    @_builtins.property
+    def evicted_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Those of `order_ids` that the queue has completed and evicted."""
+
     def __init__(
         self,
         *,
@@ -66,10 +80,11 @@ class CheckArchiveResponse(_message.Message):
         unprotected: _builtins.int = ...,
         last_backup_ms: _builtins.int = ...,
         is_live: _builtins.bool = ...,
+        evicted_ids: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["is_live", b"is_live", "last_backup_ms", b"last_backup_ms", "missing", b"missing", "recorded_up_to", b"recorded_up_to", "unprotected", b"unprotected"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["evicted_ids", b"evicted_ids", "is_live", b"is_live", "last_backup_ms", b"last_backup_ms", "missing", b"missing", "recorded_up_to", b"recorded_up_to", "unprotected", b"unprotected"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -109,3 +124,67 @@ class RecordBackupResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___RecordBackupResponse: _TypeAlias = RecordBackupResponse  # noqa: Y015
+
+@_typing.final
+class AcceptLossRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ORDERS_FIELD_NUMBER: _builtins.int
+    orders: _builtins.int
+    """Must equal `missing`, so that the owner accepts no more than they have seen."""
+    def __init__(
+        self,
+        *,
+        orders: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["orders", b"orders"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AcceptLossRequest: _TypeAlias = AcceptLossRequest  # noqa: Y015
+
+@_typing.final
+class AcceptLossResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AcceptLossResponse: _TypeAlias = AcceptLossResponse  # noqa: Y015
+
+@_typing.final
+class ListOutcomesResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ORDERS_FIELD_NUMBER: _builtins.int
+    NEXT_FIELD_NUMBER: _builtins.int
+    IS_PARTIAL_FIELD_NUMBER: _builtins.int
+    next: _builtins.int
+    is_partial: _builtins.bool
+    """True while orders are `missing`. A restore may still add orders to any page."""
+    @_builtins.property
+    def orders(self) -> _containers.RepeatedCompositeFieldContainer[_order_queue_pb2.OrderRecord]:
+        """See ListOrdersResponse."""
+
+    def __init__(
+        self,
+        *,
+        orders: _abc.Iterable[_order_queue_pb2.OrderRecord] | None = ...,
+        next: _builtins.int = ...,
+        is_partial: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["is_partial", b"is_partial", "next", b"next", "orders", b"orders"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListOutcomesResponse: _TypeAlias = ListOutcomesResponse  # noqa: Y015

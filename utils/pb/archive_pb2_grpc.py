@@ -46,10 +46,15 @@ class ArchiveServiceStub:
                 request_serializer=utils_dot_pb_dot_archive__pb2.RecordBackupRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_archive__pb2.RecordBackupResponse.FromString,
                 _registered_method=True)
+        self.AcceptLoss = channel.unary_unary(
+                '/bookstore.v1.ArchiveService/AcceptLoss',
+                request_serializer=utils_dot_pb_dot_archive__pb2.AcceptLossRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_archive__pb2.AcceptLossResponse.FromString,
+                _registered_method=True)
         self.ListOutcomes = channel.unary_unary(
                 '/bookstore.v1.ArchiveService/ListOutcomes',
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.ListOrdersRequest.SerializeToString,
-                response_deserializer=utils_dot_pb_dot_fulfilment__pb2.ListOrdersResponse.FromString,
+                response_deserializer=utils_dot_pb_dot_archive__pb2.ListOutcomesResponse.FromString,
                 _registered_method=True)
 
 
@@ -66,6 +71,13 @@ class ArchiveServiceServicer:
 
     def RecordBackup(self, request, context):
         """Records a finished backup, so that a live shop may evict the orders that are in it.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def AcceptLoss(self, request, context):
+        """Stops counting the orders that are missing now. Does nothing if none is missing.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -91,10 +103,15 @@ def add_ArchiveServiceServicer_to_server(servicer, server):
                     request_deserializer=utils_dot_pb_dot_archive__pb2.RecordBackupRequest.FromString,
                     response_serializer=utils_dot_pb_dot_archive__pb2.RecordBackupResponse.SerializeToString,
             ),
+            'AcceptLoss': grpc.unary_unary_rpc_method_handler(
+                    servicer.AcceptLoss,
+                    request_deserializer=utils_dot_pb_dot_archive__pb2.AcceptLossRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_archive__pb2.AcceptLossResponse.SerializeToString,
+            ),
             'ListOutcomes': grpc.unary_unary_rpc_method_handler(
                     servicer.ListOutcomes,
                     request_deserializer=utils_dot_pb_dot_fulfilment__pb2.ListOrdersRequest.FromString,
-                    response_serializer=utils_dot_pb_dot_fulfilment__pb2.ListOrdersResponse.SerializeToString,
+                    response_serializer=utils_dot_pb_dot_archive__pb2.ListOutcomesResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -163,6 +180,33 @@ class ArchiveService:
             _registered_method=True)
 
     @staticmethod
+    def AcceptLoss(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.ArchiveService/AcceptLoss',
+            utils_dot_pb_dot_archive__pb2.AcceptLossRequest.SerializeToString,
+            utils_dot_pb_dot_archive__pb2.AcceptLossResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
     def ListOutcomes(request,
             target,
             options=(),
@@ -178,7 +222,7 @@ class ArchiveService:
             target,
             '/bookstore.v1.ArchiveService/ListOutcomes',
             utils_dot_pb_dot_fulfilment__pb2.ListOrdersRequest.SerializeToString,
-            utils_dot_pb_dot_fulfilment__pb2.ListOrdersResponse.FromString,
+            utils_dot_pb_dot_archive__pb2.ListOutcomesResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -21,7 +21,9 @@ class ArchiveServiceStub:
     """Writes again the orders that the queue has and PostgreSQL lacks, and reports what is left."""
     RecordBackup: _aio.UnaryUnaryMultiCallable[_archive_pb2.RecordBackupRequest, _archive_pb2.RecordBackupResponse]
     """Records a finished backup, so that a live shop may evict the orders that are in it."""
-    ListOutcomes: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.ListOrdersRequest, _fulfilment_pb2.ListOrdersResponse]
+    AcceptLoss: _aio.UnaryUnaryMultiCallable[_archive_pb2.AcceptLossRequest, _archive_pb2.AcceptLossResponse]
+    """Stops counting the orders that are missing now. Does nothing if none is missing."""
+    ListOutcomes: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.ListOrdersRequest, _archive_pb2.ListOutcomesResponse]
     """Like ListOrders, but without the encrypted addresses, which the executors must not receive."""
 
 class ArchiveServiceServicer(metaclass=_abc_1.ABCMeta):
@@ -44,11 +46,19 @@ class ArchiveServiceServicer(metaclass=_abc_1.ABCMeta):
         """Records a finished backup, so that a live shop may evict the orders that are in it."""
 
     @_abc_1.abstractmethod
+    def AcceptLoss(
+        self,
+        request: _archive_pb2.AcceptLossRequest,
+        context: _aio.ServicerContext[_archive_pb2.AcceptLossRequest, _abc.Awaitable[_archive_pb2.AcceptLossResponse]],
+    ) -> _abc.Awaitable[_archive_pb2.AcceptLossResponse]:
+        """Stops counting the orders that are missing now. Does nothing if none is missing."""
+
+    @_abc_1.abstractmethod
     def ListOutcomes(
         self,
         request: _fulfilment_pb2.ListOrdersRequest,
-        context: _aio.ServicerContext[_fulfilment_pb2.ListOrdersRequest, _abc.Awaitable[_fulfilment_pb2.ListOrdersResponse]],
-    ) -> _abc.Awaitable[_fulfilment_pb2.ListOrdersResponse]:
+        context: _aio.ServicerContext[_fulfilment_pb2.ListOrdersRequest, _abc.Awaitable[_archive_pb2.ListOutcomesResponse]],
+    ) -> _abc.Awaitable[_archive_pb2.ListOutcomesResponse]:
         """Like ListOrders, but without the encrypted addresses, which the executors must not receive."""
 
 def add_ArchiveServiceServicer_to_server(servicer: ArchiveServiceServicer, server: _aio.Server) -> None: ...

@@ -575,10 +575,13 @@ class ListCommitsResponse(_message.Message):
     UNSETTLED_FIELD_NUMBER: _builtins.int
     NEXT_FIELD_NUMBER: _builtins.int
     FINISHED_BELOW_FIELD_NUMBER: _builtins.int
+    IS_PARTIAL_FIELD_NUMBER: _builtins.int
     next: _builtins.int
     """The `after` for the next page, or 0 if this is the last page."""
     finished_below: _builtins.int
     """See PrepareRequest."""
+    is_partial: _builtins.bool
+    """True while PostgreSQL has lost orders that may still be restored."""
     @_builtins.property
     def orders(self) -> _containers.RepeatedCompositeFieldContainer[Global___CommittedOrder]: ...
     @_builtins.property
@@ -594,10 +597,11 @@ class ListCommitsResponse(_message.Message):
         unsettled: _abc.Iterable[_builtins.int] | None = ...,
         next: _builtins.int = ...,
         finished_below: _builtins.int = ...,
+        is_partial: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["finished_below", b"finished_below", "next", b"next", "orders", b"orders", "unsettled", b"unsettled"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["finished_below", b"finished_below", "is_partial", b"is_partial", "next", b"next", "orders", b"orders", "unsettled", b"unsettled"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -18,8 +18,8 @@ from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, Harness, started
-from utils.pb.archive_pb2 import CheckArchiveRequest, CheckArchiveResponse, RecordBackupRequest
-from utils.rpc.errors import InvalidArgument, Unavailable
+from utils.pb.archive_pb2 import AcceptLossRequest, CheckArchiveRequest, CheckArchiveResponse, RecordBackupRequest
+from utils.rpc.errors import FailedPrecondition, InvalidArgument, Unavailable
 
 
 class Queue(Harness):
@@ -47,6 +47,9 @@ class Queue(Harness):
 
     async def back_up(self, recorded_up_to: int) -> None:
         await self.service.RecordBackup(RecordBackupRequest(recorded_up_to=recorded_up_to), Context())
+
+    async def accept_loss(self, orders: int) -> None:
+        await self.service.AcceptLoss(AcceptLossRequest(orders=orders), Context())
 
     def sql(self, statement: str) -> list[Any]:
         with psycopg.connect(self.postgres.dsn, autocommit=True) as connection:
@@ -84,6 +87,31 @@ async def test_after_a_lost_disk_the_queue_writes_what_it_has_and_counts_the_res
     assert [entry["orders"] for entry in logs if entry["event"].startswith("alarm")] == [2]
     queue.sql("INSERT INTO order_records TABLE saved.records ON CONFLICT DO NOTHING; DROP SCHEMA saved CASCADE")
     assert (await queue.status()).missing == 0
+
+
+async def test_an_accepted_loss_stays_accepted_and_hides_no_later_loss(queue: Queue) -> None:
+    await queue.sell(1, 2, 3)
+    saved = [queue.machine.record(order_id) for order_id in queue.machine.completed_ids()]
+    await queue.evict_all()
+    queue.sql(f"DELETE FROM order_records WHERE order_id <> '{words.order_id(3)}'")
+    with pytest.raises(FailedPrecondition, match="is 2, not 1"):
+        await queue.accept_loss(1)
+    # The response to the first request may be lost.
+    for _ in range(2):
+        await queue.accept_loss(2)
+    status = await queue.status()
+    assert (status.missing, status.unprotected, status.last_backup_ms) == (0, 1, 0)
+    await queue.back_up(status.recorded_up_to)
+    next_leader = ArchiveKeeper(queue.consensus, queue.machine, queue.wakeups, queue.store)
+    await next_leader.check()
+    assert next_leader.missing == 0
+    queue.sql("DELETE FROM order_records")
+    assert (await queue.status(thorough=True)).missing == 1
+    # A backup turns up after all. A second loss of the same orders is a new loss.
+    await queue.store.write(saved)
+    assert (await queue.status()).missing == 0
+    queue.sql("DELETE FROM order_records")
+    assert (await queue.status(thorough=True)).missing == 3
 
 
 async def test_a_row_from_an_old_copy_is_brought_up_to_date_but_not_during_a_backup(queue: Queue) -> None:

@@ -5,6 +5,7 @@ import contextlib
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from msgspec.structs import replace
@@ -15,6 +16,7 @@ from bookstore.shop.audit import audit
 from bookstore.shop.connection import Shop
 from db_node.database_machine import OrderedCopies, Prepare
 from order_queue.archive_servicer import ArchiveServicer
+from order_queue.archive_store import LastBackup
 from order_queue.commands import ChangeBill, CompleteRefund
 from payment import stripe_provider
 from payment.config import StripeConfig
@@ -99,16 +101,16 @@ def stripe(books: Books, monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeStripe
 
 
 @pytest.fixture
-def command(books: Books, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Callable[[], Any]:
+def command(books: Books, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Callable[..., Any]:
     """Runs the command, and returns its exit status and the lines that it printed."""
     monkeypatch.setattr(cli, "addressed_nodes", lambda *_: ["unused:1"])
     monkeypatch.setattr(cli, "Shop", lambda **_: contextlib.nullcontext(books.shop))
 
-    def run() -> tuple[Any, list[str]]:
+    def run(accept_lost_orders: int | None = None) -> tuple[Any, list[str]]:
         status = 0
         capsys.readouterr()
         try:
-            cli.run(Path(), argparse.Namespace())
+            cli.run(Path(), argparse.Namespace(accept_lost_orders=accept_lost_orders))
         except SystemExit as stopped:
             status = stopped.code
         printed = capsys.readouterr()
@@ -183,6 +185,38 @@ def test_lost_records_are_a_mismatch(books: Books, monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(health, "check_archive", lambda *_, **__: CheckArchiveResponse(missing=3))
     (mismatch,) = audit(books.shop).mismatches
     assert str(mismatch).startswith("a completed order has no record: PostgreSQL has lost 3; `restore --records`")
+
+
+def test_after_a_loss_is_accepted_only_the_payments_of_the_lost_orders_are_excused(
+    books: Books, command: Callable[..., Any]
+) -> None:
+    books.approve(1)
+    books.capture(1)
+    books.queue.evict(1)
+    keeper = AsyncMock(missing=1, **{"last_backup.return_value": LastBackup()})
+    keeper.accept_loss.side_effect = lambda orders: setattr(keeper, "missing", keeper.missing - orders)
+    postgres = AsyncMock(**{"find.return_value": []})
+    books.shop.archive = books.shop.fulfilment = Stub(
+        ArchiveServicer(*books.queue.shared, archive=postgres, keeper=keeper)
+    )
+    assert command()[0] == 1
+    assert command(accept_lost_orders=1) == (0, ["No lost order is reported any more. Make a backup now."])
+    assert command() == (0, ["Not checked: payments for lost orders (1).", "Orders: 0. Payments: 1. Mismatches: 0."])
+    books.capture(2)
+    assert books.found() == [(2, Rule.CHARGED_FOR_NOTHING)]
+
+
+@pytest.mark.parametrize(("missing", "advice"), [(0, "try again later"), (3, "--accept-lost-orders 3")])
+def test_an_audit_during_payments_rebuild_is_incomplete(
+    books: Books, command: Callable[[], Any], monkeypatch: pytest.MonkeyPatch, missing: int, advice: str
+) -> None:
+    books.approve(1)
+    monkeypatch.setattr(health, "check_archive", lambda *_, **__: CheckArchiveResponse(missing=missing))
+    monkeypatch.setattr(books.payment.servicer, "_is_rebuilding", lambda: True)
+    status, lines = command()
+    assert status == 2
+    assert "the payment service is rebuilding its journal" in lines[-1]
+    assert advice in lines[-1]
 
 
 def test_bills_are_compared_with_stripe(books: Books, stripe: FakeStripe) -> None:

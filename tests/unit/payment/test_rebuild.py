@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from msgspec.structs import replace
@@ -142,6 +143,22 @@ async def test_a_refund_from_the_lost_journal_keeps_its_code(world: World) -> No
     world.queue.commit(CompleteRefund(words.order_id(1), code))
     await rebuilding
     assert [capture.refund_code for capture in await world.captures()] == [code]
+
+
+async def test_the_rebuild_waits_for_lost_order_records_but_restores_the_others(world: World) -> None:
+    await world.sell(1)
+    world.queue.evict(1)
+    await world.sell(2)
+    await world.lose_disk()
+    postgres, keeper = AsyncMock(**{"find.return_value": []}), AsyncMock(missing=1)
+    world.archive = Stub(ArchiveServicer(*world.queue.shared, archive=postgres, keeper=keeper))
+    rebuilding = asyncio.create_task(world.rebuild())
+    await eventually_async(lambda: rebuilding.done() or world.listings > 2, "the orders have been read")
+    assert not rebuilding.done()
+    assert [capture.order_id for capture in await world.captures()] == [words.order_id(2)]
+    postgres.find.return_value, keeper.missing = [world.queue.archive.records[words.order_id(1)]], 0
+    await rebuilding
+    assert (await world.refund(1)).startswith("REF-")
 
 
 async def test_an_intact_journal_is_left_alone(world: World) -> None:
