@@ -73,6 +73,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "bookstore.v1.ArchiveService": {
         "CheckArchive": _OWNER,
         "RecordBackup": (OPERATOR,),
+        "AcceptLoss": (OPERATOR,),
         "ListOutcomes": (ORDER_EXECUTOR,),
     },
     "bookstore.v1.BillService": {
