@@ -18,9 +18,12 @@ from werkzeug.test import TestResponse
 
 from bookstore.back_office.app import connect, create_app
 from bookstore.back_office.config import BackOfficeConfig
+from bookstore.back_office.pages import today
 from bookstore.back_office.store import Store
 from bookstore.shop import connection, health
 from order_queue.archive_servicer import ArchiveServicer
+from tests.support.speed import PATIENCE
+from tests.support.waiting import TIMEOUT_S
 from tests.unit.bookstore.local_database import LocalDatabase
 from tests.unit.bookstore.local_queue import KEY, LocalQueue
 
@@ -165,7 +168,8 @@ def local_office(folder: Path, **settings: Any) -> Iterator[LocalOffice]:
         mock.patch.object(connection, "DatabaseClient", database.client),
         mock.patch.object(connection, "ClusterChannel", return_value=queue),
         # The addresses are placeholders, so Today must not probe them.
-        mock.patch("bookstore.back_office.pages.today._nodes", health.Nodes),
+        mock.patch.object(today, "_nodes", health.Nodes),
+        mock.patch.object(today, "_WAIT_S", TIMEOUT_S * PATIENCE),
         connect(config) as shop,
     ):
         yield LocalOffice(config, shop, database, queue)
