@@ -33,6 +33,9 @@ def _shop_error(error: ShopError) -> ResponseReturnValue:
 def _http_error(error: HTTPException) -> ResponseReturnValue:
     status = error.code or 500
     if isinstance(error, CSRFError):
+        # A new login replaces the CSRF token. A login form is never offered again, because it holds a password.
+        if g.get("has_menu") and forms.is_from_own_page() and not request.files:
+            return _page(status, "This form is from an earlier session, so it has not been saved yet.", is_own=True)
         return _page(status, "This form has expired, and nothing was changed. Go back, reload the page and try again.")
     if isinstance(error, RequestEntityTooLarge):
         limit = f"{(request.max_content_length or 0) / 1e6:.3g} MB"
@@ -47,10 +50,11 @@ def _defect(error: Exception) -> ResponseReturnValue:
     return _page(500, "Something went wrong in the back office. Its log has the details.", may_retry=True)
 
 
-def _page(status: int, message: str, *, may_retry: bool = False) -> ResponseReturnValue:
+def _page(status: int, message: str, *, may_retry: bool = False, is_own: bool = False) -> ResponseReturnValue:
     """If `may_retry`, the page can send the same form again, so that nothing has to be typed twice."""
     g.errors, g.is_error_page = [], True
-    # Only a form that passed the login and the CSRF check is offered again.
-    fields = list(request.form.items(multi=True)) if may_retry and "form_key" in g and not request.files else None
+    # A form is offered again only after the login, and only if it passed the CSRF check or `is_own` vouches for it.
+    is_offered = is_own or (may_retry and "form_key" in g and not request.files)
+    fields = list(request.form.items(multi=True)) if is_offered else None
     title = _TITLES.get(status, "That did not work")
     return render_template("error.html", title=title, message=message, may_retry=may_retry, fields=fields), status

@@ -104,7 +104,19 @@ def upload_limit(bytes_max: int) -> Callable[[_View], _View]:
 def open_form(action: str) -> str:
     """Starts a form in a template, and returns its token. The form that was just posted keeps its token."""
     g.in_posted_form = request.method == "POST" and unquote(urlsplit(action).path) in ("", request.path)
-    return (g.in_posted_form and request.form.get("form_token")) or secrets.token_hex(16)
+    keeps_token = g.in_posted_form and not g.get("renews_token")
+    return (keeps_token and request.form.get("form_token")) or secrets.token_hex(16)
+
+
+def renew_token() -> None:
+    """Makes the next attempt a new request: the posted token is neither kept nor used up."""
+    g.renews_token = True
+    g.pop("form_key", None)
+
+
+def is_from_own_page() -> bool:
+    """Returns whether the browser vouches that a page of the back office sent this request. No page can forge that."""
+    return request.headers.get("Sec-Fetch-Site") == "same-origin"
 
 
 def close_form() -> str:

@@ -53,7 +53,12 @@ def install(app: Flask) -> None:
     app.register_blueprint(blueprint, url_prefix=PREFIX)
 
 
-def to_login() -> Response:
+def to_login() -> ResponseReturnValue:
+    if request.method == "POST":
+        # Without a login the form is not even read. Unlike a redirect, a page lets the browser keep it for a reload.
+        if forms.is_from_own_page():
+            return render_template("session_ended.html"), 403
+        return redirect(url_for("login.index", unsaved=1), 303)
     # A query can hold a customer's email address, so only the path is passed on.
     wanted = request.path if request.method == "GET" and request.path != f"{PREFIX}/" else None
     return redirect(url_for("login.index", next=wanted), 303)

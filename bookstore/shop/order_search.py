@@ -38,9 +38,14 @@ def search_orders(
     return OrderPage(records, stop, any(page.is_partial for page in pages))
 
 
+def could_be_contact(query: str) -> bool:
+    code = spelling.code(query)
+    return "@" in code or _PHONE.fullmatch(re.sub(r"[\s()./-]", "", code)) is not None
+
+
 def _meanings(shop: Shop, query: str, wanted: OrderFilter) -> Iterator[OrderFilter]:
     code = spelling.code(query).lower()
-    if (("@" in code and " " not in code) or _PHONE.fullmatch(re.sub(r"[\s()./-]", "", code))) and not wanted.contact:
+    if could_be_contact(query) and not wanted.contact:
         yield replace(wanted, contact=query)
     if spelling.key(query) and not wanted.title_part:
         yield replace(wanted, title_part=query)

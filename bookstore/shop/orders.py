@@ -162,6 +162,11 @@ def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before:
             request.or_with_address, is_partial = False, True
 
 
+def check_days(first_day: date, last_day: date) -> None:
+    if last_day < first_day:
+        raise InvalidInputError("the last day must not be before the first day", argument="last_day")
+
+
 def _page(found: list[OrderRecord], count: int, *, is_partial: bool = False, is_last: bool = True) -> OrderPage:
     if len(found) <= count:
         return OrderPage(found, 0, is_partial)
@@ -183,6 +188,8 @@ def _all(shop: Shop, request: ListOrdersRequest) -> Iterator[OrderRecord]:
 def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersRequest:
     if any(len(text or "") > LABEL_LENGTH_MAX for text in (wanted.title_part, wanted.id_prefix, wanted.contact)):
         raise InvalidInputError(f"a search can have at most {LABEL_LENGTH_MAX} characters")
+    if wanted.first_day and wanted.last_day:
+        check_days(wanted.first_day, wanted.last_day)
     first = max(filter(None, (wanted.day, wanted.first_day)), default=None)
     last = min(filter(None, (wanted.day, wanted.last_day)), default=None)
     return ListOrdersRequest(

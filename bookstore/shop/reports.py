@@ -13,7 +13,7 @@ from zoneinfo import ZoneInfo
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
 from bookstore.shop.order_facts import day_start_ms
-from bookstore.shop.orders import FULFILMENT_TIMEOUT_S, PAGE_SIZE_MAX, OrderFilter, find_orders
+from bookstore.shop.orders import FULFILMENT_TIMEOUT_S, PAGE_SIZE_MAX, OrderFilter, check_days, find_orders
 from utils.domain.sales import Sales
 from utils.pb.fulfilment_pb2 import SumSalesRequest
 from utils.pb.order_queue_pb2 import OrderRecord
@@ -25,11 +25,6 @@ MAIL_LATE_AFTER_S: Final = 15 * 60
 
 def today(time_zone: str = "") -> date:
     return datetime.now(ZoneInfo(time_zone) if time_zone else None).date()
-
-
-def check_days(first_day: date, last_day: date) -> None:
-    if last_day < first_day:
-        raise InvalidInputError("the last day must not be before the first day", argument="last_day")
 
 
 def sales_totals(shop: Shop, first_day: date, last_day: date, time_zone: str = "") -> list[Sales]:

@@ -2,12 +2,12 @@
 
 import contextlib
 import hashlib
-from typing import Final
+from typing import Final, Self
 
 import msgspec
 from msgspec.structs import replace
 
-from bookstore.shop import storage
+from bookstore.shop import browsing, storage
 from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
@@ -27,6 +27,53 @@ class StockChange(msgspec.Struct, frozen=True):
 
     book: ShopBook
     is_repeat: bool
+
+
+class Baseline(msgspec.Struct, frozen=True):
+    """The stock that an editor started from.
+
+    Every edit of the stock also rewrites the price, and a sale does not. The price's version thus tells them apart.
+    """
+
+    copies: int
+    price_cents: int
+    price_version: int
+
+    @classmethod
+    def of(cls, book: ShopBook) -> Self:
+        return cls(book.copies, book.price_cents, book.price_version)
+
+    def holds_for(self, book: ShopBook) -> bool:
+        """Returns whether the stock is the same, or has fallen only through sales."""
+        edits = book.price_version - self.price_version - (book.price_cents != self.price_cents)
+        return book.copies == self.copies or (book.copies < self.copies and not edits)
+
+
+def set_stock(shop: Shop, book_id: str, copies: int, seen: Baseline, *, request_id: str) -> ShopBook | None:
+    """Changes the stock from `seen` to `copies`, less any sales since. Returns None if there is nothing to change.
+
+    Raises RefusedError if the stock has changed in another way, or if too few copies are left. After UnavailableError,
+    repeat the call with the same `seen` and `request_id`. `copies` may differ.
+    """
+    book, difference = browsing.book_with_id(shop, book_id), copies - seen.copies
+    applied, once = _marker(shop, book, f"{difference:+}", "", request_id)
+    if applied:
+        # An earlier call got through. What is left to do is a request of its own, which can be repeated too.
+        seen = replace(seen, copies=seen.copies + int(applied), price_version=seen.price_version + 1)
+        return set_stock(shop, book_id, copies, seen, request_id=f"{request_id}+") or _with_current_stock(shop, book)
+    if not difference:
+        return None
+    if not seen.holds_for(book):
+        message = f"the stock was changed to {book.copies:,} while you were editing. Save again to replace it"
+        raise RefusedError(message, argument="copies")
+    if not 0 <= copies <= QUANTITY_MAX:
+        raise InvalidInputError(f"a book can have 0 to {QUANTITY_MAX:,} copies", argument="copies")
+    guard = Operation(keys.price_key(book.key), book.price_cents, None, book.price_version)
+    try:
+        storage.transact(shop, [*once, guard, Operation(keys.stock_key(book.key), add=difference)], [book])
+    except storage.ConflictError:
+        return set_stock(shop, book_id, copies, seen, request_id=request_id)
+    return _with_current_stock(shop, replace(book, copies=book.copies + difference))
 
 
 def adjust_stock(

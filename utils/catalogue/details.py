@@ -40,7 +40,7 @@ class BookDetails(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     condition: str = ""
     publisher: str = ""
     language: str = ""
-    # The shelf location. Customers never see it.
+    # The shelf location. Customers see it only on their packing slip.
     location: str = ""
     # The digest that identifies the cover image, which is stored outside the replicated database.
     cover: str = ""

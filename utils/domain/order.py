@@ -73,7 +73,7 @@ class PricedItem(msgspec.Struct, frozen=True, omit_defaults=True):
     # The book's title, plus its format and condition if known. Empty if the label would equal the book's key.
     label: str = ""
     sku: str = ""
-    # Customers must never see the shelf location.
+    # The shelf location is printed on packing slips. It must never appear in the REST API or in email.
     location: str = ""
 
     @property

@@ -93,7 +93,7 @@ class PricedItem(_message.Message):
     sku: _builtins.str
     """A SKU has at most 100 characters."""
     location: _builtins.str
-    """The shelf location has at most 100 characters. Customers must never see the location."""
+    """The shelf location has at most 100 characters. It must never appear in the REST API or in email."""
     def __init__(
         self,
         *,

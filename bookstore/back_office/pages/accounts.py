@@ -28,7 +28,6 @@ def index() -> Response | str:
         first, last = days = _day(typed["first_day"], "first"), _day(typed["last_day"], "last")
         # The wrong time zone would put orders into the wrong period, so the last known settings are not good enough.
         time_zone = settings().time_zone
-        reports.check_days(first, last)
         if (kind := request.args.get("download", "")) in _MEDIA_TYPES:
             records = orders.iter_matching(shop(), orders.OrderFilter(first_day=first, last_day=last), time_zone)
             data = io.BytesIO(orders.export_orders(records, f".{kind}", time_zone))

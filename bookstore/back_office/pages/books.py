@@ -14,7 +14,7 @@ from bookstore.shop import browsing, catalogue, cover_images, covers, stock
 from bookstore.shop.book_lists.files import export_books
 from bookstore.shop.book_lists.problems import FieldsError
 from bookstore.shop.book_lists.shop_book import ShopBook
-from bookstore.shop.errors import InvalidInputError, ShopError
+from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from utils.domain.order import QUANTITY_MAX
 
 blueprint = Blueprint("books", __name__, url_prefix="/books")
@@ -27,6 +27,13 @@ LABELS: Final = {
 _SELECTIONS: Final[Mapping[str, browsing.Selection]] = {"low": "low", "removed": "removed"}
 # Another copy of a book is the same edition, but has its own values for these fields.
 _OF_ONE_COPY: Final = ("price", "copies", "sku", "condition", "location")
+
+
+class _Seen(msgspec.Struct):
+    """What a form started with, so that saving sends only what the owner changed."""
+
+    fields: dict[str, str]
+    baseline: stock.Baseline
 
 
 @blueprint.get("/")
@@ -70,16 +77,17 @@ def add() -> ResponseReturnValue:
         _show_error(error)
         return new()
     counter = request.args.get("counter")
-    location = url_for("counter.index", mode=counter) if counter else _url(book)
+    # A delivery is now in stock, but a sale still has to be counted.
+    sale: dict[str, Any] = {"added": book.book_id, "copies": request.args.get("copies")} if counter == "sell" else {}
+    location = url_for("counter.index", mode=counter, **sale) if counter else _url(book)
     return forms.done(f"Added “{book.title}”, with {book.copies:,} in stock.", location, link=_url(book))
 
 
 @blueprint.get("/<book_id>")
-def show(book_id: str, seen: Mapping[str, str] | None = None) -> str:
-    """`seen` holds the values that the form started with, so that saving sends only what the owner changed."""
+def show(book_id: str, seen: _Seen | None = None) -> str:
     book = browsing.book_with_id(shop(), book_id)
     values = book.as_typed() | ({} if book.currency == settings().currency else {"price": ""})
-    seen_json = msgspec.json.encode(seen or values).decode()
+    seen_json = msgspec.json.encode(seen or _Seen(values, stock.Baseline.of(book))).decode()
     return render_template("books/show.html", book=book, values=values, seen=seen_json, labels=LABELS)
 
 
@@ -87,23 +95,22 @@ def show(book_id: str, seen: Mapping[str, str] | None = None) -> str:
 def edit(book_id: str) -> ResponseReturnValue:
     book, seen, saved = browsing.book_with_id(shop(), book_id), _seen(), ""
     try:
-        changed: dict[str, Any] = {name: text for name, text in _typed().items() if forms.text(name) != seen[name]}
-        # The stock changes by the difference that was typed, so a sale since the form was shown still counts.
-        difference = forms.whole_number("copies", 0, QUANTITY_MAX) - int(seen["copies"]) if "copies" in changed else 0
+        changed: dict[str, Any] = {
+            name: text for name, text in _typed().items() if forms.text(name) != seen.fields[name]
+        }
+        copies = forms.whole_number("copies", 0, QUANTITY_MAX)
         changed.pop("copies", None)
         if changed:
             # A price in an earlier currency is shown as empty, and any new price may replace it.
-            started_from = seen | {"price": seen["price"] or book.as_typed()["price"]}
+            started_from = seen.fields | {"price": seen.fields["price"] or book.as_typed()["price"]}
             book = catalogue.edit_book(shop(), book_id, seen=started_from, **changed).after
-            seen |= changed
+            seen.fields |= changed
             saved = f"Saved “{book.title}”: {', '.join(LABELS[name] for name in changed)}. "
-        if difference:
-            book = stock.adjust_stock(shop(), book, difference, request_id=forms.form_token()).book
-            saved += f"Changed the stock of “{book.title}” by {difference:+,} to {book.copies:,}."
+        saved += _save_stock(book_id, copies, seen)
     except catalogue.StaleEditError as error:
         for name in error.fields:
-            seen[name] = error.book.as_typed()[name]
-            message = f"{LABELS[name]} was changed to “{seen[name]}” while you were editing. Save again to replace it"
+            now = seen.fields[name] = error.book.as_typed()[name]
+            message = f"{LABELS[name]} was changed to “{now}” while you were editing. Save again to replace it"
             forms.show_error(message, name)
         return show(book_id, seen), 409
     except ShopError as error:
@@ -163,12 +170,24 @@ def _typed() -> dict[str, str]:
     return fields | {"description": " ".join(filter(None, fields["description"].splitlines()))}
 
 
-def _seen() -> dict[str, str]:
+def _save_stock(book_id: str, copies: int, seen: _Seen) -> str:
+    """Returns a sentence about the change, or "" if there was none."""
     try:
-        seen = msgspec.json.decode(forms.text("seen"), type=dict[str, str])
-        int(seen["copies"])
-        return {name: seen[name] for name in LABELS}
-    except (msgspec.DecodeError, KeyError, ValueError):
+        book = stock.set_stock(shop(), book_id, copies, seen.baseline, request_id=forms.form_token())
+    except RefusedError:
+        # The error names the current stock, so the owner's next number starts from there, as a new request.
+        seen.baseline = stock.Baseline.of(browsing.book_with_id(shop(), book_id))
+        forms.renew_token()
+        raise
+    difference = copies - seen.baseline.copies
+    return f"Changed the stock of “{book.title}” by {difference:+,} to {book.copies:,}." if book else ""
+
+
+def _seen() -> _Seen:
+    try:
+        seen = msgspec.json.decode(forms.text("seen"), type=_Seen)
+        return _Seen({name: seen.fields[name] for name in LABELS}, seen.baseline)
+    except (msgspec.DecodeError, KeyError):
         abort(400)
 
 

@@ -14,7 +14,7 @@ from bookstore.back_office.context import shop
 from bookstore.back_office.display import count
 from bookstore.shop import browsing, stock
 from bookstore.shop.book_lists.shop_book import ShopBook
-from bookstore.shop.errors import InvalidInputError, ShopError
+from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
 from utils.domain.order import QUANTITY_MAX
 from utils.money_text import display_amount
 
@@ -36,9 +36,11 @@ class _Scanned(TypedDict):
 
 @blueprint.get("/")
 def index() -> str:
-    """With a `code` in the query, offers the books that it could stand for. That changes nothing."""
+    """With a `code` in the query, offers the books that it could stand for, and with an `added` id that book."""
     is_sale, code = request.values.get("mode") != "receive", request.args.get("code", "")[:_CODE_LENGTH_MAX].strip()
     found = browsing.identify(shop(), code, is_sale=is_sale) if code else None
+    if added := request.args.get("added"):
+        found = browsing.Scan("", None, [browsing.book_with_id(shop(), added)])
     choices = found.candidates if found else ()
     if found and not choices and not found.isbn:
         choices = browsing.find_books(shop(), code, count=_MATCHES_MAX).books
@@ -64,6 +66,9 @@ def scan() -> ResponseReturnValue:
         difference = -copies if is_sale else copies
         book = stock.adjust_stock(shop(), book, difference, request_id=forms.form_token()).book
     except ShopError as error:
+        if isinstance(error, UnavailableError) and forms.text("book"):
+            # The scan form cannot hold a choice. The error page sends the same choice again, with the same token.
+            raise
         forms.show_error(error, error.argument or "code")
         return index()
     name = f"{book.title} ({book.details.condition})" if book.details.condition else book.title

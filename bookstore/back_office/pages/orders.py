@@ -4,7 +4,8 @@ import itertools
 from datetime import date
 from typing import Any, Final
 
-from flask import Blueprint, Response, render_template, request, url_for
+from flask import Blueprint, Response, redirect, render_template, request, url_for
+from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
 
 from bookstore.back_office import forms
@@ -12,7 +13,7 @@ from bookstore.back_office.context import display_settings, office, shop
 from bookstore.shop import order_timeline, orders, parcels, slips
 from bookstore.shop.customers import address_lines
 from bookstore.shop.errors import InvalidInputError, NotFoundError
-from bookstore.shop.order_search import search_orders
+from bookstore.shop.order_search import could_be_contact, search_orders
 from bookstore.shop.orders import OrderFilter, OrderPage
 from utils import addresses
 from utils.domain.bill import OWED, REVIEW, Bill, BillState
@@ -134,8 +135,13 @@ def load(reference: str) -> Order:
 
 @blueprint.get("/")
 def index() -> str:
+    """`customer` is the id of an order. It stands for that order's contact, which must stay out of addresses."""
     view = given if (given := request.args.get("view", "")) in _VIEWS else ""
-    query, before = request.args.get("q", "").strip(), request.args.get("before", 0, type=int)
+    query, before = request.values.get("q", "").strip(), request.args.get("before", 0, type=int)
+    if customer := request.args.get("customer"):
+        if (delivery := load(customer).delivery) is None:
+            raise NotFoundError("this order no longer shows who its customer is")
+        query = delivery.customer.contact
     try:
         wanted = replace(_VIEWS[view][1], first_day=_day("from"), last_day=_day("to"))
         paging: dict[str, Any] = {"before": before if 0 < before < 2**62 else 0, "count": PAGE_SIZE}
@@ -144,12 +150,27 @@ def index() -> str:
         forms.show_error(error)
         page = OrderPage([], 0, False)
     rows = [Order(record) for record in page.orders]
-    return render_template("orders/index.html", views=_VIEWS, view=view, page=page, rows=rows)
+    return render_template("orders/index.html", views=_VIEWS, view=view, query=query, page=page, rows=rows)
+
+
+@blueprint.post("/")
+def search() -> ResponseReturnValue:
+    """The search is posted, because browsers and proxies keep addresses, even after a customer has been erased."""
+    forms.renew_token()
+    wanted: dict[str, Any] = {name: forms.text(name) or None for name in ("q", "from", "to")}
+    if could_be_contact(query := forms.text("q")):
+        found = search_orders(shop(), query, OrderFilter(), count=PAGE_SIZE).orders
+        customers = shop().require_customers()
+        own = (each.order_id for each in found if customers.delivery(each) and customers.was_placed_by(each, query))
+        if (order_id := next(own, None)) is None:
+            return index()
+        wanted |= {"q": None, "customer": order_id}
+    return redirect(url_for(".index", view=request.args.get("view"), **wanted), 303)
 
 
 def _day(name: str) -> date | None:
     try:
-        return date.fromisoformat(text) if (text := request.args.get(name)) else None
+        return date.fromisoformat(text) if (text := request.values.get(name)) else None
     except ValueError:
         raise InvalidInputError("enter dates like 2026-12-24") from None
 
@@ -171,22 +192,30 @@ def show(order_id: str) -> str:
 
 
 @blueprint.get("/slips")
-def print_slips() -> str:
+def print_slips() -> ResponseReturnValue:
     """Shows the slips of the chosen orders, or else of the oldest that are ready to ship. It changes nothing."""
     chosen = list(dict.fromkeys(request.values.getlist("order")))
     if len(chosen) > SLIPS_MAX:
         raise InvalidInputError(f"choose at most {SLIPS_MAX} orders at a time")
-    found = [load(each).record for each in chosen] or orders.iter_orders(shop(), to_be_sent=True)
-    records = list(itertools.islice(found, SLIPS_MAX + 1))
-    printout = parcels.printout(shop(), records[:SLIPS_MAX], display_settings())
+    if not chosen and (ready := list(itertools.islice(orders.iter_orders(shop(), to_be_sent=True), SLIPS_MAX + 1))):
+        # The address names the orders, so that a reload cannot offer to ship one that was never printed.
+        ids = [record.order_id for record in ready[:SLIPS_MAX]]
+        return redirect(url_for(".print_slips", order=ids, more=len(ready) > SLIPS_MAX or None), 303)
+    printout = parcels.printout(shop(), [load(each).record for each in chosen], display_settings())
     return render_template(
         "orders/slips.html",
         printout=printout,
-        unshipped=[Order(record) for record in printout.records if not record.HasField("sent")],
+        unshipped=[order for order in map(Order, printout.records) if not order.facts.is_sent or new_link(order)],
         without_slip=[(order_number(record.position), cause) for record, cause in printout.without_slip],
         sandbox=[order_number(record.position) for record in printout.records if orders.sandbox_warning(record)],
-        has_more=len(records) > SLIPS_MAX,
+        has_more="more" in request.args,
     )
+
+
+def new_link(order: Order) -> str:
+    """Returns the tracking link that was typed beside the slips, unless the order already has it."""
+    link = forms.text(f"tracking_url_{order.id}")
+    return "" if link == order.record.sent.tracking_url else link
 
 
 @blueprint.get("/slips.css")

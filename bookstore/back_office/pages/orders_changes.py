@@ -14,7 +14,7 @@ from flask.typing import ResponseReturnValue
 from bookstore.back_office import forms
 from bookstore.back_office.context import operator, record, shop
 from bookstore.back_office.display import count, money
-from bookstore.back_office.pages.orders import SLIPS_MAX, Order, blueprint, load, print_slips, show
+from bookstore.back_office.pages.orders import SLIPS_MAX, Order, blueprint, load, new_link, print_slips, show
 from bookstore.shop import bills, delivery, packing, privacy, refunds
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from utils.domain.bill import RETURNED, REVIEW
@@ -92,6 +92,10 @@ def ship(order: Order) -> str:
     if order.facts.is_sent and not link:
         raise InvalidInputError("enter the tracking link", argument="tracking_url")
     packing.mark_shipped(shop(), order.id, operator=operator(), tracking_url=link)
+    return _shipped(order)
+
+
+def _shipped(order: Order) -> str:
     if order.facts.is_sent:
         return f"Saved the tracking link of order {order.number}."
     return f"Marked order {order.number} as shipped."
@@ -112,14 +116,13 @@ def ship_many() -> ResponseReturnValue:
         raise InvalidInputError(f"choose from 1 to {SLIPS_MAX} orders")
     packing_list, shipped, is_complete = packing.new_packing_list(), 0, True
     for order in map(load, order_ids):
-        field = f"tracking_url_{order.id}"
-        if order.facts.is_sent:
+        field, link = f"tracking_url_{order.id}", new_link(order)
+        if order.facts.is_sent and not link:
             flash(f"Order {order.number} was already marked as shipped.", "notice")
             continue
         try:
             if forms.text(f"version_{order.id}") != order.version:
-                raise RefusedError(f"order {order.number} has changed, and was not marked as shipped. Check its slip")
-            link = forms.text(field)
+                _check_changed(order)
             packing.mark_shipped(shop(), order.id, operator=operator(), tracking_url=link, packing_list=packing_list)
         except ShopError as error:
             _show_error(order, error, field)
@@ -127,11 +130,21 @@ def ship_many() -> ResponseReturnValue:
             if isinstance(error, UnavailableError):
                 break
         else:
-            record(f"Marked order {order.number} as shipped.", order.url)
+            record(_shipped(order), order.url)
             shipped += 1
     if shipped:
         flash(f"Marked {count(shipped, 'order')} as shipped.")
     return redirect(url_for("orders.index", view="to-pack"), 303) if is_complete else print_slips()
+
+
+def _check_changed(order: Order) -> None:
+    """Of the orders that have changed since the printout, only a shipped one without a link accepts the form."""
+    if not order.facts.is_sent:
+        raise RefusedError(f"order {order.number} has changed, and was not marked as shipped. Check its slip")
+    if order.record.sent.tracking_url:
+        raise RefusedError(
+            f"order {order.number} was shipped with another tracking link. Send yours again to replace it"
+        )
 
 
 @blueprint.get("/<order_id>/address")

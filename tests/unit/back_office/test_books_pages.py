@@ -112,3 +112,35 @@ def test_a_cover_is_uploaded_shown_and_removed(office: LocalOffice) -> None:
     assert office.get(f"/office/books/covers/{digest}.webp").response.data == images[digest]
     assert "The cover has changed" in office.submit(stale, "Upload cover", image=(io.BytesIO(b"x"), "b.png")).text
     assert digest not in office.submit(page, "Remove cover").html
+
+
+@pytest.mark.parametrize("copies", ["12", "3"])
+def test_two_tabs_do_not_both_change_the_stock(office: LocalOffice, copies: str) -> None:
+    stale = kelp(office)
+    office.submit(office.get(stale.path), "Save", copies=copies, price="9")
+    page = office.submit(stale, "Save", copies=copies)
+    assert (page.status, stored(office)["copies"]) == (409, copies)
+    assert f"was changed to {copies} while you were editing" in page.text
+    assert office.submit(page, "Save", copies="7").value("copies") == "7"
+
+
+def test_a_delivery_since_the_form_was_opened_is_not_counted_twice(office: LocalOffice) -> None:
+    page = kelp(office)
+    catalogue.change_stock(office.shop, "Kelp", 7)
+    assert (office.submit(page, "Save", copies="12").status, stored(office)["copies"]) == (409, "12")
+
+
+def test_after_too_few_copies_the_typed_number_is_the_new_stock(office: LocalOffice) -> None:
+    page = kelp(office)
+    catalogue.change_stock(office.shop, "Kelp", -2)
+    page = office.submit(page, "Save", copies="0")
+    assert "too few copies for this change: 3 in stock" in page.text
+    assert office.submit(page, "Save", copies="3").value("copies") == "3"
+
+
+@pytest.mark.parametrize("corrected", ["9", "5"])
+def test_a_number_can_be_corrected_after_a_lost_response(office: LocalOffice, corrected: str) -> None:
+    page = kelp(office)
+    office.database.faults = [lose_response]
+    page = office.submit(office.submit(page, "Save", copies="8"), "Save", copies=corrected)
+    assert (page.status, stored(office)["copies"]) == (200, corrected)

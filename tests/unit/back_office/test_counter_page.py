@@ -84,3 +84,20 @@ def test_the_counter_and_the_website_never_both_sell_the_last_copy(office: Local
     assert (page.status, office.activity()) == (409, [])
     assert "“Kelp” has too few copies" in page.text
     assert copies(office) == (1 if website == "reserves first" else 0)
+
+
+def test_a_chosen_copy_is_sold_once_after_a_lost_response(office: LocalOffice) -> None:
+    add(office.shop, isbn=HOBBIT)
+    add(office.shop, isbn=HOBBIT, condition="Good")
+    question = scan(office)
+    office.database.faults = [lose_response]
+    page = office.submit(office.submit(question, "Sell 1 of Kelp, Good"), "Try again")
+    assert "Sold 1 copy of “Kelp” at the counter. 4 in stock." in page.text
+
+
+def test_a_book_that_is_added_during_a_sale_is_offered_for_that_sale(office: LocalOffice) -> None:
+    link = re.search(r'href="([^"]+)">Add this book', scan(office, copies="2").html)
+    assert link
+    page = office.submit(office.get(html.unescape(link[1])), "Add book", title="Kelp", price="5", copies="3")
+    assert "Confirm the sale Nothing has been counted yet." in page.text
+    assert "1 in stock." in office.submit(page, "Sell 2 of Kelp,").text

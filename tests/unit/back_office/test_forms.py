@@ -138,3 +138,24 @@ def test_the_activity_log_has_pages_with_the_newest_first(office: LocalOffice, m
     assert "Emma" not in newest.text
     assert 'href="/office/activity/?before=2" rel="next"' in newest.html
     assert office.get("/office/activity/", before=2).text.endswith("Added Emma. Mia Newest")
+
+
+def test_a_form_can_be_sent_again_after_its_session_has_ended(office: LocalOffice, till: Till) -> None:
+    office.submit(till.page, "Log out")
+    office.client.environ_base["HTTP_SEC_FETCH_SITE"] = "same-origin"
+    page = office.submit(till.page, "Sell", copies=4)
+    assert (page.status, page.path, page.forms) == (403, "/office/sell", [])
+    assert "nothing was saved" in page.text
+    office.log_in()
+    # A reload sends the same fields.
+    page = office.submit(till.page, "Sell", copies=4)
+    assert office.activity() == ["Logged out."]
+    assert "Sold 4." in office.submit(page, "Try again").text
+
+
+def test_a_form_from_another_site_is_never_offered_again(office: LocalOffice, till: Till) -> None:
+    office.client.environ_base["HTTP_SEC_FETCH_SITE"] = "same-site"
+    assert "Try again" not in office.submit(till.page, "Sell", csrf_token="").html
+    office.submit(till.page, "Log out")
+    page = office.submit(till.page, "Sell")
+    assert (page.path, "nothing was saved" in page.text) == ("/office/login", True)

@@ -168,3 +168,10 @@ def test_the_command_explains_a_file_that_it_cannot_use(tmp_path: Path, monkeypa
     (tmp_path / FILE_NAME).write_text("damaged" * 100)
     with pytest.raises(SystemExit, match="If it is damaged, move it away"):
         run_link_command(monkeypatch, tmp_path)
+
+
+def test_an_expired_login_form_does_not_echo_the_password(office: LocalOffice) -> None:
+    set_password(office)
+    office.client.environ_base["HTTP_SEC_FETCH_SITE"] = "same-origin"
+    page = Page(office.client.post("/office/login", data={"password": PASSWORD}))
+    assert (page.status, PASSWORD in page.html) == (400, False)

@@ -75,6 +75,8 @@ def test_a_range_of_days_filters_the_list(office: LocalOffice) -> None:
     ("path", "status", "text"),
     [
         ("?from=tomorrow", 422, "Enter dates like 2026-12-24."),
+        ("?from=2030-02-01&to=2030-01-31", 422, "The last day must not be before the first day."),
+        ("?customer=000-013", 404, "There is no such order."),
         ("?q=" + "x" * 255, 422, "at most 254 characters"),
         ("?from=0001-01-01&to=9999-12-31&before=99999999999999999999&view=x", 200, "No orders found"),
         ("/000-013", 404, "There is no such order."),
@@ -102,8 +104,7 @@ def test_slips_show_the_books_and_change_nothing(office: LocalOffice) -> None:
     unpaid = office.queue.order()
     page = office.get("/office/orders/slips", order=[number, unpaid])
     book = "Dune (Used - Good) Frank Herbert · ISBN 9780441172719"
-    assert f"1 A2 {book}" in page.text
-    assert f"Copies Title 1 {book}" in page.text
+    assert page.text.count(f"Copies Shelf Title 1 A2 {book}") == 2
     assert "1 Main St Austin, TX 78701" in page.text
     assert f"Order {unpaid} has no slip: it is waiting for payment." in page.text
     assert not office.queue.record(number).is_sent
@@ -137,3 +138,37 @@ def test_markup_stays_text_on_every_page(office: LocalOffice) -> None:
         page = office.get(f"/office/orders{path}")
         assert "&lt;script&gt;alert" in page.html
         assert "<script>" not in page.html
+
+
+def test_reloading_all_slips_does_not_add_newer_orders(office: LocalOffice) -> None:
+    office.queue.paid_order()
+    printed = office.get("/office/orders/slips")
+    office.queue.paid_order()
+    assert "Mark 1 order as shipped" in office.get(printed.response.request.full_path).text
+
+
+@pytest.mark.parametrize(("query", "count"), [("ada@example.com", 2), ("+372 5555 1234", 1), ("bob@example.com", 0)])
+def test_a_contact_stays_out_of_addresses(office: LocalOffice, query: str, count: int) -> None:
+    for delivery in (ADA, GRACE, ADA):
+        office.queue.order(delivery=delivery)
+    form = office.get("/office/orders")
+    # The Back button can bring the same form back for another search.
+    assert len(listed(office.submit(form, "Search", q="Emma"))) == 3
+    page = office.submit(form, "Search", q=query)
+    assert (len(listed(page)), page.value("q")) == (count, query)
+    addresses = [page.response.request.url, *re.findall(r'(?:href|action)="([^"]*)"', page.html)]
+    assert not [address for address in addresses if "example.com" in address or "+5555" in address]
+
+
+def test_an_order_links_to_its_customer_by_its_id(office: LocalOffice) -> None:
+    first, _, last = (office.queue.order(delivery=delivery) for delivery in (ADA, GRACE, ADA))
+    link = re.search(r'href="([^"]+)">All orders of this customer', office.get(f"/office/orders/{first}").html)
+    assert link
+    assert link[1] == f"/office/orders/?customer={office.queue.record(first).order_id}"
+    assert listed(office.get(link[1])) == [last, first]
+
+
+def test_a_reversed_range_of_days_is_not_exported(office: LocalOffice) -> None:
+    file = office.queue.folder / "orders.csv"
+    _, error = office.queue.run("export", file, "--from", "2030-02-01", "--to", "2030-01-31")
+    assert ("must not be before the first day" in error, file.exists()) == (True, False)

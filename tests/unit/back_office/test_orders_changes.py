@@ -183,3 +183,19 @@ def test_erasing_a_customer_keeps_only_the_orders_that_still_need_the_data(offic
     assert "ada@example.com" not in page.html
     assert "ada@example.com" in opened(office, waiting).text
     assert office.activity()[-1] == f"Erased the customer of order {shipped} from 1 order."
+
+
+def test_erasing_warns_of_saved_slips(office: LocalOffice) -> None:
+    assert "Packing slips that were saved as files" in opened(office, office.queue.paid_order()).text
+
+
+@pytest.mark.parametrize("earlier", ["", LINK + "2"])
+def test_a_tracking_link_is_kept_for_an_order_that_was_shipped_meanwhile(office: LocalOffice, earlier: str) -> None:
+    number = office.queue.paid_order()
+    printed, field = office.get("/office/orders/slips"), f"tracking_url_{office.queue.record(number).order_id}"
+    press(office, number, "Mark as shipped", tracking_url=earlier)
+    page = office.submit(printed, "Mark 1 order as shipped", **{field: LINK})
+    if earlier:
+        assert (page.status, opened(office, number).value("tracking_url")) == (409, earlier)
+        office.submit(page, "Mark 1 order as shipped")
+    assert opened(office, number).value("tracking_url") == LINK

@@ -139,3 +139,11 @@ def test_accounts_send_no_partial_file_while_the_orders_are_unavailable(office: 
     page = office.get("/office/accounts", download="csv")
     assert page.status == 503
     assert "A part of the shop is not responding." in page.text
+
+
+@pytest.mark.parametrize("path", ["/office/", "/office/accounts"])
+def test_sales_say_that_sandbox_payments_count(office: LocalOffice, path: str) -> None:
+    office.queue.paid_order(page="cs_test_1", currency="EUR")
+    text = office.get(path).text
+    assert "€27.90" in text
+    assert "Any payments in Stripe's sandbox are included, although they are not real money." in text

@@ -250,11 +250,11 @@ def test_the_pick_list_has_one_row_per_book_in_the_order_of_the_shelves() -> Non
     ]
 
 
-def test_only_the_pick_list_shows_the_location_and_no_sheet_shows_the_key() -> None:
+def test_every_sheet_shows_the_location_and_none_shows_the_key() -> None:
     _, pick_list, slip = slips.render_slips("monday", [(sold(USED_COPY).order, delivery("Ada"))]).split("<section>")
     texts = ("Dune (Used - Good)", "U-17", "A2", "0a1b2c3d")
     assert [text for text in texts if text in pick_list] == ["Dune (Used - Good)", "U-17", "A2"]
-    assert [text for text in texts if text in slip] == ["Dune (Used - Good)", "U-17"]
+    assert [text for text in texts if text in slip] == ["Dune (Used - Good)", "U-17", "A2"]
 
 
 def test_orders_are_listed_and_found_by_the_title_as_sold(shop: Shop) -> None:
