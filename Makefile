@@ -51,8 +51,8 @@ test: setup ## Tests every promise of the README on a running bookstore, and run
 # CI runs these after `make test`. They cover every service, and need neither Docker nor a random seed.
 INTEGRATION_TESTS := \
 	tests/integration tests/formats \
-	$(addprefix tests/page/test_,ordering.py course_template.py absence.py first_order.py) \
-	$(addprefix tests/e2e/test_,bills.py checkout.py covers.py fulfilment.py macos.py refunds.py own_books.py event_history.py) \
+	$(addprefix tests/page/test_,ordering.py course_template.py absence.py first_order.py a_day_in_the_shop.py) \
+	$(addprefix tests/e2e/test_,backup.py bills.py checkout.py covers.py fulfilment.py macos.py refunds.py own_books.py event_history.py) \
 	$(addprefix tests/deploy/test_,https.py kubernetes_callers.py kubernetes_meaning.py laptops.py stack.py) \
 	tests/model tests/orders tests/secrets tests/simulation
 
