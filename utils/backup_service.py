@@ -32,6 +32,8 @@ class Capture:
     index: int = 0
     term: int = 0
     file_name: str = ""
+    # Called when the capture is dropped.
+    release: Callable[[], None] = lambda: None
 
 
 async def capture_machine(node: Consensus, machine: StateMachine) -> Capture:
@@ -47,6 +49,7 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
 
     def __init__(self, take: Callable[[], Awaitable[Capture]]) -> None:
         self._take = take
+        self._taking = asyncio.Lock()
         self._capture_id = ""
         self._capture: Capture | None = None
         self._content: asyncio.Future[IO[bytes]] | None = None
@@ -56,11 +59,11 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
         backup_pb2_grpc.add_BackupServiceServicer_to_server(self, server)  # type: ignore[arg-type]
 
     async def CaptureState(self, request: pb.CaptureStateRequest, context: Any) -> pb.CaptureStateResponse:
-        self._drop()
-        taken = await self._take()
-        # A concurrent call may have stored its capture meanwhile.
-        self._drop()
-        self._capture_id, self._capture = secrets.token_hex(16), taken
+        # Taking a capture may change the content of the previous one, so that one is dropped first.
+        async with self._taking:
+            self._drop()
+            taken = await self._take()
+            self._capture_id, self._capture = secrets.token_hex(16), taken
         self._keep()
         return pb.CaptureStateResponse(
             capture_id=self._capture_id, index=taken.index, term=taken.term, file_name=taken.file_name
@@ -94,7 +97,6 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
         self._expiry = asyncio.get_running_loop().call_later(KEPT_S, self._drop)
 
     def _drop(self) -> None:
-        if self._capture is not None and self._capture.file_name:
-            # Closing the unlinked copy of a journal frees its disk space.
-            self._capture.content().close()
+        if self._capture is not None:
+            self._capture.release()
         self._capture_id, self._capture, self._content = "", None, None

@@ -1,18 +1,15 @@
 """Runs a participant as a single, unreplicated process, such as the payment service."""
 
 import asyncio
-import contextlib
-import sqlite3
 from dataclasses import dataclass
-from pathlib import Path
 
-from utils.backup_service import BackupServicer, Capture
+from utils.backup_service import BackupServicer
 from utils.config import variable
 from utils.rpc.cluster import ClusterChannel
-from utils.rpc.errors import Unavailable
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit.io.inquiry import InDoubtInquiry
-from utils.two_phase_commit.io.journal import REBUILDING_FILE, JournalledParticipant
+from utils.two_phase_commit.io.journal import JournalledParticipant
+from utils.two_phase_commit.io.journal_capture import JournalCaptures
 from utils.two_phase_commit.io.participant_service import ParticipantServicer
 from utils.two_phase_commit.participant import Work
 
@@ -38,7 +35,8 @@ async def serve_participant(
 ) -> None:
     """Serves until `stopping` is set. The caller may have added other services to `server`."""
     ParticipantServicer(participant).add_to(server)
-    BackupServicer(lambda: participant.between_transactions(copy_journal)).add_to(server)
+    captures = JournalCaptures(participant)
+    BackupServicer(captures.take).add_to(server)
     executors = ClusterChannel(config.order_executor)
     inquiry = InDoubtInquiry(executors, participant, in_doubt_s=config.in_doubt_s)
     try:
@@ -52,22 +50,4 @@ async def serve_participant(
         await server.stop()
         await executors.close()
         await participant.close()
-
-
-def copy_journal(database: sqlite3.Connection) -> Capture:
-    """Copies the journal into an unlinked file beside it, because it may not fit in memory. Raises Unavailable."""
-    journal = Path(database.execute("PRAGMA database_list").fetchone()[2])
-    if journal.with_name(REBUILDING_FILE).exists():
-        raise Unavailable("the journal is being rebuilt")
-    path = journal.with_suffix(".capture")
-    try:
-        path.unlink(missing_ok=True)
-        with contextlib.closing(sqlite3.connect(path)) as copy:
-            copy.executescript("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;")
-            database.backup(copy)
-        file = path.open("rb")
-    except (sqlite3.Error, OSError) as error:
-        raise Unavailable(f"the journal cannot be copied: {error}") from error
-    finally:
-        path.unlink(missing_ok=True)
-    return Capture(lambda: file, file_name=journal.name)
+        captures.close()
