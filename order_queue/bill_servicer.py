@@ -4,9 +4,11 @@ import time
 from collections.abc import Iterable
 from typing import Any, Final
 
+import msgspec
+
 from order_queue import commands, validation
 from order_queue.changes import with_event
-from order_queue.node_servicer import NodeServicer, poll_deadline
+from order_queue.node_servicer import NodeServicer, RecordLost, poll_deadline
 from order_queue.schedule import Schedule
 from order_queue.wakeups import BILLS
 from utils.clocks.history import last_clock
@@ -18,7 +20,7 @@ from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb, billing_pb2_grpc
 from utils.rpc.convert import clock_to_proto, order_record_to_proto
-from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound
+from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from utils.rpc.mirror import fields_of, struct_from_proto
 
 log = get_logger()
@@ -90,7 +92,7 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
             raise InvalidArgument("an executor cannot report the request of an owner or a customer")
         self._leading_term()
         if event is not None:
-            await self._apply_if_new(order_id, event, context)
+            await self._apply_report(order_id, event, context)
         if request.HasField("step"):
             tried, needed = struct_from_proto(request.step, Step), self._machine.work.steps.get(order_id)
             if needed != tried:
@@ -115,6 +117,19 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
         clock = clock_to_proto(last_clock(record.story).entries)
         return pb.BillTask(record=order_record_to_proto(record), step=fields_of(step), clock=clock)
 
+    async def _apply_report(self, order_id: str, event: BillEvent, context: Any) -> None:
+        """The executor repeats a report while it gets Unavailable, and reads no later event meanwhile."""
+        if self._machine.is_pending(order_id):
+            # Only a restored shop hears of an order this early. The event must wait for the bill.
+            raise Unavailable(f"order {order_id} has no bill yet")
+        try:
+            await self._apply_if_new(order_id, event, context)
+        except RecordLost as error:
+            count("order_queue.alarms")
+            fields = {"order_id": order_id, "change": type(event).__name__}
+            log.error("alarm: the provider's event is skipped, because PostgreSQL has lost its order", **fields)  # noqa: TRY400
+            raise NotFound(error.message) from None
+
     async def _apply_if_new(self, order_id: str, event: BillEvent, context: Any) -> OrderRecord:
         """Keeps events without effect out of the log. The provider repeats them, and anybody can send a withdrawal."""
         await self._confirm_leadership(context)
@@ -127,7 +142,12 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
             raise _refusal(record, str(error)) from None
         if changed is None:
             raise _refusal(record, "")
-        return record if changed is record else (await self._apply(order_id, event, context)).record
+        if changed is record:
+            return record
+        if isinstance(event, bill_events.RefundReported):
+            # A bill's payment never changes, so the log need not repeat this check, which older nodes lack.
+            event = msgspec.structs.replace(event, payment_id=msgspec.UNSET)
+        return (await self._apply(order_id, event, context)).record
 
     async def _apply(self, order_id: str, event: BillEvent, context: Any, operator: str = "") -> commands.Changed:
         now_ms = time.time_ns() // 1_000_000

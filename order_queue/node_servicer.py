@@ -28,6 +28,10 @@ RAFT_TIMEOUT_S = 5.0
 RESPONSE_RESERVE_S = 1.0
 
 
+class RecordLost(Unavailable):
+    """PostgreSQL responds, but lacks an evicted order. Only a backup can bring the order back."""
+
+
 class NodeServicer:
     """Methods raise NotLeader on a follower, and Unavailable if a command's outcome is unknown."""
 
@@ -101,13 +105,14 @@ class NodeServicer:
     async def _read_archived(self, order_id: str) -> OrderRecord:
         """Reads an evicted order's record from PostgreSQL. Raises Unavailable."""
         assert self._archive is not None, "only recorded orders are evicted"
+        message = f"order {order_id} was evicted from the queue, and PostgreSQL cannot return it now"
         try:
             record = await self._archive.read(order_id)
         except (psycopg.Error, OSError, TimeoutError) as error:
             log.warning("cannot read an old order from PostgreSQL", order_id=order_id, error=str(error))
-            record = None
+            raise Unavailable(message) from None
         if record is None:
-            raise Unavailable(f"order {order_id} was evicted from the queue, and PostgreSQL cannot return it now")
+            raise RecordLost(message)
         return self._machine.marked(record)
 
 

@@ -130,7 +130,8 @@ class _Trial:
     async def find_events(self) -> None:
         order, bill = self._billed.order, self._billed.bill
         missing: set[Report] = {
-            RefundReported(r.state, r.refund_id, r.provider_id, r.amount_cents) for r in bill.refunds
+            RefundReported(r.state, r.refund_id, r.provider_id, r.amount_cents, payment_id=bill.payment_id)
+            for r in bill.refunds
         }
         missing.add(Received(bill.amount_cents, bill.session_id, bill.payment_id))
         cursor = ""

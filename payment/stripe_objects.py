@@ -93,6 +93,13 @@ class Refund(Tagged):
         detail = f"Stripe reports {self.failure_reason or self.status}." if self.state is RefundState.FAILED else ""
         return RefundReported(self.state, refund_id, self.id, amount_cents, detail)
 
+    def event(self, refund_id: str) -> RefundReported | Noticed:
+        """Like `report`, for a refund that was found in Stripe's events. Its payment need not be the bill's."""
+        report = self.report(refund_id)
+        if isinstance(report, Noticed) or not self.payment_intent:
+            return report
+        return msgspec.structs.replace(report, payment_id=self.payment_intent)
+
 
 class Dispute(msgspec.Struct):
     id: _Id

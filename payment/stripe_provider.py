@@ -173,7 +173,7 @@ class StripeProvider(Provider):
                 return None
             return subject.our_id("order_id"), subject.payment(subject.tag("currency"), is_live=self._is_live)
         if isinstance(subject, Refund) and subject.our_id("order_id") and subject.our_id("refund_id"):
-            return subject.our_id("order_id"), subject.report(subject.our_id("refund_id"))
+            return subject.our_id("order_id"), subject.event(subject.our_id("refund_id"))
         if not (payment_id := subject.payment_intent):
             return None
         if payment_id not in order_ids:
@@ -183,7 +183,7 @@ class StripeProvider(Provider):
                 order_ids[payment_id] = payment.our_id("order_id")
         if not order_ids[payment_id]:
             return None
-        return order_ids[payment_id], subject.report("") if isinstance(subject, Refund) else subject.notice()
+        return order_ids[payment_id], subject.event("") if isinstance(subject, Refund) else subject.notice()
 
     async def _create_refund(self, billed: BilledOrder, refund: BillRefund, units: int, *, key: str) -> Report:
         metadata = {"order_id": billed.order.order_id, "refund_id": refund.refund_id}

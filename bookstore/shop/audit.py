@@ -66,6 +66,7 @@ class _Facts(msgspec.Struct, frozen=True, gc=False):
     # None unless the order has a payment page.
     is_sandbox: bool | None = None
     broken: tuple[Broken, ...] = ()
+    payment_id: str = ""
 
 
 class _Sources(msgspec.Struct, frozen=True):
@@ -140,6 +141,7 @@ def _facts(record: OrderRecord) -> _Facts:
         rules.through_provider(record),
         bill.is_sandbox if bill is not None and bill.session_id else None,
         tuple(rules.check_bill(record)),
+        "" if bill is None else bill.payment_id,
     )
 
 
@@ -159,11 +161,9 @@ def _check(order_id: str, order: _Facts, sources: _Sources) -> Iterator[Broken]:
     if (ledger := sources.ledger) is None or order.is_sandbox not in (None, ledger.is_sandbox):
         return
     payments = ledger.payments.get(order_id, [])
-    if order.number:
-        refunded_cents = sum(ledger.refunded_cents[payment.payment_id] for payment in payments)
-        yield from rules.check_ledger(order.through_provider, [it.amount_cents for it in payments], refunded_cents)
-        return
-    for payment in payments:
+    ours = [payment.amount_cents for payment in payments if payment.payment_id == order.payment_id]
+    yield from rules.check_ledger(order.through_provider, ours, ledger.refunded_cents[order.payment_id])
+    for payment in (it for it in payments if it.payment_id != order.payment_id):
         # The owner settles an unknown payment by refunding it.
         kept_cents = payment.amount_cents - ledger.refunded_cents[payment.payment_id]
         if kept_cents > 0 and payment.shop_name in sources.shop_names:
@@ -176,7 +176,7 @@ def _confirm(shop: Shop, suspects: dict[str, list[Broken]], orders: dict[str, _F
     if not suspects:
         return [], 0
     now = {record.order_id: record for record in _records(shop) if record.order_id in suspects}
-    is_behind = any(rule is Rule.LEDGER for broken in suspects.values() for rule, _ in broken)
+    is_behind = any(rule in (Rule.LEDGER, Rule.UNKNOWN_PAYMENT) for broken in suspects.values() for rule, _ in broken)
     events = read_recent_events(shop) if is_behind else {}
     mismatches, changing = [], 0
     for order_id, broken in suspects.items():

@@ -61,6 +61,8 @@ class RefundReported(msgspec.Struct, frozen=True, tag="refund_reported"):
     provider_id: str = ""
     amount_cents: int = 0
     detail: str = ""
+    # The refunded payment, if the report comes from the provider's events. The queue checks it, and never stores it.
+    payment_id: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class Restocked(msgspec.Struct, frozen=True, tag="restocked"):
@@ -287,6 +289,10 @@ def _part(order: QueuedOrder, bill: Bill, request: Refund, left: dict[str, int])
 
 
 def _refund_reported(order: QueuedOrder, bill: Bill, report: RefundReported, at_ms: int) -> Bill:
+    # A restored shop can hear of a payment on a page that it does not know. That money was never the bill's.
+    may_be_unrecorded = bill.session_id and not bill.payment_id
+    if report.payment_id and report.payment_id != bill.payment_id and not may_be_unrecorded:
+        return bill
     known = _refund_with(bill, report.refund_id)
     if known is None or _is_another(known, report):
         refund_id = refund_id_of(order.order_id, f"\0{report.provider_id}")

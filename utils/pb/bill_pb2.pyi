@@ -339,11 +339,13 @@ class BillEvent(_message.Message):
         PROVIDER_ID_FIELD_NUMBER: _builtins.int
         AMOUNT_CENTS_FIELD_NUMBER: _builtins.int
         DETAIL_FIELD_NUMBER: _builtins.int
+        PAYMENT_ID_FIELD_NUMBER: _builtins.int
         state: _builtins.str
         refund_id: _builtins.str
         provider_id: _builtins.str
         amount_cents: _builtins.int
         detail: _builtins.str
+        payment_id: _builtins.str
         def __init__(
             self,
             *,
@@ -352,10 +354,11 @@ class BillEvent(_message.Message):
             provider_id: _builtins.str = ...,
             amount_cents: _builtins.int = ...,
             detail: _builtins.str = ...,
+            payment_id: _builtins.str = ...,
         ) -> None: ...
         _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
         def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-        _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "detail", b"detail", "provider_id", b"provider_id", "refund_id", b"refund_id", "state", b"state"]  # noqa: Y015
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "detail", b"detail", "payment_id", b"payment_id", "provider_id", b"provider_id", "refund_id", b"refund_id", "state", b"state"]  # noqa: Y015
         def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
         def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -320,8 +320,8 @@ async def test_events_name_their_order_and_come_oldest_first(provider, stripe) -
     assert ({order_id for order_id, _ in page.entries}, page.next) == ({billed.order.order_id}, "")
     assert [event for _, event in page.entries] == [
         Received(1_250, billed.bill.session_id, billed.bill.payment_id),
-        ours,
-        RefundReported(RefundState.SUCCEEDED, "", by_hand, 100),
+        replace(ours, payment_id=billed.bill.payment_id),
+        RefundReported(RefundState.SUCCEEDED, "", by_hand, 100, payment_id=billed.bill.payment_id),
         Noticed(dispute, f"The customer's bank disputes the payment. Respond to {dispute} in Stripe."),
     ]
     assert len(stripe.calls_to("payment_intents.retrieve")) == 1

@@ -259,6 +259,19 @@ def test_a_payment_that_no_order_knows_is_listed_until_it_is_refunded(books: Boo
     assert books.found() == []
 
 
+def test_a_payment_on_an_orders_other_page_is_listed_until_it_is_refunded(books: Books, stripe: FakeStripe) -> None:
+    books.bill(1)
+    stripe.pay((page := books.bill(2)).url)
+    books.happens(2, Received(2_999, page.session_id, stripe.session(page.url)["payment_intent"]))
+    urls = [books.open_page(words.billed(number)).url for number in (1, 2)]
+    for url in urls:
+        stripe.pay(url)
+    assert books.found() == [(1, Rule.UNKNOWN_PAYMENT), (2, Rule.UNKNOWN_PAYMENT)]
+    for url in urls:
+        stripe.refund_in_dashboard(url)
+    assert books.found() == []
+
+
 def test_an_audit_that_cannot_see_stripe_says_so(books: Books, stripe: FakeStripe, command: Callable[[], Any]) -> None:
     books.bill(1)
     stripe.is_down = True
