@@ -53,22 +53,23 @@ class Backup:
 def back_up(source: Source, path: Path, recipients: Sequence[Any] = (), *, is_dated: bool = False) -> Backup:
     """Replaces the file atomically. Raises ShopError or OSError, and the file is then unchanged.
 
-    With `is_dated`, the time is added to the file's name. `recipients` are the public keys to encrypt for.
+    With `is_dated`, or if the existing file may have orders that PostgreSQL has lost, the time is added to the file's
+    name. `recipients` are the public keys to encrypt for.
     """
     partial = path.with_name(f"{path.name}.partial")
-    if is_dated:
-        path = path.with_stem(f"{path.stem}-{datetime.now(UTC).strftime(_STAMP)}")
     # The shop closes first, which stops any task that still writes to the file.
     with contextlib.ExitStack() as stack, Shop(queue_nodes=source.addresses[ORDER_QUEUE]) as shop:
-        file = stack.enter_context(archive.replacing(path, partial))
         # This call waits for a leader by itself, so it is not repeated.
         status = health.check_archive(shop)
+        if is_dated or (status.missing and path.is_file()):
+            path = path.with_stem(f"{path.stem}-{datetime.now(UTC).strftime(_STAMP)}")
+        file = stack.enter_context(archive.replacing(path, partial))
         for attempt in range(1, ATTEMPTS + 1):
             try:
                 shop.run(_write, source, file, recipients)
                 break
             except ShopError as error:
-                if attempt == ATTEMPTS or error.code in ("permission_denied", "unimplemented"):
+                if attempt == ATTEMPTS or error.code in ("failed_precondition", "permission_denied", "unimplemented"):
                     raise
             file.seek(0)
             file.truncate()

@@ -12,6 +12,7 @@
 | what happens | the result |
 |---|---|
 | A service is down or slow. | The pause expires, and this attempt fails. |
+| A participant is rebuilding its journal. | It refuses, and the queue resumes immediately. |
 | The queue's leader changes, or an old one comes back. | Step 4 fails. |
 | Another cluster's leader changes. | The new leader is captured. If the old one had a capture, its download fails. |
 | This process dies. | The pause expires, and the services drop their captures later. |
@@ -28,7 +29,7 @@ from bookstore.backup.archive import Table
 from order_queue.backup_servicer import PAUSE_S_MAX
 from utils.identity.permissions import ORDER_EXECUTOR, ORDER_QUEUE
 from utils.pb import backup_pb2 as pb
-from utils.rpc.errors import ServiceError, Unavailable
+from utils.rpc.errors import FailedPrecondition, ServiceError, Unavailable
 
 _TIMEOUT_S: Final = 10.0
 # The first piece waits until the whole capture is encoded.
@@ -58,7 +59,11 @@ async def take_cut(stubs: Mapping[str, Any], postgres: tables.Connection) -> Cut
         if isinstance(error, TimeoutError):
             raise Unavailable(f"a service is down, or was not captured within {PAUSE_S_MAX:g} s") from None
         raise
-    await stubs[ORDER_QUEUE].ResumeWork(request, timeout=_TIMEOUT_S)
+    try:
+        await stubs[ORDER_QUEUE].ResumeWork(request, timeout=_TIMEOUT_S)
+    except FailedPrecondition as error:
+        # Unlike a service's refusal to be captured, this is worth another attempt.
+        raise Unavailable(error.message) from error
     return Cut({ORDER_QUEUE: queue, **captures}, decisions, described)
 
 

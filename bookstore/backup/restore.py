@@ -8,16 +8,22 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
+from msgspec import msgpack
+from msgspec.structs import replace
+
 from bookstore.backup import archive, tables
 from bookstore.backup.create import BACK_OFFICE, KEYS, ORDER_ID_KEY
 from bookstore.backup.target import Target
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from db_node.database_machine import DatabaseMachine
 from order_queue import commands
-from order_queue.queue_machine import QueueMachine
+from order_queue.queue_machine import SNAPSHOT, QueueMachine
 from utils import portability
+from utils.domain.bill_events import new_bill
+from utils.domain.bill_steps import Step, StepKind, next_step
 from utils.domain.mail import MailState
 from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord, OrderState
 from utils.durable_files import sync_directory
 from utils.formats import FormatTooNewError
 from utils.identity.permissions import DB_NODE, ORDER_QUEUE
@@ -39,6 +45,8 @@ class Restored:
     is_live: bool = False
     # The numbers of the orders whose waiting email was dropped.
     dropped_mail: list[str] = field(default_factory=list)
+    # The numbers of the card orders that lapse, because the backup does not know their payment pages.
+    lapsed: list[str] = field(default_factory=list)
 
 
 def verify(path: Path, identities: Sequence[Any] = ()) -> archive.Manifest:
@@ -71,7 +79,7 @@ def restore(path: Path, target: Target, identities: Sequence[Any] = ()) -> Resto
 def restore_records(
     path: Path, data_directory: Path, database_url: str, identities: Sequence[Any] = ()
 ) -> dict[str, int]:
-    """Adds the rows that a running shop's PostgreSQL lacks, and returns their number by table. Raises ShopError."""
+    """Loads the rows that a running shop lacks or has in an older state, and counts them. Raises ShopError."""
     verify(path, identities)
 
     async def load() -> dict[str, int]:
@@ -114,10 +122,7 @@ def _write_cluster(target: Target, cluster: str, state: bytes, restored: Restore
     position = restored.manifest.clusters[cluster]
     index, term = position.index, position.term
     if cluster == ORDER_QUEUE:
-        machine = QueueMachine()
-        machine.restore(state)
-        index = _drop_waiting_mail(machine, index, restored) + SKIPPED_INDEXES
-        state, restored.is_live = machine.snapshot(), machine.is_live
+        state, index = restored_queue(state, index, restored)
     else:
         # Find out now if the nodes could not read the snapshot.
         (DatabaseMachine() if cluster == DB_NODE else DecisionLog()).restore(state)
@@ -129,6 +134,39 @@ def _write_cluster(target: Target, cluster: str, state: bytes, restored: Restore
             disk.save_snapshot(RaftSnapshot(index, term, b"", state))
             # The first leader gets a higher term, so its epoch fences every attempt that the participants have seen.
             disk.begin_log(LogBase(index, term), HardState(term), ())
+
+
+def restored_queue(state: bytes, index: int, restored: Restored) -> tuple[bytes, int]:
+    """Returns the snapshot and the log index with which the new shop's queue starts, and fills in `restored`.
+
+    After the backup, the old shop may have opened a payment page for each card order that had none. A second page
+    would let the customer pay twice, so those orders lapse.
+    """
+    snapshot, machine = SNAPSHOT.decode(state), QueueMachine()
+    pending = [_lapsing(record, restored) for record in snapshot.pending]
+    ended = [msgpack.encode(_lapsing(msgpack.decode(data, type=OrderRecord), restored)) for data in snapshot.ended]
+    machine.restore(SNAPSHOT.encode(replace(snapshot, pending=pending, ended=ended)))
+    restored.lapsed.sort()
+    restored.is_live = machine.is_live
+    index = _drop_waiting_mail(machine, index, restored)
+    return machine.snapshot(), index + SKIPPED_INDEXES
+
+
+def _lapsing(record: OrderRecord, restored: Restored) -> OrderRecord:
+    """Makes a card order without a payment page overdue. The executors then close its bill, and return its copies.
+
+    A pending order cannot simply be rejected, because its commit may be decided.
+    """
+    order = record.order
+    if order is None or order.terms is None:
+        return record
+    bill = new_bill(order) if record.state is OrderState.PENDING else record.bill
+    if bill is None or next_step(bill) != Step(StepKind.OPEN):
+        return record
+    restored.lapsed.append(order_number(record.position))
+    # The email about a lapsed order says that the customer was not charged, which may be wrong here.
+    order = replace(order, terms=replace(order.terms, due_at_ms=order.accepted_at_ms), notify=False)
+    return replace(record, order=order, bill=record.bill and replace(bill, due_at_ms=order.accepted_at_ms))
 
 
 def _drop_waiting_mail(machine: QueueMachine, index: int, restored: Restored) -> int:

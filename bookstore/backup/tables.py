@@ -76,19 +76,19 @@ async def create(connection: Connection) -> bool:
 
 
 async def load(connection: Connection, name: str, table: Table, pieces: Iterable[bytes]) -> int:
-    """Inserts the rows that the table lacks, and returns their number. The caller commits.
+    """Writes the rows that the table lacks or has in an older state, and returns their number. The caller commits.
 
     Rows of an earlier schema fit, because the previous version of the program must work after each migration.
     """
     if table.schema_version > len(_STEPS.get(name, ())):
         raise InvalidInputError(f"the backup's table {name} is newer than this program: use a later version")
-    names = {"table": Identifier(name), "columns": _listed(table)}
+    names = {"table": Identifier(name), "columns": _listed(table), "action": _on_conflict(name, table)}
     async with asyncio.timeout(_TABLE_TIMEOUT_S), connection.cursor() as cursor:
         await cursor.execute(SQL("CREATE TEMP TABLE loaded AS SELECT {columns} FROM {table} LIMIT 0").format(**names))
         async with cursor.copy("COPY loaded FROM STDIN") as copy:
             for piece in pieces:
                 await copy.write(piece)
-        insert = SQL("INSERT INTO {table} ({columns}) SELECT * FROM loaded ON CONFLICT DO NOTHING").format(**names)
+        insert = SQL("INSERT INTO {table} ({columns}) SELECT * FROM loaded ON CONFLICT {action}").format(**names)
         count = (await cursor.execute(insert)).rowcount
         await cursor.execute(SQL("DROP TABLE loaded; ANALYZE {table}").format(**names))
     return count
@@ -97,6 +97,14 @@ async def load(connection: Connection, name: str, table: Table, pieces: Iterable
 async def commit(connection: Connection) -> None:
     async with asyncio.timeout(_TABLE_TIMEOUT_S):
         await connection.commit()
+
+
+def _on_conflict(name: str, table: Table) -> Any:
+    # A cover never changes.
+    if name != record_store.COMPONENT:
+        return SQL("DO NOTHING")
+    changes = SQL(", ").join(SQL("{0} = EXCLUDED.{0}").format(Identifier(column)) for column in table.columns)
+    return SQL("(order_id) DO UPDATE SET {} WHERE order_records.changed_index < EXCLUDED.changed_index").format(changes)
 
 
 def _listed(table: Table) -> Any:

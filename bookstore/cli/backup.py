@@ -69,7 +69,7 @@ def add_parser(commands: Commands) -> None:
     parser.add_argument("--identity", type=Path, metavar="FILE", help="the secret key of an encrypted backup")
     only = parser.add_mutually_exclusive_group()
     only.add_argument("--check", action="store_true", help="only verify the file")
-    only.add_argument("--records", action="store_true", help="only add lost orders and covers to the running shop")
+    only.add_argument("--records", action="store_true", help="only put lost orders and covers into the running shop")
 
 
 def _interval_s(text: str) -> int:
@@ -147,7 +147,8 @@ def _back_up_once(data_directory: Path, arguments: argparse.Namespace, recipient
     if backup.missing_orders:
         print(
             f"PostgreSQL has lost {backup.missing_orders} old orders, so this backup lacks them. No earlier backup is "
-            "removed until you run `restore --records` with one that has them.",
+            "replaced or removed until you run `restore --records` with one that has them, or "
+            f"`audit --accept-lost-orders {backup.missing_orders}` if none has.",
             file=sys.stderr,
         )
     elif arguments.keep:
@@ -165,7 +166,7 @@ def _restore(data_directory: Path, arguments: argparse.Namespace) -> None:
             print(f"The backup of {manifest.created_at:%Y-%m-%d %H:%M} UTC is complete and undamaged.")
         elif arguments.records:
             counts = restore.restore_records(arguments.file, data_directory, _database_url(data_directory), identities)
-            print(f"Added {counts.get('order_records', 0)} orders and {counts.get('covers', 0)} covers.")
+            print(f"Restored {counts.get('order_records', 0)} orders and {counts.get('covers', 0)} covers.")
         else:
             _show(data_directory, restore.restore(arguments.file, _target(data_directory), identities))
 
@@ -182,6 +183,8 @@ def _show(data_directory: Path, restored: restore.Restored) -> None:
     print(f"Restored the shop as it was on {restored.manifest.created_at:%Y-%m-%d at %H:%M} UTC.")
     if numbers := restored.dropped_mail:
         print(f"Email about these orders was waiting then, and is not sent again: {', '.join(numbers)}")
+    if numbers := restored.lapsed:
+        print(f"These card orders had no payment page yet, and are cancelled without an email: {', '.join(numbers)}")
     start = "docker compose up -d" if is_remote() else hints.command(data_directory, "up")
     audit = "docker compose run --rm operator audit" if is_remote() else hints.command(data_directory, "audit")
     print(f"Stop the old shop if it still runs, and then start this one: {start}")

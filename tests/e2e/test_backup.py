@@ -69,7 +69,17 @@ def backed_up(system: RunningSystem, tmp_path_factory: pytest.TempPathFactory) -
         order_id = http.post("/checkout", json=order_body(("Emma", 1))).json()["orderId"]
     is_recorded = "SELECT 1 FROM order_records WHERE order_id = %s"
     eventually(lambda: rows(source.database_url, is_recorded, order_id), "PostgreSQL has the order")
-    return create.back_up(source, folder / "shop.backup").path, order_id
+
+    def backup() -> create.Backup | None:
+        # On a busy machine the queue's pause can expire, and a new payment service refuses until its journal is ready.
+        try:
+            return create.back_up(source, folder / "shop.backup")
+        except (UnavailableError, RefusedError) as error:
+            failures.append(str(error))
+            return None
+
+    failures: list[str] = []
+    return eventually(backup, lambda: f"a backup is written, after {failures[-1]}", 120).path, order_id
 
 
 @pytest.fixture(scope="module")
@@ -162,7 +172,7 @@ def test_a_failed_local_restore_removes_only_its_own_files(backed_up: tuple[Path
     assert {path.name for path in tmp_path.iterdir()} == {"notes.txt", "system.lock"}
 
 
-def test_lost_records_are_added_only_to_their_own_shop_and_replace_no_row(
+def test_lost_records_are_added_only_to_their_own_shop_and_replace_only_older_rows(
     system: RunningSystem, backed_up: tuple[Path, str], volumes: Target
 ) -> None:
     (path, order_id), database_url = backed_up, volumes.database_url
@@ -172,6 +182,10 @@ def test_lost_records_are_added_only_to_their_own_shop_and_replace_no_row(
     rows(database_url, "UPDATE order_records SET delivery = '' WHERE order_id = %s RETURNING 1", order_id)
     assert restore.restore_records(path, system.data_directory, database_url)["order_records"] == 0
     assert rows(database_url, "SELECT delivery FROM order_records WHERE order_id = %s", order_id) == [(b"",)]
+    rows(database_url, "UPDATE order_records SET changed_index = 1 WHERE order_id = %s RETURNING 1", order_id)
+    assert restore.restore_records(path, system.data_directory, database_url)["order_records"] == 1
+    row = "SELECT * FROM order_records WHERE order_id = %s"
+    assert rows(database_url, row, order_id) == rows(source_of(system).database_url, row, order_id)
 
 
 def test_a_backup_of_format_1_restores_its_covers_and_does_not_send_its_waiting_email(volumes: Target) -> None:

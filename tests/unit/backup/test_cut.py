@@ -8,7 +8,7 @@ import pytest
 
 from bookstore.backup.cut import Cut, take_cut
 from utils.pb import backup_pb2 as pb
-from utils.rpc.errors import Unavailable
+from utils.rpc.errors import FailedPrecondition, Unavailable
 
 QUEUE, EXECUTORS, DATABASE, PAYMENT = "order_queue", "order_executor", "db_node", "payment-service"
 
@@ -50,3 +50,9 @@ async def test_the_queue_resumes_if_a_service_cannot_be_captured() -> None:
     with pytest.raises(Unavailable, match="payment-service: it is down"):
         await cut_of({DATABASE: "1", QUEUE: "1", EXECUTORS: "a", PAYMENT: ""}, calls)
     assert calls[-1] == "resume"
+
+
+async def test_an_interrupted_pause_is_worth_another_attempt() -> None:
+    interrupted = mock.patch.object(Service, "ResumeWork", side_effect=FailedPrecondition("the leader has changed"))
+    with interrupted, pytest.raises(Unavailable, match="the leader has changed"):
+        await cut_of({QUEUE: "1", EXECUTORS: "aa"}, [])

@@ -5,15 +5,19 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from types import SimpleNamespace
 from typing import Any
+from unittest import mock
 
+import pytest
 from msgspec.structs import replace
 
+from bookstore.backup import restore
 from order_executor.bills import Bills
 from tests.unit.order_queue import words
 from tests.unit.order_queue.test_bills import FIRST, LONG, OPENED, PAID, Queue
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.domain import bill_events as events
 from utils.domain.bill import BillState, Closing, RefundState
+from utils.domain.order import PaymentMethod
 from utils.pb import billing_pb2 as pb
 from utils.rpc.errors import Unavailable
 from utils.rpc.mirror import event_to_proto
@@ -120,3 +124,59 @@ async def test_reading_events_resumes_after_a_failure_and_after_a_change_of_lead
             pass
     assert [after for _, after in provider.listed] == ["", "1", "1", "1", "", "1"]
     assert round((provider.listed[-1][0] - provider.listed[0][0]) / 86_400_000) == 30
+
+
+def listing(*entries: tuple[str, events.BillEvent]) -> Peer:
+    provider = Peer({"open": OPENED})
+    provider.pages[0].entries.extend(
+        pb.ListProviderEventsResponse.Entry(order_id=order_id, event=event_to_proto(event))
+        for order_id, event in entries
+    )
+    return provider
+
+
+@pytest.mark.parametrize("is_pending", [True, False])
+async def test_a_restored_card_order_gets_no_second_page_and_the_owner_hears_of_its_payment(is_pending: bool) -> None:
+    queue, database, approval = Queue(), Peer(), words.complete(words.approved(1))
+    order = replace(words.billed(1), accepted_at_ms=1)
+    queue.commit(replace(words.enqueue(1), order=order), *([] if is_pending else [approval]))
+    queue.commit(replace(words.enqueue(2), order=words.billed(2, PaymentMethod.PREPAYMENT)))
+    restored = restore.Restored(mock.Mock())
+    queue.machine.restore(restore.restored_queue(queue.machine.snapshot(), 0, restored)[0])
+    assert restored.lapsed == ["000-013"]
+    refund = events.RefundReported(RefundState.SUCCEEDED, "", "re_old", 2_999, payment_id="pi_old")
+    provider = listing((FIRST, events.Received(2_999, "cs_old", "pi_old")), (FIRST, refund))
+    async with executing(queue, provider, **{DATABASE: database}):
+        await asyncio.sleep(60)
+        queue.commit(approval)
+    bill = queue.record.bill
+    assert (bill.state, bill.url, bill.refunds, len(database.compensations)) == (BillState.LAPSED, "", (), 1)
+    assert queue.record.mails == ()
+    assert [notice.text for notice in bill.open_notices] == [
+        "29.99 GBP was paid on a page that the shop never showed (cs_old). Refund it in Stripe."
+    ]
+
+
+async def test_only_a_refund_of_the_bills_own_payment_is_booked() -> None:
+    queue = Queue(words.billed(1))
+    queue.happen(OPENED, PAID)
+    other = events.RefundReported(RefundState.SUCCEEDED, "", "re_old", 2_999, payment_id="pi_old")
+    own = events.RefundReported(RefundState.SUCCEEDED, "", "re_1", 500, payment_id=PAID.payment_id)
+    async with executing(queue, listing((FIRST, other), (FIRST, own))):
+        pass
+    assert (queue.record.is_sold, queue.record.bill.refunded_cents) == (True, 500)
+    assert not any(b"payment_id" in command for command in queue.consensus.commands if b"re_1" in command)
+
+
+@pytest.mark.parametrize(("failure", "notices"), [(None, 1), (TimeoutError(), 0)])
+async def test_an_event_about_an_evicted_order_is_skipped_only_if_postgresql_has_lost_it(
+    failure: Exception | None, notices: int
+) -> None:
+    queue, dispute = Queue(), events.Noticed("dp_1", "The payment is disputed.")
+    queue.commit(words.enqueue(2), words.complete(words.approved(2)))
+    queue.evict(2)
+    queue.archive.records, queue.archive.failure = {}, failure
+    queue.commit(replace(words.enqueue(1), order=words.billed(1)), words.complete(words.approved(1)))
+    async with executing(queue, listing((words.order_id(2), dispute), (FIRST, dispute))):
+        pass
+    assert len(queue.record.bill.notices) == notices
