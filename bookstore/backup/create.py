@@ -69,7 +69,7 @@ def back_up(source: Source, path: Path, recipients: Sequence[Any] = (), *, is_da
                 shop.run(_write, source, file, recipients)
                 break
             except ShopError as error:
-                if attempt == ATTEMPTS or error.code in ("failed_precondition", "permission_denied", "unimplemented"):
+                if attempt == ATTEMPTS or error.code in ("permission_denied", "unimplemented"):
                     raise
             file.seek(0)
             file.truncate()

@@ -2,6 +2,7 @@
 
 import time
 from collections import Counter, defaultdict
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -14,6 +15,9 @@ from utils.pb.payment_pb2 import Capture, ListCapturesRequest
 from utils.rpc.errors import ServiceError
 from utils.rpc.mirror import event_from_proto
 
+# A new shop also rebuilds its journal, which takes a moment.
+REBUILD_WAIT_S: Final = 10.0
+_REBUILD_POLL_S: Final = 0.5
 _PROVIDER_TIMEOUT_S: Final = 16.0
 # The shop reads the provider's events at least once a day.
 _UNREAD_MS_MAX: Final = 25 * 3_600_000
@@ -36,7 +40,10 @@ class Ledger(msgspec.Struct, frozen=True):
 
 def read_journal(shop: Shop) -> Journal | None:
     """Returns None if the service is rebuilding its journal, which may then lack any capture."""
-    page = shop.run(shop.payments.ListCaptures, ListCapturesRequest(), timeout=TIMEOUT_S)
+    deadline = time.monotonic() + REBUILD_WAIT_S
+    first_page = partial(shop.run, shop.payments.ListCaptures, ListCapturesRequest(), timeout=TIMEOUT_S)
+    while (page := first_page()).is_rebuilding and time.monotonic() < deadline:
+        time.sleep(_REBUILD_POLL_S)
     journal = Journal({}, set(page.held_order_ids))
     while page.captures and not page.is_rebuilding:
         journal.captures.update((capture.order_id, capture) for capture in page.captures)

@@ -21,7 +21,6 @@ import httpx
 import pytest
 
 from bookstore.backup import create
-from bookstore.launcher.system import PAYMENT
 from bookstore.shop import orders, refunds
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
@@ -36,7 +35,6 @@ from tests.support.speed import PATIENCE
 from tests.support.waiting import eventually
 from utils.domain.bill import BillState
 from utils.topology import NODE_PREFIXES
-from utils.two_phase_commit.io.journal import REBUILDING_FILE
 
 pytestmark = [pytest.mark.system, pytest.mark.slow]
 
@@ -51,9 +49,6 @@ def command(data_directory: Path, *arguments: object) -> list[str]:
 
 
 def run(data_directory: Path, *arguments: object, status: int = 0) -> str:
-    if arguments[0] == "backup":
-        marker = data_directory / PAYMENT / REBUILDING_FILE
-        eventually(lambda: not marker.exists(), "the new shop's journal is complete")
     done = subprocess.run(command(data_directory, *arguments), capture_output=True, text=True, check=False)
     assert done.returncode == status, done.stdout + done.stderr
     return done.stdout + done.stderr

@@ -34,8 +34,11 @@ def test_no_file_is_replaced_while_postgresql_lacks_orders(
 
 
 @pytest.mark.usefixtures("status")
-def test_a_service_that_refuses_is_not_asked_again(tmp_path: Path) -> None:
-    refusing = mock.patch.object(create, "_write", side_effect=FailedPrecondition("it is being rebuilt"))
-    with refusing as write, pytest.raises(RefusedError, match="it is being rebuilt"):
-        create.back_up(SOURCE, tmp_path / "shop.backup")
-    assert (write.call_count, list(tmp_path.iterdir())) == (1, [])
+def test_a_short_rebuild_is_waited_for_and_a_long_one_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(create, "RETRY_AFTER_S", 0)
+    path, refusal = tmp_path / "shop.backup", FailedPrecondition("it is being rebuilt")
+    with mock.patch.object(create, "_write", side_effect=refusal), pytest.raises(RefusedError, match="being rebuilt"):
+        create.back_up(SOURCE, path)
+    assert list(tmp_path.iterdir()) == []
+    with mock.patch.object(create, "_write", side_effect=[refusal, None]):
+        assert create.back_up(SOURCE, path).path.exists()

@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.cli import audit as cli
-from bookstore.shop import audit as audit_module, health
+from bookstore.shop import audit as audit_module, audit_sources, health
 from bookstore.shop.audit import audit
 from bookstore.shop.connection import Shop
 from db_node.database_machine import OrderedCopies, Prepare
@@ -213,10 +213,23 @@ def test_an_audit_during_payments_rebuild_is_incomplete(
     books.approve(1)
     monkeypatch.setattr(health, "check_archive", lambda *_, **__: CheckArchiveResponse(missing=missing))
     monkeypatch.setattr(books.payment.servicer, "_is_rebuilding", lambda: True)
+    monkeypatch.setattr(audit_sources, "REBUILD_WAIT_S", 0)
     status, lines = command()
     assert status == 2
     assert "the payment service is rebuilding its journal" in lines[-1]
     assert advice in lines[-1]
+
+
+def test_an_audit_waits_for_a_short_rebuild(
+    books: Books, command: Callable[[], Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    books.approve(1)
+    books.capture(1)
+    answers = iter([True])
+    monkeypatch.setattr(books.payment.servicer, "_is_rebuilding", lambda: next(answers, False))
+    monkeypatch.setattr(audit_sources, "REBUILD_WAIT_S", 600)
+    status, lines = command()
+    assert (status, lines[-1]) == (0, "Orders: 1. Payments: 1. Mismatches: 0.")
 
 
 def test_bills_are_compared_with_stripe(books: Books, stripe: FakeStripe) -> None:
