@@ -13,7 +13,6 @@ import sys
 from pathlib import Path
 from typing import Final
 
-import rattler
 from platformdirs import user_cache_path
 
 CHANNEL: Final = "conda-forge"
@@ -68,6 +67,8 @@ def _install(complete: Path) -> None:
 
 async def _fetch() -> None:
     """Raises TimeoutError, or any of rattler's errors."""
+    import rattler  # noqa: PLC0415 - the images run the command line, but leave this package out
+
     try:
         async with asyncio.timeout(FETCH_TIMEOUT_S):
             packages = await rattler.solve([CHANNEL], PACKAGES, virtual_packages=rattler.VirtualPackage.detect())
