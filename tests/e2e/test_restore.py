@@ -104,8 +104,9 @@ def assert_is_whole(directory: Path, confirmed: list[str]) -> None:
 
         def settled() -> list[Any] | None:
             records = list(orders.iter_orders(shop))
-            is_open = any(r.state == "pending" or (r.HasField("refund") and not r.refund.refund_code) for r in records)
-            return None if is_open else records
+            is_pending = any(orders.state_of(record) == "pending" for record in records)
+            is_refunding = any(record.HasField("refund") and not record.refund.refund_code for record in records)
+            return None if is_pending or is_refunding else records
 
         records = eventually(settled, "the orders and refunds that were in flight complete")
         assert {record.order_id for record in records} == captures(restored).keys() >= {*confirmed, newest}

@@ -83,7 +83,8 @@ def system(tmp_path: Path, stripe: FakeStripe, mail: MailServer) -> Iterator[Run
         yield system
 
 
-@pytest.mark.parametrize("case", [POUNDS, YEN], ids=["pounds", "yen"])
+# CI has a live shop in pounds in test_a_day_in_the_shop.py.
+@pytest.mark.parametrize("case", [pytest.param(POUNDS, marks=pytest.mark.slow), YEN], ids=["pounds", "yen"])
 def test_guide_leads_to_a_paid_packed_and_partly_refunded_order(
     system: RunningSystem, stripe: FakeStripe, mail: MailServer, browser: Browser, tmp_path: Path, *, case: Case
 ) -> None:
