@@ -172,6 +172,7 @@ x-operator: &operator
     <<: *addresses
     REMOTE_SHOP: "on"
     ORCHESTRATOR: orchestrator:5000
+    ORDER_ID_KEY_FILE: /run/secrets/order_id_key
     DATABASE_URL_FILE: /run/secrets/database_url
     BACKUP_ENCRYPT_TO: ${BACKUP_ENCRYPT_TO:-}
   volumes:
