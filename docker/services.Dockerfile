@@ -21,7 +21,7 @@ RUN apt-get update \
     && apt-get install --yes --no-install-recommends ca-certificates python3 \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 10001 bookstore \
-    && install --directory --owner=bookstore /data
+    && install --directory --owner=bookstore /data /run/recording
 WORKDIR /app
 ENV PATH=/opt/venv/bin:$PATH PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 OPENBLAS_NUM_THREADS=1 \
     GRPC_VERBOSITY=ERROR GRPC_EXPERIMENTS=-event_engine_client,-event_engine_listener BIND_HOST=0.0.0.0

@@ -14,7 +14,7 @@ from typing import Any, TextIO, cast
 import structlog
 
 from utils.config import ConfigError, from_environment, variable
-from utils.observe import log_export, metrics, tracing
+from utils.observe import log_export, metrics, recording, tracing
 from utils.observe.telemetry import start_telemetry
 
 _MASKED = frozenset({"card", "card_number", "number", "cvv", "iban", "bank_account", "password", "api_key", "secret"})
@@ -52,6 +52,7 @@ class LogConfig:
     level: str = variable(
         "LOG_LEVEL", default="INFO", choices=("DEBUG", "INFO", "WARNING", "WARN", "ERROR", "CRITICAL")
     )
+    recording_file: str = variable("RECORDING_FILE", default="")
 
 
 def configure_logging(service: str, node_id: str) -> None:
@@ -59,7 +60,9 @@ def configure_logging(service: str, node_id: str) -> None:
 
     Tracebacks do not show local variables.
     """
-    level = from_environment(LogConfig).level
+    config = from_environment(LogConfig)
+    level = config.level
+    recording.start(config.recording_file, node_id)
 
     def identify(_logger: Any, _method: str, event: Any) -> Any:
         event.update(service=service, node_id=node_id)

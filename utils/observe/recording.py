@@ -1,0 +1,124 @@
+"""Records protocol events for the lab, in one file that all processes share.
+
+The lab creates RECORDING_FILE while its page is open. Without that file, nothing is recorded. A process appends its
+events before it sends the messages that they describe, so the file's order extends the happened-before relation, and
+every prefix of the file is a consistent cut (Chandy & Lamport 1985). Unlike a response to a poll, the file also has the
+last events of a process that is killed, paused or partitioned.
+
+Events must hold no customer data: no names, addresses, cards, titles or log entry contents.
+"""
+
+import contextlib
+import os
+import time
+from typing import Any, Final
+
+import msgspec
+
+# Processes stop appending at this size, so the file stays bounded even if the lab dies.
+BYTES_MAX: Final = 8 * 1024 * 1024
+# A process that found no file looks again with its first event after this time.
+RECHECK_S: Final = 0.05
+
+Fields = dict[str, Any]
+
+
+class _Event(msgspec.Struct, kw_only=True, omit_defaults=True, tag_field="kind"):
+    """`record` fills in the process's NODE_ID and the Unix time, unless they are set."""
+
+    node: str = ""
+    at_ms: float = 0
+
+
+class NodeState(_Event, tag="state"):
+    """A cluster node's state in memory, after a change."""
+
+    role: str
+    term: int
+    leader: str = ""
+    voted_for: str = ""
+    commit_index: int = 0
+    last_index: int = 0
+    # The log's last few terms, oldest first, each as (index of the term's first known entry, term).
+    terms: tuple[tuple[int, int], ...] = ()
+    # Only a leader has this: the highest index that it knows to be durable on each member.
+    match_index: dict[str, int] = {}
+    # The election timer's length, and what is left of it at `at_ms`. A leader has neither.
+    timeout_ms: int = 0
+    timer_ms: int = 0
+
+
+class Sent(_Event, tag="sent"):
+    """`message` is a name from the papers, such as RequestVote. `peer` is empty if the sender does not know the node."""
+
+    message: str
+    fields: Fields
+    peer: str = ""
+
+
+class Received(_Event, tag="received"):
+    """Has the same `message` and `fields` as the Sent event, which is how the lab pairs the two."""
+
+    message: str
+    fields: Fields
+    peer: str = ""
+
+
+class Happened(_Event, tag="happened"):
+    """Any other event, such as a durable decision or a fault."""
+
+    what: str
+    fields: Fields = {}
+
+
+Event = NodeState | Sent | Received | Happened
+
+
+class Recorder:
+    """Thread-safe. Never raises an error of the file, because recording must not affect an order."""
+
+    def __init__(self, path: str = "", node_id: str = "") -> None:
+        self._path = path
+        self._node_id = node_id
+        self._off_until = 0.0
+
+    def is_on(self) -> bool:
+        """Callers ask before they build events, so that they cost nothing while no lab is open."""
+        if not self._path or time.monotonic() < self._off_until:
+            return False
+        with contextlib.suppress(OSError):
+            if os.stat(self._path).st_size < BYTES_MAX:  # noqa: PTH116 this runs for every Raft round
+                return True
+        self._off_until = time.monotonic() + RECHECK_S
+        return False
+
+    def record(self, *events: Event) -> None:
+        """Appends the events with one write, so that they appear together."""
+        at_ms = round(time.time() * 1_000, 1)
+        for event in events:
+            event.node, event.at_ms = event.node or self._node_id, event.at_ms or at_ms
+        # The file is opened for each write, because the lab replaces it when it grows and deletes it when it closes.
+        with contextlib.suppress(OSError):
+            descriptor = os.open(self._path, os.O_WRONLY | os.O_APPEND)
+            try:
+                os.write(descriptor, _ENCODER.encode_lines(events))
+            finally:
+                os.close(descriptor)
+
+
+_ENCODER: Final = msgspec.json.Encoder()
+_recorder = Recorder()
+
+
+def start(path: str, node_id: str) -> None:
+    """Sets this process's recorder. An empty `path` disables it."""
+    global _recorder  # noqa: PLW0603
+    _recorder = Recorder(path, node_id)
+
+
+def is_on() -> bool:
+    return _recorder.is_on()
+
+
+def record(*events: Event) -> None:
+    _recorder.record(*events)
