@@ -9,11 +9,10 @@ from typing import Any
 _exporters: list[Callable[[Mapping[str, Any]], None]] = []
 
 
-def use(export: Callable[[Mapping[str, Any]], None]) -> None:
-    _exporters.append(export)
+def use(exporter: Callable[[Mapping[str, Any]], None]) -> None:
+    _exporters.append(exporter)
 
 
-def processor(_logger: Any, _method: str, event: Any) -> Any:
-    for export in _exporters:
-        export(event)
-    return event
+def export(line: Mapping[str, Any]) -> None:
+    for exporter in _exporters:
+        exporter(line)

@@ -2,48 +2,33 @@
 
 The lines of a traced request have the ids of its trace and span.
 
+Routine lines about orders are written in batches (log_buffer.py), with the time at which they were logged. Any other
+line is written immediately, after the lines that are waiting. SIGKILL therefore loses only the newest routine lines.
+
 No code logs card data. As a second safeguard, fields with the names of secrets are masked.
 """
 
+import atexit
+import json
 import logging
 import sys
+import time
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any, TextIO, cast
+from datetime import UTC, datetime
+from functools import partial
+from typing import Any, NamedTuple
 
 import structlog
 
 from utils.config import ConfigError, from_environment, variable
 from utils.observe import log_export, metrics, recording, tracing
+from utils.observe.log_buffer import LogBuffer
 from utils.observe.telemetry import start_telemetry
 
 _MASKED = frozenset({"card", "card_number", "number", "cvv", "iban", "bank_account", "password", "api_key", "secret"})
-
-
-def _mask(_logger: Any, _method: str, event: Any) -> Any:
-    for name in _MASKED & event.keys():
-        event[name] = "***"
-    return event
-
-
-def _measure(_logger: Any, _method: str, event: Any) -> Any:
-    if event["level"] not in ("debug", "info"):
-        metrics.record("bookstore.log.lines", 1, {"level": event["level"]})
-    if str(event["event"]).startswith("alarm"):
-        metrics.record("bookstore.alarms")
-    return event
-
-
-class _StandardError:
-    """Writes to stderr and ignores errors, so that a node with a full disk can still transfer its leadership."""
-
-    def write(self, text: str) -> None:
-        with suppress(OSError):
-            sys.stderr.write(text)
-
-    def flush(self) -> None:
-        with suppress(OSError):
-            sys.stderr.flush()
+_ROUTINE_LEVELS = ("debug", "info")
 
 
 @dataclass(frozen=True)
@@ -55,48 +40,35 @@ class LogConfig:
     recording_file: str = variable("RECORDING_FILE", default="")
 
 
+class _Line(NamedTuple):
+    fields: dict[str, Any]
+    level: str
+    at_s: float
+    parents: tracing.Traceparents
+    is_from_library: bool
+
+
+_buffer: LogBuffer[_Line] | None = None
+
+
 def configure_logging(service: str, node_id: str) -> None:
     """Sets up logging and telemetry; call it first in every `__main__`. Raises ConfigError for an invalid LOG_LEVEL.
 
     Tracebacks do not show local variables.
     """
+    global _buffer  # noqa: PLW0603 a process has one log
     config = from_environment(LogConfig)
     level = config.level
     recording.start(config.recording_file, node_id)
-
-    def identify(_logger: Any, _method: str, event: Any) -> Any:
-        event.update(service=service, node_id=node_id)
-        # A log line gets a trace id only if it concerns exactly one traced order.
-        if len(parents := tracing.here()) == 1:
-            _, event["trace_id"], event["span_id"], _ = parents[0].split("-")
-        return event
-
-    shared: list[Any] = [
-        identify,
-        structlog.processors.add_log_level,
-        _measure,
-        structlog.processors.TimeStamper(fmt="iso", utc=True),
-        _mask,
-        structlog.processors.format_exc_info,
-    ]
+    _buffer = LogBuffer(partial(_write, service, node_id))
+    atexit.register(_buffer.flush)
     structlog.configure(
-        processors=[*shared, log_export.processor, structlog.processors.JSONRenderer()],
+        processors=[_collect],
         wrapper_class=structlog.make_filtering_bound_logger(logging.getLevelName(level)),
-        logger_factory=structlog.WriteLoggerFactory(cast("TextIO", _StandardError())),
+        logger_factory=structlog.ReturnLoggerFactory(),
         cache_logger_on_first_use=True,
     )
-    # Libraries use the standard `logging` module. Give their lines the same format.
-    handler = logging.StreamHandler(sys.stderr)
-    handler.setFormatter(
-        structlog.stdlib.ProcessorFormatter(
-            foreign_pre_chain=shared,
-            processors=[
-                structlog.stdlib.ProcessorFormatter.remove_processors_meta,
-                structlog.processors.JSONRenderer(),
-            ],
-        )
-    )
-    logging.basicConfig(handlers=[handler], level=level if level == "DEBUG" else "WARNING", force=True)
+    logging.basicConfig(handlers=[_LibraryLines()], level=level if level == "DEBUG" else "WARNING", force=True)
     try:
         start_telemetry(service, node_id)
     except ConfigError as error:
@@ -105,5 +77,71 @@ def configure_logging(service: str, node_id: str) -> None:
 
 
 def get_logger() -> Any:
-    """Use it like this: `log.info("order enqueued", order_id=..., epoch=...)`."""
+    """Use it like this: `log.info("order enqueued", order_id=..., epoch=...)`. Never change a logged value later."""
     return structlog.get_logger()
+
+
+def flush_logs() -> None:
+    """Writes the lines that are waiting."""
+    if _buffer is not None:
+        _buffer.flush()
+
+
+def _collect(_logger: Any, level: str, fields: Any, *, is_from_library: bool = False) -> str:
+    """The only processor of structlog. It does as little as possible, and leaves the rest to `_write`."""
+    assert _buffer is not None
+    if "exc_info" in fields:
+        fields = structlog.processors.format_exc_info(None, level, fields)
+    if level not in _ROUTINE_LEVELS:
+        metrics.record("bookstore.log.lines", 1, {"level": level})
+        if str(fields["event"]).startswith("alarm"):
+            metrics.record("bookstore.alarms")
+    _buffer.add(_Line(fields, level, time.time(), tracing.here(), is_from_library))
+    if level not in _ROUTINE_LEVELS or not ("order_id" in fields or "order_ids" in fields):
+        _buffer.flush()
+    return ""
+
+
+class _LibraryLines(logging.Handler):
+    """Gives the lines of libraries, which use the standard `logging` module, the same format."""
+
+    def handle(self, record: logging.LogRecord) -> bool:
+        # Overriding `emit` would hold the handler's lock while waiting for the buffer's, which could deadlock.
+        try:
+            fields = {"event": record.getMessage(), "exc_info": record.exc_info}
+        except (TypeError, ValueError):
+            fields = {"event": str(record.msg)}
+        _collect(None, record.levelname.lower(), fields, is_from_library=True)
+        return True
+
+
+def _write(service: str, node_id: str, lines: Sequence[_Line]) -> None:
+    text = "".join(_encoded(_completed(service, node_id, line)) for line in lines)
+    # Ignore errors, so that a node with a full disk can still transfer its leadership.
+    with suppress(OSError, ValueError):
+        sys.stderr.write(text)
+        sys.stderr.flush()
+
+
+def _completed(service: str, node_id: str, line: _Line) -> dict[str, Any]:
+    """Returns all fields of the line, and exports it."""
+    fields = line.fields
+    fields.update(service=service, node_id=node_id)
+    # A log line gets a trace id only if it concerns exactly one traced order.
+    if len(line.parents) == 1:
+        _, fields["trace_id"], fields["span_id"], _ = line.parents[0].split("-")
+    fields["level"] = line.level
+    fields["timestamp"] = datetime.fromtimestamp(line.at_s, UTC).isoformat().replace("+00:00", "Z")
+    for name in _MASKED & fields.keys():
+        fields[name] = "***"
+    if not line.is_from_library:
+        log_export.export(fields)
+    return fields
+
+
+def _encoded(fields: dict[str, Any]) -> str:
+    try:
+        return json.dumps(fields, default=repr) + "\n"
+    except (TypeError, ValueError, RuntimeError):
+        # One value that JSON cannot represent must not cost the whole batch.
+        return json.dumps({name: str(value) for name, value in fields.items()}) + "\n"

@@ -49,7 +49,7 @@ class NodeState(_Event, tag="state"):
 
 
 class Sent(_Event, tag="sent"):
-    """`message` is a name from the papers, such as RequestVote. `peer` is empty if the sender does not know the node."""
+    """`message` is a name from the papers, such as RequestVote. `peer` is empty if the sender cannot know the node."""
 
     message: str
     fields: Fields

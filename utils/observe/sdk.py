@@ -2,10 +2,10 @@
 
 import resource
 import shutil
-import time
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
+from datetime import datetime
 from functools import partial
 from importlib import import_module
 from pathlib import Path
@@ -169,11 +169,12 @@ class _LogLines:
         """Exports warnings, errors and the lines of traced requests. Exporting every line would cost too much CPU."""
         if "trace_id" not in line and line["level"] not in _SEVERITIES:
             return
-        parents = tracing.here()
+        # The line may have waited in a buffer, so its time and its span are not the current ones.
+        is_traced = "trace_id" in line
         self._logger.emit(
             LogRecord(
-                timestamp=time.time_ns(),
-                context=_context(parents[0]) if len(parents) == 1 else Context(),
+                timestamp=round(datetime.fromisoformat(line["timestamp"]).timestamp() * 1e6) * 1_000,
+                context=_context(f"00-{line['trace_id']}-{line['span_id']}-01") if is_traced else Context(),
                 severity_text=line["level"],
                 severity_number=_SEVERITIES.get(line["level"], SeverityNumber.INFO),
                 body=line["event"],

@@ -13,7 +13,7 @@ from utils import portability
 from utils.config import ConfigError, from_environment
 from utils.formats import FormatTooNewError
 from utils.identity.config import TlsConfig
-from utils.observe.logging import get_logger
+from utils.observe.logging import flush_logs, get_logger
 from utils.observe.telemetry import stop_telemetry
 from utils.rpc.transport import credentials_from, use_credentials
 
@@ -51,4 +51,5 @@ def run_service(main: Callable[[asyncio.Event], Coroutine[Any, Any, None]]) -> N
         log.exception("the service exited with an error")
         raise SystemExit(1) from None
     finally:
+        flush_logs()
         stop_telemetry()

@@ -1,22 +1,78 @@
+import json
+import signal
 import subprocess
 import sys
+from datetime import datetime
 from pathlib import Path
 
 import pytest
 
-LOG_AND_CONTINUE = """
+from utils.observe.log_buffer import LINES_MAX
+
+PROGRAM = """
+import logging, os, signal, sys, time
+from utils.observe import log_buffer
 from utils.observe.logging import configure_logging, get_logger
+log_buffer.DELAY_S = {delay_s}
 configure_logging("a service", "a node")
-for _ in range(1_000):
-    get_logger().error("the disk is full")
-print("went on")
+log = get_logger()
+def die():
+    os.kill(os.getpid(), signal.SIGKILL)
+{statements}
 """
+
+
+def command(statements: str, delay_s: float = 3_600) -> list[str]:
+    return [sys.executable, "-c", PROGRAM.format(statements=statements, delay_s=delay_s)]
+
+
+def logged(statements: str) -> list[dict]:
+    """Runs the statements in a process whose batches are never due, and returns the lines that it wrote."""
+    process = subprocess.run(command(statements), capture_output=True, text=True, check=False)
+    assert process.returncode in (0, -signal.SIGKILL), process.stderr
+    return [json.loads(line) for line in process.stderr.splitlines()]
+
+
+def test_only_routine_lines_about_orders_wait_and_the_order_of_lines_is_kept() -> None:
+    lines = logged(
+        "log.info('one', order_id='a'); log.warning('two', order_id='a'); log.info('three', order_id='a');"
+        "log.info('four'); logging.getLogger('library').error('fi%s', 've'); log.info('six', order_id='a'); die()"
+    )
+    assert [(line["event"], line["level"]) for line in lines] == [
+        ("one", "info"), ("two", "warning"), ("three", "info"), ("four", "info"), ("five", "error"),
+    ]  # fmt: skip
+
+
+def test_waiting_lines_are_written_at_exit_masked_and_with_the_time_of_their_event() -> None:
+    first, second = logged(
+        "log.info('one', order_id='a', cvv='123'); now = time.time();"
+        "log.info('two', order_id='a', now=now, odd={(): 1})"
+    )
+    at_s = datetime.fromisoformat(first.pop("timestamp")).timestamp()
+    assert at_s <= float(second["now"]) + 1e-6
+    assert first == {
+        "event": "one", "order_id": "a", "cvv": "***", "service": "a service", "node_id": "a node", "level": "info",
+    }  # fmt: skip
+    assert second["odd"] == "{(): 1}"
+
+
+def test_a_full_batch_is_written_without_delay() -> None:
+    assert len(logged(f"[log.info('one', order_id='a') for _ in range({LINES_MAX + 1})]; die()")) == LINES_MAX
+
+
+def test_a_waiting_line_is_written_although_no_other_line_follows() -> None:
+    statements = "for line in sys.stdin: log.info(line.strip(), order_id='a')"
+    with subprocess.Popen(
+        command(statements, 0.01), stdin=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0
+    ) as process:
+        for event in ("one", "two"):
+            process.stdin.write(f"{event}\n".encode())
+            assert json.loads(process.stderr.readline())["event"] == event
 
 
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="this platform has no /dev/full")
 def test_a_process_keeps_running_when_its_log_disk_is_full() -> None:
+    statements = "[log.error('the disk is full') for _ in range(1_000)]; print('went on')"
     with Path("/dev/full").open("w") as full:
-        process = subprocess.run(
-            [sys.executable, "-c", LOG_AND_CONTINUE], stdout=subprocess.PIPE, stderr=full, text=True, check=False
-        )
+        process = subprocess.run(command(statements), stdout=subprocess.PIPE, stderr=full, text=True, check=False)
     assert process.stdout == "went on\n"

@@ -1,0 +1,47 @@
+"""Collects log lines, so that they are formatted and written in batches.
+
+A process runs slowly just after it wakes, so a line that is written alone costs about twenty times as much as a line
+in a batch.
+"""
+
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import Final, Generic, TypeVar
+
+_Line = TypeVar("_Line")
+
+DELAY_S: Final = 0.25
+# At this many lines, the thread that adds a line writes the batch itself. A blocked output thus cannot fill the memory.
+LINES_MAX: Final = 1_000
+
+
+class LogBuffer(Generic[_Line]):
+    """Thread-safe. Passes the lines to `write` in order, at most DELAY_S after they were added."""
+
+    def __init__(self, write: Callable[[Sequence[_Line]], None]) -> None:
+        self._write = write
+        self._lines: deque[_Line] = deque()
+        self._is_filled = threading.Event()
+        # The lock is reentrant, because `write` may call a library that logs.
+        self._writing = threading.RLock()
+        threading.Thread(target=self._run, name="log", daemon=True).start()
+
+    def add(self, line: _Line) -> None:
+        self._lines.append(line)
+        if len(self._lines) >= LINES_MAX:
+            self.flush()
+        elif not self._is_filled.is_set():
+            self._is_filled.set()
+
+    def flush(self) -> None:
+        with self._writing:
+            if lines := [self._lines.popleft() for _ in range(len(self._lines))]:
+                self._write(lines)
+
+    def _run(self) -> None:
+        while self._is_filled.wait():
+            time.sleep(DELAY_S)
+            self._is_filled.clear()
+            self.flush()
