@@ -4,6 +4,7 @@ The lines of a traced request have the ids of its trace and span.
 
 Routine lines about orders are written in batches (log_buffer.py), with the time at which they were logged. Any other
 line is written immediately, after the lines that are waiting. SIGKILL therefore loses only the newest routine lines.
+With LOG_LEVEL=DEBUG, no line waits.
 
 No code logs card data. As a second safeguard, fields with the names of secrets are masked.
 """
@@ -49,6 +50,7 @@ class _Line(NamedTuple):
 
 
 _buffer: LogBuffer[_Line] | None = None
+_is_debugging = False
 
 
 def configure_logging(service: str, node_id: str) -> None:
@@ -56,9 +58,10 @@ def configure_logging(service: str, node_id: str) -> None:
 
     Tracebacks do not show local variables.
     """
-    global _buffer  # noqa: PLW0603 a process has one log
+    global _buffer, _is_debugging  # noqa: PLW0603 a process has one log
     config = from_environment(LogConfig)
     level = config.level
+    _is_debugging = level == "DEBUG"
     recording.start(config.recording_file, node_id)
     _buffer = LogBuffer(partial(_write, service, node_id))
     atexit.register(_buffer.flush)
@@ -97,7 +100,7 @@ def _collect(_logger: Any, level: str, fields: Any, *, is_from_library: bool = F
         if str(fields["event"]).startswith("alarm"):
             metrics.record("bookstore.alarms")
     _buffer.add(_Line(fields, level, time.time(), tracing.here(), is_from_library))
-    if level not in _ROUTINE_LEVELS or not ("order_id" in fields or "order_ids" in fields):
+    if _is_debugging or level not in _ROUTINE_LEVELS or not ("order_id" in fields or "order_ids" in fields):
         _buffer.flush()
     return ""
 

@@ -56,6 +56,11 @@ def test_waiting_lines_are_written_at_exit_masked_and_with_the_time_of_their_eve
     assert second["odd"] == "{(): 1}"
 
 
+def test_no_line_waits_while_debugging(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("LOG_LEVEL", "DEBUG")
+    assert [line["event"] for line in logged("log.info('one', order_id='a'); die()")] == ["one"]
+
+
 def test_a_full_batch_is_written_without_delay() -> None:
     assert len(logged(f"[log.info('one', order_id='a') for _ in range({LINES_MAX + 1})]; die()")) == LINES_MAX
 
