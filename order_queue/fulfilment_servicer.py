@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from order_queue import commands, validation
 from order_queue.changes import without_personal_data, without_texts
 from order_queue.listing_servicer import ListingServicer
+from utils.domain.lab_orders import is_lab_order
 from utils.domain.order_record import OrderRecord, Sent
 from utils.observe.logging import get_logger
 from utils.pb import fulfilment_pb2 as pb, fulfilment_pb2_grpc
@@ -31,6 +32,8 @@ class FulfilmentServicer(ListingServicer, fulfilment_pb2_grpc.FulfilmentServiceS
         sent = Sent(operator, packing_list, time.time_ns() // 1_000_000, tracking_url=tracking_url)
 
         def command(archived: OrderRecord | None) -> commands.Change:
+            if (record := archived or self._machine.record(order_id)) and is_lab_order(record.order):
+                raise FailedPrecondition(f"order {order_id} (a test order) need not be sent")
             return commands.MarkSent(order_id, sent, self._bounds, archived)
 
         changed = _accepted(order_id, await self._change(order_id, command, context), "need not be sent")

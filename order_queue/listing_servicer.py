@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from order_queue.node_servicer import NodeServicer
 from order_queue.order_filter import OrderFilter
 from utils.domain import spelling
+from utils.domain.lab_orders import is_lab_order
 from utils.domain.order import TEXT_LENGTH_MAX
 from utils.domain.order_record import OrderRecord
 from utils.domain.sales import sale_of_record, summed
@@ -66,7 +67,8 @@ class ListingServicer(NodeServicer):
         sales = [
             replace(sale_of_record(record), period=bisect.bisect_right(boundaries, order.accepted_at_ms) - 1)
             for record in unarchived.values()
-            if (order := record.order) and not record.is_test and boundaries[0] <= order.accepted_at_ms < boundaries[-1]
+            if (order := record.order) and boundaries[0] <= order.accepted_at_ms < boundaries[-1]
+            if not (record.is_test or is_lab_order(order))
         ]
         if self._archive is not None:
             sales += await _from_postgres(self._archive.sales(boundaries, self._machine.test_below, list(unarchived)))

@@ -4,6 +4,7 @@ import msgspec
 
 from utils.domain import spelling
 from utils.domain.bill import REVIEW, BillState
+from utils.domain.lab_orders import is_lab_order
 from utils.domain.mail import MailState
 from utils.domain.order_record import OrderRecord
 
@@ -35,15 +36,18 @@ class OrderFilter(msgspec.Struct, frozen=True):
     needs_attention: bool = False
     needs_review: bool = False
     has_waiting_mail: bool = False
+    from_lab: bool | None = None
 
     def includes(self, record: OrderRecord) -> bool:
         order, bill = record.order, record.bill
         placed_ms, customer_hash = (order.accepted_at_ms, order.customer_hash) if order else (0, "")
         due_at_ms = bill.due_at_ms if bill and status_of(record) == "unpaid" else self.due_before_ms
+        is_from_lab = is_lab_order(order)
         return (
             record.position > self.after
             and (not self.before or record.position < self.before)
-            and (record.is_to_be_sent or not self.to_be_sent)
+            and self.from_lab in (None, is_from_lab)
+            and (not self.to_be_sent or (record.is_to_be_sent and not is_from_lab))
             and (not self.packing_list or record.packing_list == self.packing_list)
             and (not self.bill_states or (bill is not None and bill.state in self.bill_states))
             and (not self.status or status_of(record) == self.status)

@@ -34,7 +34,8 @@ TIME_MS_MAX: Final = 222 * 10**12
 _NEARBY: Final = 2_000
 
 _IS_NO_TEST: Final = "(bill_state IS NOT NULL OR position >= %(test_below)s)"
-# The SQL form of OrderRecord.is_to_be_sent. It starts with the condition of the index order_records_to_be_sent.
+_IS_FROM_LAB: Final = "is_lab_order(items, terms)"
+# The SQL form of OrderRecord.is_to_be_sent, as the queue's state machine sees it.
 TO_BE_SENT: Final = (
     "state = 'approved' AND refund IS NULL AND sent IS NULL AND delivery <> '' AND is_to_be_sent IS NOT FALSE AND "
     + _IS_NO_TEST
@@ -43,7 +44,8 @@ TO_BE_SENT: Final = (
 _CONDITIONS: Final[dict[str, str]] = {
     "after": "position > %(after)s",
     "before": "position < %(before)s",
-    "to_be_sent": TO_BE_SENT,
+    # This includes the condition of the index order_records_to_be_sent.
+    "to_be_sent": f"{TO_BE_SENT} AND NOT {_IS_FROM_LAB}",
     "packing_list": "sent IS NOT NULL AND sent->>'packing_list' = %(packing_list)s",
     "bill_states": "bill_state = ANY(%(bill_states)s)",
     "is_sent": "sent IS NOT NULL",
@@ -84,7 +86,7 @@ SELECT width_bucket(accepted_at, %(boundaries)s) - 1 AS period, coalesce(currenc
     sum(tax_refunded_cents)::bigint AS tax_refunded_cents
 FROM order_records
 WHERE {_DAY} BETWEEN %(first_day)s AND %(last_day)s AND accepted_at >= %(start)s AND accepted_at < %(end)s
-    AND {_IS_NO_TEST} AND order_id <> ALL(%(excluding)s)
+    AND {_IS_NO_TEST} AND NOT {_IS_FROM_LAB} AND order_id <> ALL(%(excluding)s)
 GROUP BY 1, 2
 """
 
@@ -111,6 +113,8 @@ async def find(cursor: _Cursor, wanted: OrderFilter, count: int, *, is_derived: 
     """Returns the first `count` rows and their ties. Unless `is_derived`, the conditions on `COLUMNS` are left out."""
     known = _CONDITIONS | _DERIVED_CONDITIONS if is_derived else _CONDITIONS
     conditions = [condition for name, condition in known.items() if getattr(wanted, name)]
+    if wanted.from_lab is not None:
+        conditions.append(_IS_FROM_LAB if wanted.from_lab else f"NOT {_IS_FROM_LAB}")
     values = msgspec.structs.asdict(wanted) | _period(wanted.placed_from_ms, wanted.placed_before_ms or TIME_MS_MAX)
     values |= {"count": count, "nearby": _NEARBY}
     if wanted.placed_from_ms or wanted.placed_before_ms:

@@ -37,6 +37,7 @@ def _add_filters(parser: argparse.ArgumentParser) -> None:
         "--attention", action="store_true", help="only owed refunds, notices, wrong amounts and undeliverable email"
     )
     parser.add_argument("--review", action="store_true", help="only orders that wait for a fraud review")
+    parser.add_argument("--lab", action="store_true", help="only the lab's test orders, which are otherwise left out")
     sent = parser.add_mutually_exclusive_group()
     sent.add_argument("--sent", action="store_const", const=True, help="only shipped orders")
     sent.add_argument("--unsent", action="store_const", const=False, dest="sent", help="only orders waiting to ship")
@@ -61,22 +62,24 @@ def _day(text: str) -> date:
 
 def _list(shop: Shop, arguments: argparse.Namespace) -> None:
     time_zone = read_settings_or_warn(shop).time_zone
-    show_list(_filtered(shop, arguments, time_zone), time_zone)
+    show_list(_filtered(shop, arguments, time_zone, lab=arguments.lab), time_zone)
 
 
-def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str) -> list[OrderRecord]:
+def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str, *, lab: bool | None) -> list[OrderRecord]:
     wanted = orders.OrderFilter(
         given.state, given.sent, given.day, given.title, given.id, given.customer, given.overdue, given.attention
     )
-    wanted = replace(wanted, first_day=given.first_day, last_day=given.last_day, review=given.review)
+    wanted = replace(wanted, first_day=given.first_day, last_day=given.last_day, review=given.review, lab=lab)
     return orders.list_orders(shop, wanted, time_zone)
 
 
 def _export(shop: Shop, arguments: argparse.Namespace) -> None:
     time_zone = read_settings_or_warn(shop).time_zone
-    records = _filtered(shop, arguments, time_zone)
-    write_export(arguments.file, orders.export_orders(records, arguments.file.suffix, time_zone))
-    tests = sum(record.is_test for record in records)
+    # The lab's orders are fetched in any case, to report how many are left out.
+    records = _filtered(shop, arguments, time_zone, lab=arguments.lab or None)
+    data = orders.export_orders(records, arguments.file.suffix, time_zone, with_tests=arguments.lab)
+    write_export(arguments.file, data)
+    tests = 0 if arguments.lab else sum(record.is_test for record in records)
     print(f"Exported {len(records) - tests} orders to {arguments.file}")
     if tests:
         print(f"Test orders left out: {tests}")

@@ -17,10 +17,12 @@ _NUMBERS: Final = (
 )
 
 
-def export_orders(records: Iterable[OrderRecord], suffix: str, time_zone: str = "") -> bytes:
-    """Returns a file for accounting, without test orders: an Excel workbook if `suffix` is ".xlsx", else CSV."""
+def export_orders(
+    records: Iterable[OrderRecord], suffix: str, time_zone: str = "", *, with_tests: bool = False
+) -> bytes:
+    """Returns a file for accounting: an Excel workbook if `suffix` is ".xlsx", else CSV."""
     columns = list(summary(OrderRecord(state=OrderRecord.STATE_PENDING)))
-    rows = (summary(record, time_zone) for record in records if not record.is_test)
+    rows = (summary(record, time_zone) for record in records if with_tests or not record.is_test)
     if suffix.lower() != ".xlsx":
         return delimited(columns, (row.values() for row in rows), ",")
     cells = ([Decimal(text) if text and name in _NUMBERS else text for name, text in row.items()] for row in rows)

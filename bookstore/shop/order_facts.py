@@ -7,13 +7,19 @@ from zoneinfo import ZoneInfo
 
 from order_queue.order_filter import needs_review
 from utils.domain.bill import REVIEW, Bill, BillState
+from utils.domain.lab_orders import is_lab_order
 from utils.domain.mail import Mail, MailState
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import PricedItem
 from utils.domain.order_number import order_number
 from utils.money_text import display_amount
 from utils.pb.order_queue_pb2 import OrderRecord, QueuedOrder
-from utils.rpc.convert import order_record_from_proto, payment_method_from_proto, priced_item_from_proto
+from utils.rpc.convert import (
+    order_record_from_proto,
+    payment_method_from_proto,
+    priced_item_from_proto,
+    queued_order_from_proto,
+)
 from utils.rpc.mirror import struct_from_proto
 
 STATES: Final = {
@@ -27,6 +33,10 @@ _LAST_DAY: Final = date(9000, 1, 1)
 
 def items_of(order: QueuedOrder) -> list[PricedItem]:
     return [priced_item_from_proto(item) for item in order.items]
+
+
+def is_from_lab(record: OrderRecord) -> bool:
+    return record.HasField("order") and is_lab_order(queued_order_from_proto(record.order))
 
 
 def bill_of(record: OrderRecord) -> Bill | None:

@@ -20,6 +20,7 @@ from bookstore.shop.order_facts import (
     bill_of as bill_of,
     currency_of as currency_of,
     day_start_ms,
+    is_from_lab as is_from_lab,
     is_overdue as is_overdue,
     items_of as items_of,
     local_time as local_time,
@@ -54,6 +55,8 @@ class OrderFilter(msgspec.Struct, frozen=True):
     `state` is compared with `state_of`. `overdue` selects unpaid orders past their deadline, and `attention` the orders
     that have `problems`. `first_day` and `last_day` are inclusive. `review` selects the orders that fraud detection
     marked and that still await a decision, and `mail_waiting` those with an email that has not been sent yet.
+
+    The lab's orders are left out, unless `id_prefix` names them. `lab=True` selects only them, and None includes them.
     """
 
     state: State | None = None
@@ -68,6 +71,7 @@ class OrderFilter(msgspec.Struct, frozen=True):
     last_day: date | None = None
     review: bool = False
     mail_waiting: bool = False
+    lab: bool | None = False
 
 
 class OrderPage(msgspec.Struct, frozen=True):
@@ -118,8 +122,11 @@ def get_order(shop: Shop, order_id: str) -> OrderRecord:
 def iter_orders(
     shop: Shop, *, to_be_sent: bool = False, packing_list: str = "", bill_states: Collection[BillState] = ()
 ) -> Iterator[OrderRecord]:
-    """Yields orders, oldest first, fetching one page at a time."""
-    return _all(shop, ListOrdersRequest(to_be_sent=to_be_sent, packing_list=packing_list, bill_states=bill_states))
+    """Yields orders, oldest first, fetching one page at a time. The lab's orders are included, except for packing."""
+    request = ListOrdersRequest(to_be_sent=to_be_sent, packing_list=packing_list, bill_states=bill_states)
+    if to_be_sent or packing_list:
+        request.from_lab = False
+    return (record for record in _all(shop, request) if _has_wanted_origin(request, record))
 
 
 def list_orders(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> list[OrderRecord]:
@@ -206,6 +213,7 @@ def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersReque
         needs_attention=wanted.attention,
         needs_review=wanted.review,
         has_waiting_mail=wanted.mail_waiting,
+        from_lab=None if wanted.id_prefix and not wanted.lab else wanted.lab,
     )
 
 
@@ -214,11 +222,17 @@ def _is_phone_number(contact: str) -> bool:
     return contact != "" and "@" not in contact
 
 
+def _has_wanted_origin(request: ListOrdersRequest, record: OrderRecord) -> bool:
+    """An older queue ignores `from_lab`."""
+    return not request.HasField("from_lab") or request.from_lab == is_from_lab(record)
+
+
 def _matches(shop: Shop, wanted: OrderFilter, request: ListOrdersRequest, record: OrderRecord) -> bool:
     """Checks the filter again, because an older queue ignores most of it, and no queue can read a phone number."""
     placed_ms, title = record.order.accepted_at_ms, request.title_part
     return (
-        (not wanted.state or state_of(record) == wanted.state)
+        _has_wanted_origin(request, record)
+        and (not wanted.state or state_of(record) == wanted.state)
         and (not wanted.sent or record.HasField("sent"))
         and placed_ms >= request.placed_from_ms
         and (not request.placed_before_ms or 0 < placed_ms < request.placed_before_ms)

@@ -36,7 +36,7 @@ def erase_customer(
     shop.require_customers()
     outcomes = []
     # A filter without a contact would match every customer.
-    for record in list_orders(shop, OrderFilter(contact=contact)) if spelling.key(contact) else ():
+    for record in list_orders(shop, OrderFilter(contact=contact, lab=None)) if spelling.key(contact) else ():
         try:
             erase_order(shop, record.order_id)
             outcomes.append(OrderOutcome(record.order_id))

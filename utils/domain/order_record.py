@@ -91,6 +91,8 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     # The log index of the latest change to `bill` or `mails`, or correction of `delivery`, or 0.
     revised_index: int = 0
     # True if the payment was simulated and the shop has gone live since. A test order is never shipped or counted.
+    # Outside the queue it is also True for the lab's orders. The queue's state machine does not know about those,
+    # because logged commands that shipped them must keep their effect.
     is_test: bool = False
 
     @property

@@ -193,7 +193,7 @@ class OrderRecord(_message.Message):
     delivery: _builtins.bytes
     """The encrypted delivery details from EnqueueRequest. Only responses to operators include the delivery details."""
     is_test: _builtins.bool
-    """Whether the payment was simulated and the shop has gone live since."""
+    """Whether the lab placed the order, or its payment was simulated and the shop has gone live since."""
     @_builtins.property
     def order(self) -> Global___QueuedOrder:
         """Set for orders that were enqueued."""

@@ -9,6 +9,7 @@ from utils.clocks.history import EventHistory, HistoryEvent, PackedClock, pack_c
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.bill import RETURNED, Bill
 from utils.domain.bill_events import WHOLE, refund_id_of
+from utils.domain.lab_orders import is_lab_order
 from utils.domain.mail import Mail
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import (
@@ -270,7 +271,7 @@ def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -
         delivery=record.delivery if with_delivery else b"",
         bill=fields_of(record.bill),
         mails=[fields_of(mail) for mail in record.mails],
-        is_test=record.is_test,
+        is_test=record.is_test or is_lab_order(record.order),
     )
 
 

@@ -36,6 +36,7 @@ _VIEWS: Final = {
     "shipped": ("Shipped", OrderFilter(sent=True), "No shipped orders"),
     "cancelled": ("Cancelled", OrderFilter(state="lapsed"), "No cancelled orders"),
     "rejected": ("Rejected", OrderFilter(state="rejected"), "No rejected orders"),
+    "lab": ("Lab tests", OrderFilter(lab=True), "The lab has placed no test orders"),
 }
 _METHODS: Final = {
     PaymentMethod.CARD: "Card (test)",
@@ -66,6 +67,7 @@ class Order:
         self.items, self.currency = orders.items_of(record.order), orders.currency_of(record.order)
         self.delivery = shop().require_customers().delivery(record) if record.delivery else None
         self.method = _METHODS[self.facts.order.instrument.method] if self.facts.order else ""
+        self.is_from_lab = orders.is_from_lab(record)
         self.version = order_timeline.version(record)
         self.has_slip = self.delivery is not None and not parcels.why_no_slip(record)
         self.holds = [notice for notice in (self.bill or Bill()).open_notices if notice.key != REVIEW]

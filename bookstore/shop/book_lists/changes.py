@@ -10,6 +10,7 @@ from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.rows import BookRow
 from bookstore.shop.book_lists.shop_book import Change, ShopBook, suffixed_key
 from utils.catalogue.details import DETAIL_FIELDS, BookDetails, own_book_id
+from utils.domain.lab_orders import is_lab_key
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import QUANTITY_MAX
 
@@ -110,7 +111,7 @@ class Comparison:
         # A book's id is derived from its key. If the file is another shop's export, a later row may own the id that
         # this row's plain title would produce. So a row with a different id gets a suffixed key.
         key = row.title if row.book_id in ("", own_book_id(row.title)) else suffixed_key(row.title)
-        while key in self._index.by_key or key in self._other_keys:
+        while key in self._index.by_key or key in self._other_keys or is_lab_key(key):
             key = suffixed_key(row.title)
         return key
 

@@ -24,7 +24,7 @@ from order_queue.fulfilment_servicer import FulfilmentServicer
 from order_queue.record_store import RecordStore
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually
-from tests.unit.bookstore.local_queue import ADA, KEY, NOW_MS, LocalQueue
+from tests.unit.bookstore.local_queue import ADA, KEY, LAB_BOOK, NOW_MS, LocalQueue
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context
 from utils.domain import bill_events as events
@@ -211,6 +211,8 @@ def test_a_leader_that_ignores_the_new_fields_gives_the_same_results(history: Hi
         return pb.ListOrdersResponse(orders=page.orders, next=page.next)
 
     history.shop.fulfilment = mock.Mock(ListOrders=list_as_released)
+    history.queue.order("card", items=(LAB_BOOK,))
+    assert len(orders.list_orders(history.shop, OrderFilter())) == len(ALL.split())
     history.check_every_filter(downloads_only_matches=False)
 
 
@@ -259,6 +261,51 @@ def test_test_orders_leave_the_lists_and_sums_when_the_shop_goes_live(history: H
     history.queue.harness.commit(commands.SetLive(True))
     assert history.pages(OrderFilter(review=True), 9) == ["held"]
     assert reports.sales_totals(history.shop, DAY, DAY, "UTC") == SALES[1:]
+
+
+@pytest.mark.parametrize("where", ["queue", "PostgreSQL", "rows of an earlier version"])
+def test_the_labs_orders_are_found_only_on_request(history: History, postgres: PostgresServer, where: str) -> None:
+    queue, contest = history.queue, replace(LAB_BOOK, title="Lab Edition 3fa9, last copy 12")
+    numbers = [
+        queue.order("card", items=(LAB_BOOK,), review_reasons=RISK, notify=True),
+        queue.order("card", items=(contest,)),
+    ]
+    lab = [queue.record(number).order_id for number in numbers]
+    # An earlier version packed this order. The logged command must keep its effect.
+    queue.harness.commit(commands.MarkSent(lab[1], Sent("ada", "monday", NOW_MS), words.BOUNDS))
+    assert queue.record(numbers[1]).is_sent
+    if where != "queue":
+        history.record()
+    if where == "rows of an earlier version":
+        as_an_earlier_version_wrote_them(postgres)
+    history.check_every_filter()
+    assert reports.sales_totals(history.shop, DAY, DAY, "UTC") == SALES
+    asked = orders.list_orders(history.shop, OrderFilter(lab=True))
+    assert [(record.order_id, record.is_test) for record in asked] == [(order_id, True) for order_id in lab]
+    assert orders.list_orders(history.shop, OrderFilter(id_prefix=lab[0])) == asked[:1]
+    assert orders.list_orders(history.shop, OrderFilter(sent=False, lab=True)) == []
+    assert [record.order_id for record in orders.iter_orders(history.shop, packing_list="monday")] == [
+        history.ids["shipped"]
+    ]
+    # The audit reads this.
+    assert {record.order_id for record in orders.iter_orders(history.shop)} == {*lab, *history.ids.values()}
+
+
+def test_a_real_order_that_resembles_the_labs_is_listed_and_packed(history: History) -> None:
+    titles = ("Lab Edition", "Lab Edition of Physics", "Lab Edition 3fa9 [0a1b2c3d]", "My Lab Edition 3fa9")
+    baskets = [
+        *((replace(LAB_BOOK, title=title),) for title in titles),
+        (replace(LAB_BOOK, unit_price_cents=1_499),),
+        (replace(LAB_BOOK, label="Lab Edition 3fa9 (paperback)"),),
+        (replace(LAB_BOOK, sku="L-1"),),
+        (LAB_BOOK, PricedItem("Emma", 1, 1_500)),
+    ]
+    queue = history.queue
+    numbers = [*(queue.order("card", items=items) for items in baskets), queue.paid_order(items=(LAB_BOOK,))]
+    wanted = OrderFilter(sent=False, title_part="lab edition")
+    assert [order_number(record.position) for record in orders.list_orders(history.shop, wanted)] == numbers
+    history.record()
+    assert [order_number(record.position) for record in orders.list_orders(history.shop, wanted)] == numbers
 
 
 def test_sums_follow_the_days_of_the_shop_and_equal_those_of_the_export(history: History) -> None:

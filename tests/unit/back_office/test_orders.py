@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from bookstore.back_office.pages import orders as pages
 from bookstore.shop.customers import CustomerData
 from tests.unit.back_office.local_office import LocalOffice, Page
-from tests.unit.bookstore.local_queue import ADA, NOW_MS
+from tests.unit.bookstore.local_queue import ADA, LAB_BOOK, NOW_MS
 from utils.catalogue.details import BookDetails, encode
 from utils.db_client.keys import details_key
 from utils.domain import bill_events as events
@@ -37,6 +37,17 @@ def test_each_view_lists_its_orders_newest_first(office: LocalOffice) -> None:
     views = {"": [flagged, paid, unpaid], "unpaid": [unpaid], "to-pack": [paid], "review": [flagged], "shipped": []}
     assert {view: listed(office.get("/office/orders", view=view)) for view in views} == views
     assert "Ada 2 × Emma 1 × 1984 £27.90 Paid To pack" in office.get("/office/orders").text
+
+
+def test_the_labs_orders_have_their_own_view_and_are_no_task(office: LocalOffice) -> None:
+    lab, real = office.queue.order("card", items=(LAB_BOOK,)), office.queue.order("card")
+    views = {"": [real], "to-pack": [real], "lab": [lab]}
+    assert {view: listed(office.get("/office/orders", view=view)) for view in views} == views
+    assert listed(office.get("/office/orders", q=lab)) == [lab]
+    assert "The lab placed this test order" in office.get(f"/office/orders/{lab}").text
+    for page in (office.get("/office/"), office.get("/office/orders/slips")):
+        assert "Emma" in page.text
+        assert LAB_BOOK.title not in page.text
 
 
 def test_one_box_finds_numbers_ids_customers_and_titles(office: LocalOffice) -> None:

@@ -35,6 +35,7 @@ from utils.sealing import Sealer
 KEY = "the key of this shop, long enough to be a real one"
 ADA = Delivery(Customer("Ada", "ada@example.com"), Address("1 Main St", "Austin", "TX", "78701", "US"), "Standard")
 ITEMS = (PricedItem("Emma", 2, 1_000, sku="E-1"), PricedItem("1984", 1, 500))
+LAB_BOOK = PricedItem("Lab Edition 3fa9", 2, 1_500)
 # 2030-03-17 17:46 UTC, which is already the next day in Tokyo.
 NOW_MS = 1_900_000_000_000
 

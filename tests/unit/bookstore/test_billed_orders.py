@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from order_queue import commands
-from tests.unit.bookstore.local_queue import ADA, LocalQueue
+from tests.unit.bookstore.local_queue import ADA, LAB_BOOK, LocalQueue
 from utils.domain import bill_events as events
 from utils.domain.bill import BillState, RefundState
 from utils.domain.mail import MailState
@@ -209,6 +209,23 @@ def test_pack_skips_unpaid_held_and_test_orders_and_says_why(queue: LocalQueue) 
     assert queue.output("list").splitlines()[1].split()[3] == "test"
     assert "a test order" in queue.output("show", test)
     assert test not in exported(queue)
+
+
+def test_the_labs_orders_are_test_orders_that_are_shown_only_on_request(queue: LocalQueue) -> None:
+    lab, real = queue.order("card", items=(LAB_BOOK,)), queue.order("card")
+    assert [line.split()[1] for line in queue.output("list").splitlines()[1:]] == [real]
+    assert [line.split()[1:4:2] for line in queue.output("list", "--lab").splitlines()[1:]] == [[lab, "test"]]
+    assert "a test order" in queue.output("show", lab)
+    assert "orders 1," in queue.output("totals", "--from", "2030-01-01", "--to", "2030-12-31")
+    assert list(exported(queue)) == [real]
+    assert "Test orders left out: 1" in queue.output("export", file := queue.folder / "lab.csv")
+    assert queue.output("export", file, "--lab") == f"Exported 1 orders to {file}\n"
+    assert LAB_BOOK.title in file.read_text()
+    assert "a test order" in queue.run("ship", lab)[1]
+    assert "has no slip: it is a test order" in queue.output("slips", lab)
+    queue.output("pack")
+    assert [real in slip for slip in slips(queue)] == [True]
+    assert not queue.record(lab).is_sent
 
 
 def test_slips_show_the_sender_the_recipient_and_the_copies_left(queue: LocalQueue) -> None:

@@ -15,6 +15,7 @@ from tests.unit.bookstore.local_database import Fault, LocalDatabase, lose_reque
 from utils.catalogue import load_catalogue
 from utils.catalogue.details import BookDetails, own_book_id
 from utils.db_client.keys import DETAILS_PREFIX, details_key, price_key, stock_key
+from utils.domain.lab_orders import is_lab_key
 
 pytestmark = pytest.mark.usefixtures("shop")
 Output = pytest.CaptureFixture[str]
@@ -43,6 +44,13 @@ def test_the_list_shows_titles_verbatim_and_hides_the_labs_books(database: Local
     shown = capsys.readouterr().out
     assert "Solaris [paperback] :books:" in shown
     assert "Lab Edition" not in shown
+
+
+def test_a_book_with_a_title_like_the_labs_is_listed_and_gets_another_key(shop: Shop) -> None:
+    book_id = add(shop, "Lab Edition 2024", price="15.00")
+    [book] = [book for book in catalogue.list_books(shop) if book.book_id == book_id]
+    assert is_lab_key(book.title)
+    assert not is_lab_key(book.key)
 
 
 def test_the_list_shows_what_tells_copies_apart_and_can_show_removed_books(shop: Shop, capsys: Output) -> None:
