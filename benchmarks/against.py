@@ -1,64 +1,139 @@
-"""Compares the demonstration shop of this checkout with that of another commit.
+"""Compares the demonstration shops of one or more commits and of this checkout, each with the one before it.
 
-python -m benchmarks.against COMMIT [--seconds N] [--rounds N]
+python -m benchmarks.against COMMIT ... [--only-commits] [--rounds N] [--shops N] [--seconds N] [--alone-seconds N]
+                                        [--idle-seconds N]
 
-Two bookstores of each version run throughout, with this checkout's packages. Each round loads all four in a random
-sequence, so that changes in the machine's speed affect them equally. Prints the medians over the rounds, and this
-checkout's ratio to the commit with its 95 % confidence interval. Run the benchmark on an otherwise idle machine.
+All bookstores start first, with this checkout's packages. Each round measures all of them in a random sequence, so that
+changes in the machine's speed affect them equally. A bookstore is paused while it waits for its turn. Prints the
+medians over the rounds, and each version's ratio to the previous one with its 95 % confidence interval. Ctrl-C prints
+the rounds that are complete. Run the benchmark on an otherwise idle machine.
 """
 
 import argparse
 import contextlib
+import itertools
 import math
 import random
 import statistics
 import subprocess
 import tempfile
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from benchmarks.costs import settle
-from benchmarks.drive import running_bookstore
-from benchmarks.telemetry import CLIENTS, COMPARED, WARM_UP_S, measure
+from benchmarks.comparison import WARM_UP_S
+from benchmarks.figures import CLIENTS, LABELS, Meter
+from benchmarks.processes import paused
+from benchmarks.shops import running_ours
 
 ROOT: Final = Path(__file__).parents[1]
-# Two bookstores of one version differ a little, for example in where their leaders are.
-SHOPS_PER_VERSION: Final = 2
+CHECKOUT: Final = "this checkout"
+# After a pause, overdue timers fire and clusters may elect new leaders. A few orders wait for that to end.
+_RESUME_CLIENTS: Final = 4
+_RESUME_S: Final = 0.4
+# The 97.5th percentile of Student's t for 1 to 4 degrees of freedom.
+_T: Final = (12.71, 4.30, 3.18, 2.78)
+
+# One round's figures for each version, averaged over the version's shops.
+Round = list[dict[str, float]]
+
+
+class _WaitingShop:
+    """A bookstore that is paused except during its turns."""
+
+    def __init__(self, stack: contextlib.ExitStack, code: Path) -> None:
+        # A bookstore runs the code of the directory in which it is started.
+        with contextlib.chdir(code):
+            self._meter = Meter(stack.enter_context(running_ours()))
+        self._meter.order(CLIENTS, WARM_UP_S)
+        self._pause = stack.enter_context(contextlib.ExitStack())
+        self._pause.enter_context(paused(self._meter.shop.services))
+
+    @contextlib.contextmanager
+    def turn(self) -> Iterator[Meter]:
+        self._pause.close()
+        try:
+            self._meter.order(_RESUME_CLIENTS, _RESUME_S)
+            yield self._meter
+        finally:
+            self._pause.enter_context(paused(self._meter.shop.services))
+
+
+@contextlib.contextmanager
+def _code_of(version: str) -> Iterator[Path]:
+    if version == CHECKOUT:
+        yield ROOT
+        return
+    with tempfile.TemporaryDirectory(prefix="bookstore-bench-") as directory:
+        archive = subprocess.check_output(["git", "archive", version], cwd=ROOT)
+        subprocess.run(["tar", "-xf", "-"], input=archive, cwd=directory, check=True)
+        yield Path(directory)
+
+
+def _round(shops: Sequence[Sequence[_WaitingShop]], seconds: tuple[float, float, float]) -> Round:
+    found = {}
+    for shop in random.sample([*itertools.chain(*shops)], sum(map(len, shops))):
+        with shop.turn() as meter:
+            found[shop] = meter.measure(*seconds).totals
+    return [{name: statistics.mean(found[shop][name] for shop in own) for name in found[own[0]]} for own in shops]
+
+
+def ratio_with_interval(pairs: Sequence[tuple[float, float]]) -> tuple[float, float, float]:
+    """Returns the geometric mean of new / old over at least two (old, new) pairs, and its 95 % interval."""
+    logs = [math.log(new / old) for old, new in pairs]
+    freedom = len(logs) - 1
+    # From five degrees of freedom on, this approximation is within 1 %.
+    t = _T[freedom - 1] if freedom <= len(_T) else 1.96 + 2.4 / (freedom - 1)
+    mean, margin = statistics.mean(logs), t * statistics.stdev(logs) / math.sqrt(len(logs))
+    return math.exp(mean), math.exp(mean - margin), math.exp(mean + margin)
+
+
+def _print(versions: Sequence[str], rounds: Sequence[Sequence[Mapping[str, float]]]) -> None:
+    for name, label in LABELS.items():
+        if name not in rounds[0][0]:
+            print(f"\n{label}: not measured")
+            continue
+        print(f"\n{label:<34}{'median':>8}{'ratio':>8}  95 % interval")
+        for index, version in enumerate(versions):
+            line = f"  {version[:30]:<32}{statistics.median(one[index][name] for one in rounds):>8.1f}"
+            if index and len(rounds) > 1:
+                ratio, low, high = ratio_with_interval([(one[index - 1][name], one[index][name]) for one in rounds])
+                line += f"{ratio:>8.3f}  {low:.3f} to {high:.3f}"
+            print(line, flush=True)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.against", description=__doc__.splitlines()[0])
-    parser.add_argument("commit")
-    parser.add_argument("--seconds", type=float, default=3.0, help="the duration of each load phase")
+    parser.add_argument("commits", nargs="+", metavar="COMMIT")
+    parser.add_argument("--only-commits", action="store_true", help="leave out this checkout, which comes last")
     parser.add_argument("--rounds", type=int, default=20)
+    # Two bookstores of one version differ a little, for example in where their leaders are.
+    parser.add_argument("--shops", type=int, default=2, help="the number of bookstores of each version")
+    parser.add_argument("--seconds", type=float, default=3.0, help="the duration of each load phase; 0 skips it")
+    parser.add_argument("--alone-seconds", type=float, default=1.0, help="the same for the phase with one client")
+    parser.add_argument("--idle-seconds", type=float, default=2.0, help="the same for the phase without clients")
     arguments = parser.parse_args()
+    versions = arguments.commits if arguments.only_commits else [*arguments.commits, CHECKOUT]
+    seconds = (arguments.seconds, arguments.alone_seconds, arguments.idle_seconds)
+    rounds: list[Round] = []
     with contextlib.ExitStack() as stack:
-        other = stack.enter_context(tempfile.TemporaryDirectory(prefix="bookstore-bench-"))
-        archive = subprocess.check_output(["git", "archive", arguments.commit], cwd=ROOT)
-        subprocess.run(["tar", "-xf", "-"], input=archive, cwd=other, check=True)
-        shops = []
-        for is_ours in (False, True) * SHOPS_PER_VERSION:
-            # A bookstore runs the code of the directory in which it is started.
-            with contextlib.chdir(ROOT if is_ours else other):
-                shops.append((is_ours, stack.enter_context(running_bookstore())))
-        for _, system in shops:
-            settle(system)
-            measure(system, WARM_UP_S)
-        rounds = [
-            [(is_ours, measure(system, arguments.seconds)) for is_ours, system in random.sample(shops, len(shops))]
-            for _ in range(max(2, arguments.rounds))
-        ]
-    print(f"{CLIENTS} clients    {arguments.commit[:12]:>14}{'this checkout':>16}{'ratio':>8}  95 % interval")
-    for column in COMPARED:
-        theirs, ours = (
-            [statistics.mean(figures[column] for is_ours, figures in one if is_ours is wanted) for one in rounds]
-            for wanted in (False, True)
-        )
-        logs = [math.log(our / their) for our, their in zip(ours, theirs, strict=True)]
-        mean, margin = statistics.mean(logs), 2 * statistics.stdev(logs) / math.sqrt(len(logs))
-        medians = f"{statistics.median(theirs):>14.1f}{statistics.median(ours):>16.1f}"
-        interval = f"{math.exp(mean - margin):.3f} to {math.exp(mean + margin):.3f}"
-        print(f"{column:<14}{medians}{math.exp(mean):>8.3f}  {interval}")
+        folders = [stack.enter_context(_code_of(version)) for version in versions]
+        shops = [[_WaitingShop(stack, code) for _ in range(max(1, arguments.shops))] for code in folders]
+        try:
+            for number in range(1, max(2, arguments.rounds) + 1):
+                rounds.append(_round(shops, seconds))
+                shown = " | ".join(" ".join(f"{value:.1f}" for value in one.values()) for one in rounds[-1])
+                print(f"round {number}: {shown}", flush=True)
+        finally:
+            if rounds:
+                _print(versions, rounds)
+        for version, own in zip(versions, shops, strict=True):
+            for shop in own:
+                with shop.turn() as meter:
+                    meter.check()
+                if meter.errors:
+                    print(f"{meter.errors} requests to a bookstore of {version} failed.")
+    print("\nEvery bookstore stored the orders that it approved, and reduced its stock by them.")
 
 
 if __name__ == "__main__":

@@ -1,27 +1,27 @@
-"""Measures what an order costs, and compares that with a plain shop on one machine.
+"""Measures what an order costs, and compares that with durable workflow engines and with a plain shop.
 
-python -m benchmarks.checkout [--seconds N] [--cluster-nodes N ...]
+python -m benchmarks.checkout [--seconds N] [--cluster-nodes N ...] [--runs N] [--rivals NAME ...]
 
-Runs 1, 8 and 32 clients against a plain shop (benchmarks/plain_shop.py), then against bookstores with clusters of 1, 3
-and 5 nodes. Each client waits for its order's final status. Prints throughput and latency; the RPCs, log entries,
-fsyncs and CPU time per order; and the comparison. The last line is a JSON object. Run the benchmark on an otherwise
-idle machine.
+First runs 1, 8 and 32 clients against a plain shop (benchmarks/plain_shop.py), then against bookstores with clusters of
+1, 3 and 5 nodes. Each client waits for its order's final status. Prints throughput and latency, and the RPCs, log
+entries, fsyncs and CPU time per order. Then compares the default bookstore with its rivals (benchmarks/comparison.py).
+The last line is a JSON object. Run the benchmark on an otherwise idle machine.
 """
 
 import argparse
 import json
-import tempfile
 import time
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
 import httpx
 import psutil
 
+from benchmarks import comparison
 from benchmarks.costs import costs_of, cpu_total_ms, settle, usage
 from benchmarks.drive import FINAL_STATUSES, REQUEST_TIMEOUT_S, LoadPhase, drive, running_bookstore
-from benchmarks.plain_shop import running_plain_shop
+from benchmarks.processes import cpu_ms
+from benchmarks.shops import running_plain_shop
 from benchmarks.steps import step_times_ms
 from bookstore.launcher.system import ORCHESTRATOR
 from bookstore.testing.shop_client import CLUSTERS
@@ -34,21 +34,21 @@ COMPARED = "3"
 
 
 def order(
-    port: int, seconds: float, cpu_ms: Callable[[], float]
+    port: int, seconds: float, spent_ms: Callable[[], float]
 ) -> tuple[list[LoadPhase], dict[str, dict[str, float]]]:
     """Runs one load phase per client count. Returns the phases, and their summaries keyed by client count.
 
-    `cpu_ms` returns the shop's cumulative CPU time.
+    `spent_ms` returns the shop's cumulative CPU time.
     """
     phases, summaries = [], {}
     print(
         f"{'clients':>8} {'orders/s':>9} {'p50 ms':>8} {'p95 ms':>8} {'p99 ms':>8} {'CPU ms/order':>13} {'errors':>7}"
     )
     for clients in CLIENTS:
-        used_ms = cpu_ms()
+        used_ms = spent_ms()
         phase = drive(port, clients, seconds)
         summary = phase.summary()
-        summary["cpu_ms"] = round((cpu_ms() - used_ms) / max(1, len(phase.latencies_ms)), 2)
+        summary["cpu_ms"] = round((spent_ms() - used_ms) / max(1, len(phase.latencies_ms)), 2)
         times = f"{summary['p50_ms']:>8} {summary['p95_ms']:>8} {summary['p99_ms']:>8}"
         print(
             f"{clients:>8} {summary['orders_per_s']:>9} {times} {summary['cpu_ms']:>13} {summary['errors']:>7}",
@@ -87,12 +87,9 @@ def measure(cluster_nodes: int, seconds: float) -> dict[str, Any]:
 
 
 def measure_plain_shop(seconds: float) -> dict[str, Any]:
-    with (
-        tempfile.TemporaryDirectory(prefix="bookstore-bench-") as directory,
-        running_plain_shop(Path(directory)) as shop,
-    ):
+    with running_plain_shop() as shop:
         drive(shop.port, 8, WARM_UP_S)
-        return {"clients": order(shop.port, seconds, shop.cpu_ms)[1]}
+        return {"clients": order(shop.port, seconds, lambda: sum(map(cpu_ms, shop.services)))[1]}
 
 
 def print_sizes(results: dict[str, dict[str, Any]]) -> None:
@@ -130,10 +127,15 @@ def ratios(ours: dict[str, Any], plain: dict[str, Any]) -> dict[str, float]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.checkout", description=__doc__.splitlines()[0])
-    parser.add_argument("--seconds", type=float, default=15.0, help="the duration of each load phase")
+    parser.add_argument("--seconds", type=float, default=3.5, help="the duration of each load phase")
     parser.add_argument(
         "--cluster-nodes", type=int, nargs="+", default=CLUSTER_SIZES, metavar="N",
         help="the cluster sizes to measure",
+    )  # fmt: skip
+    parser.add_argument("--runs", type=int, default=5, help="how often each side of the comparison is measured")
+    parser.add_argument(
+        "--rivals", nargs="*", choices=comparison.RIVALS, default=comparison.RIVALS,
+        help="the shops to compare with; those that are not installed are skipped",
     )  # fmt: skip
     arguments = parser.parse_args()
     print(f"{psutil.cpu_count()} cores; the plain shop", flush=True)
@@ -148,7 +150,8 @@ def main() -> None:
         f"The plain shop has {compared['orders_per_s']} times the throughput with {CLIENTS[-1]} clients. The bookstore"
         f" has {compared['p50_ms']} times the latency with one client, and {compared['cpu_ms']} times the CPU cost."
     )
-    print(json.dumps({"cluster_nodes": results, "plain": plain, "ratios": compared}))
+    sides = comparison.compare(arguments.rivals, max(1, arguments.runs), arguments.seconds)
+    print(json.dumps({"cluster_nodes": results, "plain": plain, "ratios": compared, "comparison": sides}))
 
 
 if __name__ == "__main__":

@@ -42,11 +42,15 @@ def usage(system: RunningSystem) -> Counter[str]:
     return used
 
 
+def service_of(process: str) -> str:
+    return _NUMBER.sub("", process)
+
+
 def _cpu_ms(system: RunningSystem) -> Counter[str]:
     spent: Counter[str] = Counter()
     for process in system.state.processes:
         if process.pid is not None:
-            spent[_NUMBER.sub("", process.name)] += round(cpu_ms(process.pid))
+            spent[service_of(process.name)] += round(cpu_ms(process.pid))
     return spent
 
 

@@ -22,7 +22,9 @@ from bookstore.testing.shop_client import order_body, set_stock
 TITLES = ("Harry Potter", "The Great Gatsby", "To Kill a Mockingbird", "1984", "Pride and Prejudice")
 COPIES = 1_000_000
 REQUEST_TIMEOUT_S = 60
-FINAL_STATUSES = ("Order Approved", "Order Rejected")
+APPROVED = "Order Approved"
+REJECTED = "Order Rejected"
+FINAL_STATUSES = (APPROVED, REJECTED)
 
 
 @contextmanager
@@ -46,6 +48,7 @@ class LoadPhase:
     # Lists the requests that got no final order status. An entry is the order's id, or "" if the order was not
     # accepted.
     errors: list[str] = field(default_factory=list)
+    approved_ids: list[str] = field(default_factory=list)
 
     def summary(self) -> dict[str, float]:
         latencies = sorted(self.latencies_ms)
@@ -78,6 +81,8 @@ def drive(port: int, clients: int, seconds: float, host: str = HOST) -> LoadPhas
                 response = {}
             if response.get("status") in FINAL_STATUSES:
                 phase.latencies_ms.append((time.monotonic() - ordered_at) * 1_000)
+                if response["status"] == APPROVED:
+                    phase.approved_ids.append(response["orderId"])
             else:
                 phase.errors.append(response.get("error", {}).get("orderId") or "")
         connection.close()

@@ -1,15 +1,19 @@
-"""Starts processes for a benchmark, and measures their CPU time."""
+"""Starts and pauses processes for a benchmark, and measures their CPU time and wake-ups."""
 
 import subprocess
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from pathlib import Path
+from typing import Self
 
 import psutil
 
 from bookstore.launcher import postgres
 from bookstore.launcher.system import POSTGRES, free_ports
+from utils.portability import is_linux
 
 _TIMEOUT_S = 120
 
@@ -44,12 +48,83 @@ def wait_until(is_ready: Callable[[], object], processes: Sequence[subprocess.Po
         time.sleep(0.1)
 
 
+@contextmanager
+def paused(pids: Iterable[int]) -> Iterator[None]:
+    """Stops these processes and their descendants during the `with` block, so that they take no CPU time."""
+    members = {member for pid in pids for member in _tree(pid)}
+    try:
+        for member in members:
+            with suppress(psutil.NoSuchProcess):
+                member.suspend()
+        yield
+    finally:
+        for member in members:
+            with suppress(psutil.NoSuchProcess):
+                member.resume()
+
+
+def _tree(pid: int) -> list[psutil.Process]:
+    return [psutil.Process(pid), *psutil.Process(pid).children(recursive=True)]
+
+
 def cpu_ms(pid: int) -> float:
     """Returns the CPU time of a process and its children since their start."""
-    spent_s = 0.0
-    for member in (psutil.Process(pid), *psutil.Process(pid).children(recursive=True)):
+    spent_ms = 0.0
+    for member in _tree(pid):
         # PostgreSQL's child processes can exit at any time.
-        with suppress(psutil.NoSuchProcess):
-            times = member.cpu_times()
-            spent_s += times.user + times.system
-    return 1_000 * spent_s
+        with suppress(psutil.NoSuchProcess, OSError):
+            spent_ms += _own_cpu_ms(member)
+    return spent_ms
+
+
+def _own_cpu_ms(process: psutil.Process) -> float:
+    if is_linux():
+        # psutil would count in ticks of 10 ms, which are too coarse for an idle process. This is the clock id that
+        # clock_getcpuclockid(3) returns, which Python does not wrap.
+        return 1_000 * time.clock_gettime(~process.pid << 3 | 2)
+    times = process.cpu_times()
+    return 1_000 * (times.user + times.system)
+
+
+def _wake_ups(process: psutil.Process) -> dict[int, int]:
+    """Returns each thread's voluntary context switches. Only Linux tells them apart from preemptions."""
+    counts = {}
+    for thread in Path(f"/proc/{process.pid}/task").iterdir() if is_linux() else ():
+        with suppress(OSError):
+            status = (thread / "status").read_text()
+            counts[int(thread.name)] = int(status.partition("\nvoluntary_ctxt_switches:")[2].split()[0])
+    return counts
+
+
+@dataclass(frozen=True)
+class Usage:
+    """What a shop's processes have used. Each key is a service and the id of one of its processes or threads."""
+
+    at_s: float
+    cpu_ms: dict[tuple[str, int], float]
+    wake_ups: dict[tuple[str, int], float]
+
+    @classmethod
+    def of(cls, services: Mapping[int, str]) -> Self:
+        """`services` maps process ids to names. A descendant that has no name belongs to its parent's service."""
+        usage = cls(time.monotonic(), {}, {})
+        children = defaultdict(list)
+        # One pass over all processes is far cheaper than asking psutil for the children of each.
+        for process in psutil.process_iter(["ppid"]):
+            children[process.info["ppid"]].append(process)
+        waiting = [(psutil.Process(pid), service) for pid, service in services.items()]
+        while waiting:
+            process, service = waiting.pop()
+            with suppress(psutil.NoSuchProcess, OSError):
+                usage.cpu_ms[service, process.pid] = _own_cpu_ms(process)
+                usage.wake_ups.update({(service, thread): count for thread, count in _wake_ups(process).items()})
+                waiting += [(child, service) for child in children[process.pid] if child.pid not in services]
+        return usage
+
+
+def growth(before: Mapping[tuple[str, int], float], after: Mapping[tuple[str, int], float]) -> dict[str, float]:
+    """Returns the increase of one of Usage's counters by service. It omits what has exited in the meantime."""
+    grown: defaultdict[str, float] = defaultdict(float)
+    for key, amount in after.items():
+        grown[key[0]] += amount - before.get(key, 0)
+    return dict(grown)

@@ -1,0 +1,131 @@
+"""Compares the default bookstore with durable workflow engines, and with a plain shop as the limit.
+
+The sides take turns. Each run starts its shop anew, so no other shop takes CPU time and the runs are independent.
+"""
+
+import shutil
+import statistics
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import dataclass
+from functools import partial
+from importlib.util import find_spec
+from typing import Any, Final
+
+from benchmarks.figures import CLIENTS, LABELS, Figures, Meter
+from benchmarks.shops import Shop, running_flask_shop, running_ours, running_plain_shop, running_temporal_shop
+
+OURS: Final = "ours"
+WARM_UP_S: Final = 1.5
+# The goal: at least DBOS's throughput, and at most this many times its latency.
+LATENCY_RATIO_MAX: Final = 1.5
+
+
+@dataclass(frozen=True)
+class Side:
+    start: Callable[[], AbstractContextManager[Shop]]
+    description: str
+    package: str = ""
+    program: str = ""
+
+    def why_skipped(self) -> str:
+        if self.package and find_spec(self.package) is None:
+            return f"the package {self.package} is not installed; `make bench` installs it"
+        if self.program and shutil.which(self.program) is None:
+            return f"`{self.program}` is not on PATH"
+        return ""
+
+
+SIDES: Final = {
+    OURS: Side(
+        running_ours,
+        "Three services verify each order and suggest books. The queue, the decisions and the stock are each on three"
+        " nodes. Two-phase commit with a durable payment service. Logs each step, and keeps an event history.",
+    ),
+    "dbos": Side(
+        partial(running_flask_shop, "benchmarks.rivals.dbos_shop:with_transactions"),
+        "A workflow in the Flask process, with checkpoints in one PostgreSQL. Reserve and record are exactly-once"
+        " transactions, as DBOS recommends. Resumes after a crash, but replicates nothing.",
+        package="dbos",
+    ),
+    "dbos-steps": Side(
+        partial(running_flask_shop, "benchmarks.rivals.dbos_shop:with_steps"),
+        "The same, but reserve and record are ordinary at-least-once steps, made idempotent in SQL.",
+        package="dbos",
+    ),
+    "temporal": Side(
+        running_temporal_shop,
+        "A workflow of three activities in one worker, with the shop's tables in PostgreSQL. The server is the untuned"
+        " development server on one SQLite file, not a production cluster. Resumes after a crash, but replicates"
+        " nothing.",
+        package="temporalio",
+        program="temporal",
+    ),
+    "plain": Side(running_plain_shop, "One PostgreSQL transaction. A crash after the payment loses the order."),
+}
+RIVALS: Final = tuple(name for name in SIDES if name != OURS)
+_ALL_RIVALS: Final = (
+    "All but ours run behind Flask, check the form and the card's digits in the request's thread, and simulate the"
+    " payment in memory. They score no fraud, suggest no books and log nothing."
+)
+
+
+def compare(rivals: Sequence[str], runs: int, seconds: float) -> dict[str, Any]:
+    """Prints the comparison and returns its figures. Raises RuntimeError if a shop did not store what it sold."""
+    names = [OURS]
+    for name in dict.fromkeys(rivals):
+        if why := SIDES[name].why_skipped():
+            print(f"Skipping {name}: {why}.")
+        else:
+            names.append(name)
+    found: dict[str, list[Figures]] = {name: [] for name in names}
+    for run in range(runs):
+        # Reversing every other run cancels a steady drift of the machine's speed.
+        for name in reversed(names) if run % 2 else names:
+            with SIDES[name].start() as shop:
+                meter = Meter(shop)
+                meter.order(CLIENTS, WARM_UP_S)
+                found[name].append(meter.measure(seconds, seconds / 2, seconds / 2))
+                meter.check()
+            shown = "  ".join(f"{figure} {value:.1f}" for figure, value in found[name][-1].totals.items())
+            print(f"run {run + 1}, {name:<11} {shown}  errors {meter.errors}", flush=True)
+    medians = {name: _medians([one.totals for one in figures]) for name, figures in found.items()}
+    services = {
+        figure: _medians([one.by_service[figure] for one in found[OURS]]) for figure in found[OURS][0].by_service
+    }
+    print(f"\nMedians of {runs} runs. Every shop stored the orders that it approved, and reduced its stock by them.")
+    _print_table(medians, services)
+    for name in names:
+        print(f"{name}: {SIDES[name].description}")
+    print(_ALL_RIVALS)
+    goal = {name: _verdict(name, medians[OURS], medians[name]) for name in names if SIDES[name].package == "dbos"}
+    return {"medians": medians, "ours_by_service": services, "goal": goal}
+
+
+def _medians(runs: Sequence[Mapping[str, float]]) -> dict[str, float]:
+    return {key: round(statistics.median(run[key] for run in runs), 2) for key in runs[0]}
+
+
+def _print_table(medians: Mapping[str, Mapping[str, float]], services: Mapping[str, Mapping[str, float]]) -> None:
+    print(" " * 34 + "".join(f"{name:>12}" for name in medians))
+    for figure, label in LABELS.items():
+        if figure not in medians[OURS]:
+            print(f"{label:<34}  this operating system does not count them")
+            continue
+        print(f"{label:<34}" + "".join(f"{side[figure]:>12.1f}" for side in medians.values()))
+    print(f"\n{'ours, by service':<34}" + "".join(f"{figure:>18}" for figure in services))
+    for service in sorted(services["cpu_ms"], key=lambda name: -services["cpu_ms"][name]):
+        print(f"{service:<34}" + "".join(f"{amounts[service]:>18.2f}" for amounts in services.values()))
+    print()
+
+
+def _verdict(name: str, ours: Mapping[str, float], theirs: Mapping[str, float]) -> dict[str, float]:
+    """Prints and returns our ratios to a DBOS shop, and whether they meet the goal."""
+    ratios = {figure: ours[figure] / theirs[figure] for figure in ours if theirs[figure]}
+    is_met = ratios["orders_per_s"] >= 1 and ratios["p50_ms"] <= LATENCY_RATIO_MAX
+    print(
+        f"Ours has {ratios['orders_per_s']:.2f} times the orders/s of {name} (goal: at least 1),"
+        f" {ratios['p50_ms']:.2f} times its latency (goal: at most {LATENCY_RATIO_MAX}), and {ratios['cpu_ms']:.2f}"
+        f" times its CPU time. The goal is {'met' if is_met else 'missed'}."
+    )
+    return {figure: round(ratio, 3) for figure, ratio in ratios.items()} | {"is_met": is_met}

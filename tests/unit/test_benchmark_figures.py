@@ -1,0 +1,104 @@
+"""The counters and checks on which the comparisons of `make bench` and `make bench-against` rest."""
+
+import subprocess
+import sys
+from collections.abc import Iterator
+
+import psutil
+import pytest
+
+from benchmarks import figures
+from benchmarks.against import ratio_with_interval
+from benchmarks.drive import LoadPhase
+from benchmarks.processes import Usage, growth, paused
+from benchmarks.shops import Shop
+from tests.support.waiting import eventually
+
+# For each line of input, a second thread of a child process sleeps 50 times and computes for 30 ms.
+WORKER = """
+import os, sys, threading, time
+def work():
+    print(flush=True)
+    for _ in sys.stdin:
+        for _ in range(50):
+            time.sleep(0.001)
+        until = time.process_time() + 0.03
+        while time.process_time() < until:
+            pass
+        print(flush=True)
+if os.fork():
+    os.wait()
+else:
+    thread = threading.Thread(target=work)
+    thread.start()
+    thread.join()
+"""
+
+
+@pytest.fixture
+def worker() -> Iterator[subprocess.Popen[bytes]]:
+    with subprocess.Popen([sys.executable, "-c", WORKER], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        process.stdout.readline()
+        yield process
+
+
+@pytest.mark.parametrize("child_is_named", [False, True])
+def test_usage_counts_every_thread_of_every_descendant_once(worker: subprocess.Popen, child_is_named: bool) -> None:
+    [child] = psutil.Process(worker.pid).children()
+    services = {worker.pid: "parent"} | ({child.pid: "child"} if child_is_named else {})
+    busy = "child" if child_is_named else "parent"
+    before = Usage.of(services)
+    worker.stdin.write(b"\n")
+    worker.stdin.flush()
+    worker.stdout.readline()
+    after = Usage.of(services)
+    assert sorted(pid for _, pid in after.cpu_ms) == sorted([worker.pid, child.pid])
+    assert growth(before.cpu_ms, after.cpu_ms)[busy] >= 29
+    if sys.platform == "linux":
+        # On a loaded machine, a timer may expire before the thread has gone to sleep.
+        assert 25 <= growth(before.wake_ups, after.wake_ups)[busy] < 100
+
+
+def test_a_pause_stops_descendants_and_ends_on_an_error(worker: subprocess.Popen) -> None:
+    [child] = psutil.Process(worker.pid).children()
+
+    def fail_while_paused() -> None:
+        with paused([worker.pid]):
+            eventually(lambda: child.status() == psutil.STATUS_STOPPED)
+            raise InterruptedError
+
+    with pytest.raises(InterruptedError):
+        fail_while_paused()
+    eventually(lambda: child.status() != psutil.STATUS_STOPPED)
+
+
+@pytest.mark.parametrize(
+    ("approved", "errors", "stored", "sold", "is_right"),
+    [
+        ("abc", 0, "abc", 3, True),
+        ("abc", 1, "abcd", 4, True),
+        ("abc", 0, "abcd", 4, False),
+        ("abc", 0, "abd", 3, False),
+        ("abc", 0, "abc", 2, False),
+        ("a", 0, "a", 1, False),
+    ],
+)
+def test_a_shop_must_have_stored_and_sold_what_it_approved(
+    monkeypatch: pytest.MonkeyPatch, approved: str, errors: int, stored: str, sold: int, is_right: bool
+) -> None:
+    phase = LoadPhase(latencies_ms=[1.0] * 3, errors=[""] * errors, approved_ids=list(approved))
+    monkeypatch.setattr(figures, "drive", lambda *_: phase)
+    meter = figures.Meter(Shop(0, {}, lambda: set(stored), lambda: sold))
+    meter.order(1, 1)
+    if is_right:
+        meter.check(timeout_s=0)
+    else:
+        with pytest.raises(RuntimeError, match="the shop approved"):
+            meter.check(timeout_s=0)
+
+
+def test_the_interval_of_a_ratio_is_that_of_a_paired_t_test() -> None:
+    # The logarithms are ln 2 and 0, five times each, and t is 2.262 for nine degrees of freedom.
+    pairs = [(10.0, 20.0), (30.0, 30.0)] * 5
+    margin = 2.262 / 6
+    assert ratio_with_interval(pairs) == pytest.approx([2**0.5, 2 ** (0.5 - margin), 2 ** (0.5 + margin)], rel=0.002)
