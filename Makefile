@@ -12,6 +12,7 @@ VENV := .venv
 PYTHON := $(VENV)/bin/python
 # If uv is not installed, it is installed into a separate virtual environment.
 UV := $(shell command -v uv 2>/dev/null || echo $(VENV)-uv/bin/uv)
+SYNC = "$(UV)" sync --quiet --locked --python "$$(python3 -c 'import sys; print(sys.executable)')"
 
 help: ## Shows what each target does
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/\1|\2/' | awk -F'|' '{printf "  make %-16s %s\n", $$1, $$2}'
@@ -22,7 +23,7 @@ $(VENV)/.complete: pyproject.toml uv.lock
 	@python3 -c 'import sys; v = sys.version_info[:2]; sys.exit(0 if v >= (3, 11) else f"Python 3.11 or later is needed, and python3 is {v[0]}.{v[1]}: install a newer one, or put it first on PATH")'
 	@test -x "$(UV)" || (echo "Installing uv..." && python3 -m venv $(VENV)-uv && $(VENV)-uv/bin/pip install --quiet --require-hashes --requirement docker/uv.txt)
 	@echo "Installing packages (under a minute the first time)..."
-	@"$(UV)" sync --quiet --locked --python "$$(python3 -c 'import sys; print(sys.executable)')"
+	@$(SYNC)
 	@echo "Installing PostgreSQL..."
 	@$(PYTHON) -m bookstore.launcher.postgres_programs >/dev/null || echo "The next 'make up' tries again."
 	@touch $@
@@ -93,10 +94,11 @@ proto: setup ## Generates the code of utils/pb/*.proto
 golden: setup ## Writes the golden files of new formats (docs/formats.md)
 	@$(PYTHON) -m tests.formats
 
-bench: setup ## Measures how fast a bookstore takes orders, and what they cost
+bench: setup ## Measures how fast a bookstore takes orders and what they cost, beside DBOS and, if installed, Temporal
+	@$(SYNC) --group rivals
 	@$(PYTHON) -m benchmarks.checkout
 
-bench-against: setup ## Compares the orders/s of this checkout with those of another commit (COMMIT=id, ROUNDS=n)
+bench-against: setup ## Compares the speed of other commits and this checkout, each with the previous one (COMMIT="id ...", ROUNDS=n)
 	@$(PYTHON) -m benchmarks.against $(or $(COMMIT),HEAD) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 bench-catalogue: setup ## Compares shops of 2,000, 20,000 and 200,000 books with the sample shop (BOOKS="n ...")
