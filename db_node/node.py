@@ -14,12 +14,14 @@ from db_node.replicated_participant import ReplicatedParticipant
 from db_node.servicer import DatabaseServicer
 from utils.backup_service import BackupServicer, capture_machine
 from utils.catalogue import CatalogueBook
+from utils.clocks.history import DATABASE
 from utils.db_client.keys import price_key, stock_key
 from utils.engines import claim, consensus_node
 from utils.observe.logging import get_logger
 from utils.pb.database_pb2_grpc import add_DatabaseServiceServicer_to_server
 from utils.pb.decision_log_pb2_grpc import add_DecisionLogServiceServicer_to_server
 from utils.raft.consensus import Consensus
+from utils.raft.core.ready import RaftRole
 from utils.raft.errors import RaftError
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.server import RpcServer
@@ -49,10 +51,12 @@ class DatabaseNode:
         decisions = DecisionLogServicer(self.consensus, self.machine)
         add_DecisionLogServiceServicer_to_server(decisions, self._server)  # type: ignore[arg-type]
         participant = ReplicatedParticipant(self.consensus, self.machine)
-        ParticipantServicer(participant).add_to(self._server)
+        ParticipantServicer(participant, DATABASE, lambda: self.consensus.status.role is RaftRole.LEADER).add_to(
+            self._server
+        )
         BackupServicer(partial(capture_machine, self.consensus, self.machine)).add_to(self._server)
         self._executors = ClusterChannel(config.order_executor)
-        self._inquiry = InDoubtInquiry(self._executors, participant, in_doubt_s=config.in_doubt_s)
+        self._inquiry = InDoubtInquiry(self._executors, participant, in_doubt_s=config.in_doubt_s, name=DATABASE)
 
     async def run(self, stopping: asyncio.Event) -> None:
         """Runs until `stopping` is set. Raises LogDamagedError, and RuntimeError if the port is in use."""

@@ -1,6 +1,5 @@
 """The lab's web application: static files, the event stream, and the HTTP API."""
 
-import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -72,7 +71,7 @@ class Views:
     async def events(self, request: Request) -> Response:
         async def parts() -> AsyncIterator[dict[str, str]]:
             async for changes in self._board.changes():
-                yield {"data": json.dumps(changes)}
+                yield {"data": msgspec.json.encode(changes).decode()}
 
         return EventSourceResponse(parts(), ping=5)
 
@@ -120,6 +119,11 @@ class Views:
         response = await self._shop.get(f"/v2/orders/{order_id}/{what}")
         return Response(response.content, response.status_code, media_type=response.headers["Content-Type"])
 
+    async def order_events(self, request: Request) -> Response:
+        """Returns an order's recorded events, with the faults, restarts and new leaders among them."""
+        self._board.timeline.catch_up()
+        return JSONResponse({"events": self._board.timeline.orders.of(request.path_params["order_id"])})
+
 
 def lab_app(token: str, port: int, views: Views) -> Starlette:
     """All routes are under /TOKEN/, so only someone who has the link can use them."""
@@ -130,6 +134,7 @@ def lab_app(token: str, port: int, views: Views) -> Starlette:
         Route("/customers/{action}", views.customers, methods=["POST"]),
         Route("/experiments/{name}", views.experiment, methods=["POST"]),
         Route("/orders/{order_id}", views.order_history),
+        Route("/orders/{order_id}/recorded", views.order_events),
         Mount("/", StaticFiles(directory=PAGE, html=True, follow_symlink=True)),
     ]
     return Starlette(

@@ -2,9 +2,12 @@
 
 import asyncio
 from collections.abc import AsyncGenerator
+from pathlib import Path
 from typing import Any, Final
 
 import msgspec
+
+from lab.timeline import Timeline
 
 # Changes within this interval are batched into one event.
 GATHER_S: Final = 0.05
@@ -35,7 +38,8 @@ class Audience:
 
 
 class Board:
-    def __init__(self) -> None:
+    def __init__(self, recording_file: Path | None = None) -> None:
+        self.timeline = Timeline(recording_file, self._announce)
         # Counts the open lab pages, so that the lab can stop polling the bookstore when there are none.
         self.pages = Audience()
         self._parts: dict[str, tuple[int, Any]] = {}
@@ -52,19 +56,29 @@ class Board:
             return
         self._version += 1
         self._parts[name] = (self._version, value)
+        self._announce()
+
+    def _announce(self) -> None:
         changed, self._changed = self._changed, asyncio.Event()
         changed.set()
 
     async def changes(self) -> AsyncGenerator[dict[str, Any], None]:
-        """Yields the whole board, then each part that changes. A slow reader gets only a part's newest value."""
+        """Yields the whole board, then each part that changes. A slow reader gets only a part's newest value.
+
+        The part "recorded" is different: it lists the timeline's next events, which the reader appends to its own.
+        """
         with self.pages:
             seen = 0
+            recorded, number = self.timeline.present(), self.timeline.number
             while True:
                 changed = self._changed
                 news = {name: value for name, (version, value) in self._parts.items() if version > seen}
+                if recorded:
+                    news["recorded"] = recorded
                 if news:
                     seen = self._version
                     yield news
                 else:
                     await changed.wait()
                     await asyncio.sleep(GATHER_S)
+                recorded, number = self.timeline.since(number)

@@ -6,6 +6,7 @@ import secrets
 import socket
 from collections.abc import Mapping
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any, Final
 
 import httpx
@@ -34,6 +35,7 @@ class Config:
     order_queue: dict[str, str] = variable("ORDER_QUEUE")
     order_executor: dict[str, str] = variable("ORDER_EXECUTOR")
     db_node: dict[str, str] = variable("DB_NODES")
+    recording_file: str = variable("RECORDING_FILE", default="")
 
 
 async def main(stopping: asyncio.Event) -> None:
@@ -41,7 +43,7 @@ async def main(stopping: asyncio.Event) -> None:
     configure_logging("lab", "lab")
     token = secrets.token_urlsafe(16)
     nodes = {cluster: getattr(config, cluster) for cluster in session.CLUSTERS}
-    board = Board()
+    board = Board(Path(config.recording_file) if config.recording_file else None)
 
     async def watch_services() -> None:
         async with httpx.AsyncClient(base_url=f"http://{config.orchestrator}", trust_env=False) as shop:
@@ -50,7 +52,7 @@ async def main(stopping: asyncio.Event) -> None:
                 await asyncio.sleep(_PROBE_INTERVAL_S)
 
     addresses = session.Addresses(nodes, config.orchestrator, config.payment)
-    faults = Faults({}, lambda: None, limits=_LIMITS)
+    faults = Faults({}, lambda: None, board.timeline, limits=_LIMITS)
 
     async def serve() -> None:
         with socket.create_server((config.host, config.port)) as listening:

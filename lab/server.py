@@ -5,6 +5,7 @@ import contextlib
 import secrets
 import socket
 from collections.abc import Callable, Mapping
+from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -25,10 +26,12 @@ _PAUSE_AFTER_ERROR_S: Final = 1.0
 class Lab:
     """The lab's server. As soon as the object is created, it listens for connections at the URL in `link`."""
 
-    def __init__(self, processes: Mapping[str, Process], *, on_free_port: bool) -> None:
+    def __init__(
+        self, processes: Mapping[str, Process], *, on_free_port: bool, recording_file: Path | None = None
+    ) -> None:
         self._processes = processes
-        self._board = Board()
-        self._faults = Faults(processes, self.changed)
+        self._board = Board(recording_file)
+        self._faults = Faults(processes, self.changed, self._board.timeline)
         self._listening = _listen(on_free_port=on_free_port)
         self._token = secrets.token_urlsafe(16)
         self.link = f"http://localhost:{self._listening.getsockname()[1]}/{self._token}/"
@@ -40,6 +43,7 @@ class Lab:
 
         Call this method when a process starts, exits or changes health.
         """
+        self._faults.note_restarts()
         views = msgspec.convert(tuple(self._processes.values()), tuple[ProcessView, ...], from_attributes=True)
         self._board.put("processes", views)
         self._board.put("faults", tuple(self._faults.active.values()))

@@ -1,9 +1,11 @@
-"""Polls the bookstore while a lab page is open, and ends faults and order streams when the last page closes."""
+"""Watches the bookstore while a lab page is open, and ends faults and order streams when the last page closes."""
 
 import asyncio
+import contextlib
 import socket
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final
 
 import httpx
@@ -11,7 +13,7 @@ import uvicorn
 
 from lab.app import Views, lab_app
 from lab.board import Audience, Board
-from lab.clusters import ClusterWatch, watch_queue
+from lab.clusters import watch_queue, watch_unless_raft
 from lab.customers import Customers
 from lab.experiments import Experiments
 from lab.faults.injector import Faults, unavailable_faults
@@ -22,8 +24,8 @@ from utils.observe.logging import get_logger
 log = get_logger()
 
 CLUSTERS: Final = ("order_queue", "order_executor", "db_node")
-# Once no lab page has been open for this long, the lab ends all faults and stops placing orders. The delay allows for a
-# page reload.
+# Once no lab page has been open for this long, the lab ends all faults, stops placing orders and stops recording. The
+# delay allows for a page reload.
 RELOAD_GRACE_S: Final = 3.0
 
 Watch = Callable[[], Coroutine[Any, Any, None]]
@@ -56,7 +58,12 @@ async def run(
     customers = Customers(shop_url, database, lambda: board.put("customers", customers.summary()))
     board.put("customers", customers.summary())
     watches = [
-        *(ClusterWatch(board, cluster, nodes).run for cluster, nodes in addresses.nodes.items()),
+        board.timeline.run,
+        *(
+            partial(watch_unless_raft, board.timeline, *node)
+            for nodes in addresses.nodes.values()
+            for node in nodes.items()
+        ),
         lambda: watch_queue(board, addresses.nodes["order_queue"].values()),
         Promises(board, customers, database, addresses.payment).run,
         *watches,
@@ -87,18 +94,18 @@ async def run(
 
 
 async def _watch_while_open(pages: Audience, watches: Sequence[Watch], leave: Callable[[], None]) -> None:
-    """Runs the `watches` tasks while a page is open. Calls `leave` once no page has been open for RELOAD_GRACE_S."""
+    """Runs the `watches` tasks while a page is open. Ends them and calls `leave` RELOAD_GRACE_S after the last one."""
     while True:
         await pages.some.wait()
         watching = [asyncio.create_task(watch()) for watch in watches]
         try:
-            await pages.none.wait()
+            with contextlib.suppress(TimeoutError):
+                while True:
+                    await pages.none.wait()
+                    await asyncio.wait_for(pages.some.wait(), RELOAD_GRACE_S)
+            leave()
         finally:
             await _cancel(watching)
-        try:
-            await asyncio.wait_for(pages.some.wait(), RELOAD_GRACE_S)
-        except TimeoutError:
-            leave()
 
 
 async def _cancel(tasks: Sequence[asyncio.Task[None]]) -> None:
@@ -106,4 +113,4 @@ async def _cancel(tasks: Sequence[asyncio.Task[None]]) -> None:
         task.cancel()
     for result in await asyncio.gather(*tasks, return_exceptions=True):
         if isinstance(result, Exception):
-            log.error("a polling task of the lab failed", cause=repr(result))
+            log.error("a background task of the lab failed", cause=repr(result))

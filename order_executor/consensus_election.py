@@ -4,6 +4,7 @@ from collections.abc import Coroutine, Sequence
 from typing import Any
 
 from order_executor.ports import LeaderStatus
+from order_executor.recorder import record_decided
 from order_executor.retry_policy import OPERATION_TIMEOUT_S
 from utils.raft.consensus import TermConsensus
 from utils.raft.io.service_errors import raft_errors
@@ -37,6 +38,7 @@ class ConsensusElection:
         except ResourceExhausted as error:
             # The batch may be too large for one entry. InvalidArgument makes the Batcher retry each command alone.
             raise InvalidArgument(error.message) from error
+        record_decided(commands, results)
         return results
 
     async def hand_over(self) -> None:

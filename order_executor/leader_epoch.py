@@ -15,6 +15,7 @@ from order_executor.bills import Bills
 from order_executor.measures import measure_wait
 from order_executor.order_clock import OrderClock
 from order_executor.ports import Claimed, Election, OrderQueue
+from order_executor.recorder import record_decision
 from order_executor.refunds import Refunds
 from order_executor.retry_policy import DRAIN_TIMEOUT_S, PAUSE_S_MAX, POLL_WAIT_S, is_worth_a_line, until_answered
 from order_executor.rotation import Rotation
@@ -133,6 +134,7 @@ class LeaderEpoch:
             unfinished = self._decisions.unfinished()
             log.info("leading", epoch=self.epoch, unfinished=len(unfinished))
             for decision in unfinished:
+                record_decision("decision found", decision)
                 self._take(decision.order_id, decision.position, None, pack_clock(last_clock(decision.story)))
             if not self._is_retiring:
                 self._polling = tasks.create_task(self._poll())
@@ -272,6 +274,16 @@ class LeaderEpoch:
             following = order.coordinator.failed(action)
         self._perform(order, following)
 
+    async def _propose(self, decision: OrderDecision) -> OrderDecision | None:
+        try:
+            return await self._records.submit(RecordDecision(decision))
+        except (ServiceError, asyncio.CancelledError):
+            # The log no longer responds to a deposed leader. The proposal counts only if the next leader finds it.
+            status = self._election.status
+            if status.epoch != self.epoch or status.leader_id != status.node_id:
+                record_decision("decision refused", decision)
+            raise
+
     async def _send(self, order: _Order, action: Request | TryAgain) -> list[Action]:
         """Sends the action's request, and passes the response to the coordinator."""
         coordinator, clock = order.coordinator, order.clock
@@ -281,7 +293,7 @@ class LeaderEpoch:
                 clock.voted(vote.clock)
                 return coordinator.voted(participant, vote)
             case Propose(decision):
-                recorded = await self._records.submit(RecordDecision(clock.decide(decision)))
+                recorded = await self._propose(clock.decide(decision))
                 if recorded is None:
                     return coordinator.confirmed(self._decisions.finished_below)
                 log.info("decided", **recorded.attempt.log_fields, commit=recorded.commit)

@@ -63,7 +63,8 @@ class ExecutorNode:
         claim(Path(config.data_dir), "election", "EXECUTOR_ELECTION", config.election, _HOW_TO_SWITCH)
         self.election, self._member = _elect(config, participants[DATABASE])
         clients = {
-            name: ParticipantClient(channel, timeout_s=OPERATION_TIMEOUT_S) for name, channel in participants.items()
+            name: ParticipantClient(channel, timeout_s=OPERATION_TIMEOUT_S, name=name)
+            for name, channel in participants.items()
         }
         provider = ProviderServiceStub(to_provider)  # type: ignore[arg-type]
         bills = Bills(BillServiceStub(queue), provider, clients, events_interval_s=config.provider_events_interval_s)  # type: ignore[arg-type]

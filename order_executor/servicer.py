@@ -17,6 +17,7 @@ from utils.two_phase_commit.convert import (
     position_from_proto,
     resolution_to_proto,
 )
+from utils.two_phase_commit.io.recorder import record_received, record_sent
 
 # The maximum number of two-phase commit attempts in one Resolve request. Participants send smaller batches.
 ATTEMPTS_MAX = 1_024
@@ -37,8 +38,10 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
             raise InvalidArgument(f"a request must have at most {ATTEMPTS_MAX} attempts")
         attempts = [attempt_from_proto(message) for message in request.attempts]
         self._check_leads()
-        resolutions = [resolution_to_proto(self._executor.resolve(attempt)) for attempt in attempts]
-        return two_phase_commit_pb2.ResolveResponse(resolutions=resolutions)
+        record_received("", attempts)
+        resolutions = [self._executor.resolve(attempt) for attempt in attempts]
+        record_sent("", resolutions)
+        return two_phase_commit_pb2.ResolveResponse(resolutions=map(resolution_to_proto, resolutions))
 
     async def ListCommits(
         self, request: two_phase_commit_pb2.ListCommitsRequest, context: Any

@@ -9,7 +9,8 @@ from order_queue.measures import measure
 from order_queue.node_servicer import NodeServicer, poll_deadline, queue_full, remaining_s
 from order_queue.wakeups import WORK, completion_of
 from utils.clocks.history import last_clock
-from utils.domain.order_record import OrderRecord
+from utils.domain.order_record import OrderRecord, OrderState
+from utils.observe import recording
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import order_queue_pb2 as pb, order_queue_pb2_grpc
@@ -108,6 +109,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         for record in result.records:
             log.info("order completed", order_id=record.order_id, state=record.state, position=record.position)
             measure(record)
+            _record_for_lab(record)
         for alarm in result.alarms:
             count("order_queue.alarms")
             log.error(
@@ -172,6 +174,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
                 if result.is_new:
                     log.info("order registered", order_id=order_id, state=record.state, position=record.position)
                     measure(record)
+                    _record_for_lab(record)
                 return record
             if isinstance(result, commands.InArchive):
                 return await self._read_archived(order_id)
@@ -211,6 +214,13 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             applied = self._node.status.last_applied
             log.info("orders handed out", order_ids=order_ids, epoch=self._claims.epoch, applied=applied)
         return records
+
+
+def _record_for_lab(record: OrderRecord) -> None:
+    if record.state is OrderState.PENDING:
+        recording.happened("accepted", order_id=record.order_id, books=record.order.quantity if record.order else 0)
+    else:
+        recording.happened("completed", order_id=record.order_id, approved=record.state is OrderState.APPROVED)
 
 
 def _claimed_orders(records: Iterable[OrderRecord]) -> Iterable[pb.ClaimedOrder]:

@@ -19,7 +19,7 @@ from bookstore.launcher import postgres
 from bookstore.launcher.lifecycle import CannotStart, Cause, Plan, claim
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.runner import Runner
-from bookstore.launcher.system import POSTGRES, ProcessSpec
+from bookstore.launcher.system import POSTGRES, ProcessSpec, recording_file
 from lab.live_shop import CLOSED
 from lab.server import Lab
 from utils import portability
@@ -88,7 +88,9 @@ async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool) -
     for number in _stop_signals():
         loop.add_signal_handler(number, stopping.set)
     runner = Runner(plan, postgres_spec, hints.command)
-    lab = Lab(runner.supervisor.processes, on_free_port=on_free_ports)
+    lab = Lab(
+        runner.supervisor.processes, on_free_port=on_free_ports, recording_file=recording_file(plan.data_directory)
+    )
     reporter = asyncio.create_task(_report(runner, lab, started_at))
     runner.start()
     serving = asyncio.create_task(lab.run_unless_live(runner.set_lab_link))

@@ -97,6 +97,11 @@ def moved_away(folder: Path) -> Path:
     return folder.with_name(f"{folder.name}.damaged")
 
 
+def recording_file(data_directory: Path) -> Path:
+    """Returns the file in which the processes record events for the lab. The lab creates it and its private folder."""
+    return data_directory / "recording" / "events.jsonl"
+
+
 def environment_now(spec: ProcessSpec) -> dict[str, str]:
     """Returns the environment to start the process with.
 
@@ -177,6 +182,7 @@ def processes(
         "FRAUD_DETECTION": f"{HOST}:{ports['fraud_detection']}",
         "SUGGESTIONS": f"{HOST}:{ports['suggestions']}",
         "DATABASE_URL": database_url,
+        "RECORDING_FILE": str(recording_file(data_directory)),
         "ORDER_ID_KEY": secret(data_directory, "order_id_key"),
         "FRAUD_KEY": secret(data_directory, "fraud_key"),
         # By default, numerical libraries start one thread per core, which slows down the other processes.

@@ -12,10 +12,12 @@ import runpy
 import signal
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from utils.observe import recording
+from utils.observe.logging import flush_logs
 from utils.topology import PAYMENT, cluster_of
 
 
@@ -75,13 +77,22 @@ def points_of(cluster: str) -> list[Point]:
     return [point for point in POINTS if point.victim == "service" and _SERVICES.get(point.service) == cluster]
 
 
-def arm(directory: Path, label: str, end: signal.Signals = signal.SIGKILL) -> None:
-    """Arms a fault. `label` is SLOW_DISK, or a crash point at which the process sends itself the signal `end`."""
+def arm(directory: Path, label: str, end: signal.Signals = signal.SIGKILL, fault: str = "") -> None:
+    """Arms a fault. `label` is SLOW_DISK, or a crash point at which the process sends itself the signal `end`.
+
+    `fault` is the fault's name in the lab's recording.
+    """
     directory.mkdir(exist_ok=True)
     (directory / _TRIGGERED).unlink(missing_ok=True)
     armed = directory / f"{_ARMED}-{label}"
-    armed.with_suffix(".partial").write_text(str(end.value))
+    armed.with_suffix(".partial").write_text(f"{end.value} {fault}")
     armed.with_suffix(".partial").rename(armed)
+
+
+def disarm(directory: Path, label: str) -> bool:
+    """Returns False if it is too late, because the fault has been triggered."""
+    (directory / f"{_ARMED}-{label}").unlink(missing_ok=True)
+    return not has_sprung(directory)
 
 
 def has_sprung(directory: Path) -> bool:
@@ -113,7 +124,11 @@ class _Trap:
             (self._directory / f"{_ARMED}-{Point(*point)}").rename(self._directory / _TRIGGERED)
         except FileNotFoundError:
             return
-        os.kill(os.getpid(), int((self._directory / _TRIGGERED).read_text()))
+        end, fault = (self._directory / _TRIGGERED).read_text().split(" ")
+        # Only this process knows where the fault belongs among its own events.
+        recording.happened("fault began", fault=fault, point=str(Point(*point)))
+        flush_logs()
+        os.kill(os.getpid(), int(end))
 
     def synced(self) -> None:
         if (self._directory / f"{_ARMED}-{SLOW_DISK}").exists():
@@ -164,8 +179,13 @@ def _wrap_calls(trap: _Trap, services: Mapping[str, str]) -> None:
 
 def _wrap_log(trap: _Trap) -> None:
     from order_executor.consensus_election import ConsensusElection  # noqa: PLC0415
+    from utils.two_phase_commit.decision_log import Command, RecordDecision  # noqa: PLC0415
 
-    _trap_call(trap, ConsensusElection, "record", "executor", lambda *_: ("log", "record"))
+    def call_of(_: ConsensusElection, commands: Sequence[Command]) -> tuple[str, str]:
+        # The log also records that an earlier order is fully acknowledged, which is no crash point.
+        return "log", "record" if any(isinstance(command, RecordDecision) for command in commands) else "other"
+
+    _trap_call(trap, ConsensusElection, "record", "executor", call_of)
 
 
 def _wrap_service(trap: _Trap, service: str) -> None:

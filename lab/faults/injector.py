@@ -6,7 +6,7 @@ import signal
 import tempfile
 import time
 from collections import defaultdict
-from collections.abc import AsyncIterator, Callable, Coroutine, Mapping
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mapping
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated, Any, Final
@@ -17,6 +17,7 @@ import psutil
 from lab.faults import in_process
 from lab.faults.packet_loss import PacketLoss
 from lab.process import Process
+from lab.timeline import Timeline
 from lab.timing import until
 from utils import portability
 from utils.node_status import ask_status
@@ -27,6 +28,10 @@ from utils.rpc.errors import ServiceError, Unimplemented
 from utils.topology import HOST, cluster_of
 
 DURATION_S_MAX: Final = 60
+# The limits for restarting a process with its hooks, and for an order to reach the crash point. A fault's own duration
+# begins only after both.
+PREPARING_S_MAX: Final = 60.0
+ARMED_S_MAX: Final = 60.0
 # A DIE_AT or PAUSE_AT fault shows this text as its `effect` until an order reaches the crash point.
 WAITS: Final = "waiting for an order to reach the crash point"
 LOST_PACKETS_WHEN_SLOW: Final = 0.25
@@ -76,13 +81,51 @@ def check(fault: Fault) -> None:
         raise ValueError(f"{fault.process} has no crash point {fault.point!r}")
 
 
+class _Run:
+    """One fault's progress. The injection reports to it, and is cancelled when `timer` expires."""
+
+    def __init__(self, fault: Fault, timeline: Timeline, on_change: Callable[[], None]) -> None:
+        self.fault = fault
+        self.timer = asyncio.timeout(None)
+        self.is_preparing = self.has_begun = False
+        # What to report if the fault ends now, before it has begun.
+        self.why_not = "the fault ended before it took effect"
+        self._timeline = timeline
+        self._on_change = on_change
+
+    def show(self, effect: str, *, for_s: float | None = None) -> None:
+        """`for_s` restarts the timer."""
+        self.fault = msgspec.structs.replace(self.fault, effect=effect)
+        if for_s is not None:
+            self.timer.reschedule(asyncio.get_running_loop().time() + for_s)
+            self.fault = msgspec.structs.replace(self.fault, ends_at_ms=round((time.time() + for_s) * 1_000))
+        self._on_change()
+
+    def note(self, what: str, **fields: str) -> None:
+        point = {"point": self.fault.point} if self.fault.point else {}
+        self._timeline.note(self.fault.process, what, fault=self.fault.kind.value, **point, **fields)
+
+    @contextlib.contextmanager
+    def in_effect(self, *, is_noted: bool = False) -> Iterator[None]:
+        """Leave the block before undoing the fault, so that its end precedes the events that follow from it."""
+        self.has_begun = True
+        if not is_noted:
+            self.note("fault began")
+        try:
+            yield
+        finally:
+            self.note("fault ended")
+
+
 class Faults:
     """Runs at most one fault per process: a new fault replaces the old fault.
 
-    Calls `on_change` when `active` changes.
+    Calls `on_change` when `active` changes, and notes on the timeline when a fault begins, ends or fails.
     """
 
-    def __init__(self, processes: Mapping[str, Process], on_change: Callable[[], None], *, limits: str = "") -> None:
+    def __init__(
+        self, processes: Mapping[str, Process], on_change: Callable[[], None], timeline: Timeline, *, limits: str = ""
+    ) -> None:
         """A non-empty `limits` means that fault injection is disabled, and explains why."""
         self.processes = processes
         self.limits = limits
@@ -90,7 +133,23 @@ class Faults:
         # Maps each fault's task to the name of its process.
         self._tasks: dict[asyncio.Task[None], str] = {}
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
-        self.active: dict[str, Fault] = {}
+        self._timeline = timeline
+        self._runs: dict[str, _Run] = {}
+        self._pids: dict[str, int | None] = {}
+
+    @property
+    def active(self) -> dict[str, Fault]:
+        return {name: run.fault for name, run in self._runs.items()}
+
+    def note_restarts(self) -> None:
+        """Notes the exits and starts since the last call on the timeline, whether or not a fault caused them."""
+        for name, process in self.processes.items():
+            previous, self._pids[name] = self._pids.get(name, process.pid), process.pid
+            if previous not in (None, process.pid):
+                is_preparing = name in self._runs and self._runs[name].is_preparing
+                self._timeline.note(name, "exited", **({"preparing": True} if is_preparing else {}))
+            if process.pid not in (None, previous):
+                self._timeline.note(name, "started")
 
     def begin(self, fault: Fault) -> None:
         self.heal(fault.process)
@@ -116,70 +175,86 @@ class Faults:
     async def _run(self, fault: Fault) -> None:
         process = self.processes[fault.process]
         others = [other for other in self.processes.values() if other is not process]
-        fault = msgspec.structs.replace(fault, ends_at_ms=round((time.time() + fault.duration_s) * 1_000))
+        run = self._runs[fault.process] = _Run(fault, self._timeline, self._on_change)
         try:
-            self._show(fault, "")
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(fault.duration_s):
-                    end = _AT_POINTS.get(fault.kind)
-                    inject = _INJECTIONS[fault.kind] if end is None else _end_at(fault.point, end)
-                    await inject(process, others, lambda effect: self._show(fault, effect))
-        except (OSError, psutil.Error) as error:
-            self._show(fault, f"no effect: {error}")
-            await asyncio.sleep(fault.duration_s)
+            if not await _inject(process, others, run):
+                # Keep the reason on the page for as long as the fault would have lasted.
+                await asyncio.sleep(fault.duration_s)
         finally:
             process.may_run.set()
-            del self.active[fault.process]
+            del self._runs[fault.process]
             self._on_change()
 
-    def _show(self, fault: Fault, effect: str) -> None:
-        self.active[fault.process] = msgspec.structs.replace(fault, effect=effect)
-        self._on_change()
+
+_Injection = Callable[[Process, list[Process], _Run], Coroutine[Any, Any, None]]
 
 
-_Show = Callable[[str], None]
-_Injection = Callable[[Process, list[Process], _Show], Coroutine[Any, Any, None]]
+async def _inject(process: Process, others: list[Process], run: _Run) -> bool:
+    """Runs the fault until its timer expires, and returns whether it took effect."""
+    try:
+        with contextlib.suppress(TimeoutError):
+            async with run.timer:
+                run.show("", for_s=run.fault.duration_s)
+                await _INJECTIONS[run.fault.kind](process, others, run)
+    except (OSError, psutil.Error) as error:
+        run.why_not = str(error)
+    finally:
+        if not run.has_begun:
+            run.note("fault failed", why=run.why_not)
+            run.show(f"no effect: {run.why_not}")
+    return run.has_begun
 
 
-async def _kill(process: Process, others: list[Process], show: _Show) -> None:
+async def _kill(process: Process, others: list[Process], run: _Run) -> None:
     """Kills the process, and returns when its replacement is healthy."""
-    await _end(process, show)
-    process.may_run.set()
-    await until(lambda: process.healthy)
+    with run.in_effect():
+        run.show(f"process {await _end(process)} was killed")
+        await _restart(process)
 
 
-async def _keep_down(process: Process, others: list[Process], show: _Show) -> None:
-    await _end(process, show)
-    await asyncio.Event().wait()
+async def _keep_down(process: Process, others: list[Process], run: _Run) -> None:
+    with run.in_effect():
+        run.show(f"process {await _end(process)} was killed")
+        await asyncio.Event().wait()
 
 
-async def _end(process: Process, show: _Show) -> None:
-    """Kills the process and keeps it down until `may_run` is set, which always happens when the fault ends."""
+async def _end(process: Process) -> int | None:
+    """Kills the process, and returns its id. It stays down until `may_run` is set or the fault ends."""
     process.may_run.clear()
     killed = process.pid
     process.send_signal(signal.SIGKILL)
     await until(lambda: process.pid is None)
-    show(f"process {killed} was killed")
+    return killed
 
 
-async def _pause(process: Process, others: list[Process], show: _Show) -> None:
+async def _restart(process: Process) -> None:
+    process.may_run.set()
+    await until(lambda: process.healthy)
+
+
+async def _pause(process: Process, others: list[Process], run: _Run) -> None:
     try:
         process.send_signal(signal.SIGSTOP)
-        await until(lambda: process.pid is None or psutil.Process(process.pid).status() == psutil.STATUS_STOPPED)
-        show(f"the kernel says that process {process.pid} is stopped")
-        await asyncio.Event().wait()
+        await until(lambda: psutil.Process(_pid(process)).status() == psutil.STATUS_STOPPED)
+        with run.in_effect():
+            run.show(f"the kernel says that process {process.pid} is stopped")
+            await asyncio.Event().wait()
     finally:
         process.send_signal(signal.SIGCONT)
 
 
+def _pid(process: Process) -> int:
+    if process.pid is None:
+        raise ProcessLookupError(f"{process.name} is not running")
+    return process.pid
+
+
 def _lose(share: float, *, both_ways: bool) -> _Injection:
-    async def lose(process: Process, others: list[Process], show: _Show) -> None:
-        if process.pid is None:
-            raise ProcessLookupError(f"{process.name} is not running")
+    async def lose(process: Process, others: list[Process], run: _Run) -> None:
         pids = [other.pid for other in others if other.pid is not None]
-        with PacketLoss(process.pid, pids if both_ways else (), share=share) as loss:
+        with PacketLoss(_pid(process), pids if both_ways else (), share=share) as loss, run.in_effect():
             what = "packets" if share == 1 else f"{share:.0%} of the packets"
-            show(f"the kernel drops {what} on {loss.connections} sockets")
+            run.show(f"the kernel drops {what} on {loss.connections} sockets")
             while True:
                 await asyncio.sleep(_SPREAD_INTERVAL_S)
                 loss.spread()
@@ -187,44 +262,69 @@ def _lose(share: float, *, both_ways: bool) -> _Injection:
     return lose
 
 
-async def _slow_disk(process: Process, others: list[Process], show: _Show) -> None:
-    was_leader = await _is_leader(process)
-    async with _restarted_with_hooks(process) as folder:
-        if was_leader:
-            await _transfer_leadership(process, others)
+async def _slow_disk(process: Process, others: list[Process], run: _Run) -> None:
+    async with _restarted_with_hooks(process, others, run, must_lead=False) as folder:
         in_process.arm(folder, in_process.SLOW_DISK)
-        show("waiting for its next write")
-        await until(lambda: in_process.has_sprung(folder))
-        show(f"process {process.pid} takes {in_process.SLOW_SYNC_S} s longer for each fsync")
-        await asyncio.Event().wait()
+        with run.in_effect():
+            run.show("waiting for its next write", for_s=run.fault.duration_s)
+            await until(lambda: in_process.has_sprung(folder))
+            run.show(f"process {process.pid} takes {in_process.SLOW_SYNC_S} s longer for each fsync")
+            await asyncio.Event().wait()
 
 
-def _end_at(point: str, end: signal.Signals) -> _Injection:
-    async def end_at(process: Process, others: list[Process], show: _Show) -> None:
-        async with _restarted_with_hooks(process) as folder:
-            # Make the process the leader, because followers never reach the crash points.
-            await _transfer_leadership(process, others)
+def _end_at(end: signal.Signals) -> _Injection:
+    """`end` is the signal that the process sends itself at the crash point."""
+
+    async def end_at(process: Process, others: list[Process], run: _Run) -> None:
+        # Followers never reach the crash points.
+        async with _restarted_with_hooks(process, others, run, must_lead=True) as folder:
             pid = process.pid
             process.may_run.clear()
-            in_process.arm(folder, point, end)
-            show(WAITS)
-            await until(lambda: in_process.has_sprung(folder))
-            show(f"process {pid} {'died' if end is signal.SIGKILL else 'is paused'} at the crash point")
-            await asyncio.Event().wait()
+            await _reach_point(folder, end, run)
+            with run.in_effect(is_noted=True):
+                what = "died" if end is signal.SIGKILL else "is paused"
+                run.show(f"process {pid} {what} at the crash point", for_s=run.fault.duration_s)
+                await asyncio.Event().wait()
 
     return end_at
 
 
+async def _reach_point(folder: Path, end: signal.Signals, run: _Run) -> None:
+    """Arms the crash point, and waits for it. The process itself records that the fault begins."""
+    run.why_not = "no order reached the crash point"
+    run.note("fault armed")
+    in_process.arm(folder, run.fault.point, end, run.fault.kind.value)
+    run.show(WAITS, for_s=ARMED_S_MAX)
+    try:
+        await until(lambda: in_process.has_sprung(folder), timeout_s=ARMED_S_MAX)
+    except BaseException:
+        # The process may have reached the point since the last look.
+        if not in_process.disarm(folder, run.fault.point):
+            run.has_begun = True
+            run.note("fault ended")
+        raise
+
+
 @contextlib.asynccontextmanager
-async def _restarted_with_hooks(process: Process) -> AsyncIterator[Path]:
+async def _restarted_with_hooks(
+    process: Process, others: list[Process], run: _Run, *, must_lead: bool
+) -> AsyncIterator[Path]:
     """Restarts the process with the hooks of lab/faults/in_process.py, and yields the folder for arming faults.
 
-    Deleting the folder disarms the faults. Later restarts of the process run without the hooks.
+    The process then leads if it led before or `must_lead` is set. Deleting the folder disarms the faults. Later
+    restarts of the process run without the hooks.
     """
+    run.show("", for_s=PREPARING_S_MAX)
+    must_lead = must_lead or await _is_leader(process)
     with tempfile.TemporaryDirectory(prefix="bookstore-fault-") as folder:
         try:
+            run.is_preparing, run.why_not = True, "the process had not yet restarted with its hooks"
             with process.wrapped(in_process.__name__, {"INNER_FAULTS": folder}):
-                await _kill(process, [], lambda _: None)
+                await _end(process)
+                await _restart(process)
+            run.is_preparing, run.why_not = False, "the process had not yet become the leader"
+            if must_lead:
+                await _transfer_leadership(process, others)
             yield Path(folder)
         finally:
             process.send_signal(signal.SIGCONT)
@@ -259,11 +359,7 @@ async def _transfer_leadership(process: Process, others: list[Process]) -> None:
                 await asyncio.sleep(0.05)
 
 
-# The signal that a process sends itself at a crash point.
-_AT_POINTS: Final[Mapping[FaultKind, signal.Signals]] = {
-    FaultKind.DIE_AT: signal.SIGKILL,
-    FaultKind.PAUSE_AT: signal.SIGSTOP,
-}
+_AT_POINTS: Final = (FaultKind.DIE_AT, FaultKind.PAUSE_AT)
 _INJECTIONS: Final[Mapping[FaultKind, _Injection]] = {
     FaultKind.KILL: _kill,
     FaultKind.DOWN: _keep_down,
@@ -272,4 +368,6 @@ _INJECTIONS: Final[Mapping[FaultKind, _Injection]] = {
     FaultKind.ONE_WAY_PARTITION: _lose(1, both_ways=False),
     FaultKind.SLOW: _lose(LOST_PACKETS_WHEN_SLOW, both_ways=True),
     FaultKind.DISK: _slow_disk,
+    FaultKind.DIE_AT: _end_at(signal.SIGKILL),
+    FaultKind.PAUSE_AT: _end_at(signal.SIGSTOP),
 }

@@ -16,6 +16,7 @@ from order_executor.bully.fenced_log_client import FencedLogClient
 from order_executor.bully.wire import BullyServicer, Messenger
 from order_executor.config import ExecutorConfig
 from order_executor.ports import LeaderStatus
+from order_executor.recorder import record_decided
 from order_executor.retry_policy import DRAIN_TIMEOUT_S, EPOCH_CHECK_S, until_answered
 from utils.observe import metrics
 from utils.observe.logging import get_logger
@@ -94,6 +95,7 @@ class BullyElection:
                 self.decisions.record(command)
             elif decision is not None:
                 self.decisions.record(RecordDecision(decision))
+        record_decided(commands, recorded)
         return recorded
 
     async def hand_over(self) -> None:

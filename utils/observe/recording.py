@@ -36,6 +36,7 @@ class NodeState(_Event, tag="state"):
     role: str
     term: int
     leader: str = ""
+    # The candidate to which this process has granted its vote in this term.
     voted_for: str = ""
     commit_index: int = 0
     last_index: int = 0
@@ -122,3 +123,9 @@ def is_on() -> bool:
 
 def record(*events: Event) -> None:
     _recorder.record(*events)
+
+
+def happened(what: str, **fields: Any) -> None:
+    """Records a Happened event, if recording is on."""
+    if _recorder.is_on():
+        _recorder.record(Happened(what, fields))

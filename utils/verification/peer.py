@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from utils.domain.order import REASONS_MAX, Reason
-from utils.observe import tracing
+from utils.observe import recording, tracing
 from utils.observe.logging import get_logger
 from utils.pb import verification_pb2 as pb, verification_pb2_grpc
 from utils.rpc.convert import clock_to_proto
@@ -164,6 +164,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
                     run.stop(check.reasons[0].code)
                     self._notifier.notify_stop(run)
                     return
+                recording.happened("verified", order_id=run.run_id.order_id, event=check.event.value)
                 run.happen(check.event)
                 log.debug("event happened", **run.run_id._asdict(), event_name=check.event, clock=run.clock.entries)
                 self._notifier.notify_event(run, check.event)

@@ -13,6 +13,7 @@ import pytest
 from bookstore.launcher.supervisor import Supervised, Supervisor
 from bookstore.launcher.system import HOST, ProcessSpec, free_ports
 from lab.faults.injector import Fault, FaultKind, Faults
+from lab.timeline import Timeline
 from tests.integration.bookstore.test_supervisor import WAIT_S, AlwaysHealthy
 from tests.support.platforms import needs_linux
 from tests.support.waiting import eventually_async
@@ -37,8 +38,17 @@ class Echo:
         self.port = free_ports([NAME])[NAME]
         spec = ProcessSpec(NAME, (sys.executable, "-c", ECHO, str(self.port)), dict(os.environ), self.port, "grpc")
         self._changed = asyncio.Event()
-        self.supervisor = Supervisor([spec], directory, AlwaysHealthy(), self._changed.set)
-        self.faults = Faults(self.supervisor.processes, self._changed.set)
+        self.supervisor = Supervisor([spec], directory, AlwaysHealthy(), self._on_process_change)
+        self.timeline = Timeline(on_change=self._changed.set)
+        self.faults = Faults(self.supervisor.processes, self._changed.set, self.timeline)
+
+    def _on_process_change(self) -> None:
+        self.faults.note_restarts()
+        self._changed.set()
+
+    @property
+    def noted(self) -> list[str]:
+        return [event["what"] for event in self.timeline.events]
 
     @property
     def process(self) -> Supervised:

@@ -29,7 +29,7 @@ def test_the_link_opens_the_page_and_its_files(http: httpx.Client) -> None:
 def test_an_open_page_gets_what_is_on_the_board(http: httpx.Client, lab: FakeLab) -> None:
     lab.put({"queue": None})
     with http.stream("GET", "events") as shown:
-        assert next(line for line in shown.iter_lines() if line) == 'data: {"queue": null}'
+        assert next(line for line in shown.iter_lines() if line) == 'data: {"queue":null}'
     eventually(lab.board.pages.none.is_set, "no page is open")
 
 

@@ -8,7 +8,8 @@ from lab import session
 from lab.board import Board
 
 
-async def test_the_lab_polls_only_while_a_page_is_open() -> None:
+async def test_the_lab_polls_only_while_a_page_is_open(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(session, "RELOAD_GRACE_S", 0.01)
     board, started, ended = Board(), asyncio.Event(), asyncio.Event()
 
     async def watch() -> None:

@@ -103,6 +103,14 @@ class RaftCore:
         terms = (log.term_at(index) for index in range(max(1, log.last_index + 1 - count), log.last_index + 1))
         return [term for term in terms if term]
 
+    def term_starts(self, count: int) -> tuple[tuple[int, int], ...]:
+        return self._state.log.term_starts(count)
+
+    @property
+    def election_timer(self) -> tuple[int, int]:
+        """The election timeout and what is left of it, in ticks."""
+        return self._state.timer.timeout, self._state.timer.ticks_left
+
     @property
     def configuration(self) -> Configuration:
         """The latest configuration in this node's log, committed or not."""

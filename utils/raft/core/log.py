@@ -113,6 +113,16 @@ class RaftLog:
         end = bisect.bisect_right(self._entries, term, key=_term)
         return self.base.index + end if self.term_at(self.base.index + end) == term else None
 
+    def term_starts(self, count: int) -> tuple[tuple[int, int], ...]:
+        """Returns (first known index, term) for the last `count` terms, oldest first. The log's base is known."""
+        starts: list[tuple[int, int]] = []
+        index = self.last_index
+        while len(starts) < count and (term := self.term_at(index)):
+            first = self.base.index + (term != self.base.term) + bisect.bisect_left(self._entries, term, key=_term)
+            starts.append((first, term))
+            index = first - 1
+        return tuple(reversed(starts))
+
     def compact(self, index: int) -> None:
         """Removes the entries up to `index`, which a durable snapshot covers."""
         if index <= self.base.index:

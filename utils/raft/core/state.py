@@ -34,6 +34,10 @@ class ElectionTimer:
         self._elapsed += 1
 
     @property
+    def timeout(self) -> int:
+        return self._timeout
+
+    @property
     def ticks_left(self) -> int:
         """The number of ticks until the timeout.
 

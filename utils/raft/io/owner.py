@@ -34,6 +34,7 @@ from utils.raft.io.addresses import Addresses
 from utils.raft.io.applier import Applier
 from utils.raft.io.failure import FORMAT_TOO_NEW, INVARIANT_BROKEN, end_process
 from utils.raft.io.proposals import Proposals
+from utils.raft.io.recorder import RaftRecorder
 from utils.raft.io.snapshots import SnapshotSchedule
 from utils.raft.io.status import RaftStatus, StatusWatch
 from utils.raft.io.storage import Storage, StoredState
@@ -72,6 +73,7 @@ class Owner:
         tick_s = config.heartbeat_interval_ms / _TICKS_PER_HEARTBEAT / 1_000
         self._election_ticks = round(config.election_timeout_ms / 1_000 / tick_s)
         self._ticker = Ticker(tick_s, self.wake)
+        self._recorder = RaftRecorder(config.node_id, tick_s)
         self._writer = LogWriter(storage, self._on_written, self._on_full)
         schedule = SnapshotSchedule(entries=config.snapshot_entries, log_bytes=config.snapshot_log_bytes)
         self.proposals = Proposals()
@@ -177,11 +179,14 @@ class Owner:
     def _round(self, core: RaftCore) -> None:
         self._next_round = None
         if self._is_full:
+            self._recorder.inactive(core)
             return
         try:
             self._tick(core)
-            self._take_input(core)
-            if (ready := core.ready()) is not None:
+            received = self._take_input(core)
+            ready = core.ready()
+            self._recorder.round(core, received, ready, self._ticks)
+            if ready is not None:
                 self._handle(ready)
             self._publish()
             # Sleep for less than an election timeout. If the process is paused while it sleeps, the whole planned sleep
@@ -202,7 +207,8 @@ class Owner:
             if self._ticks % self._election_ticks == 0:
                 self._update_membership(core)
 
-    def _take_input(self, core: RaftCore) -> None:
+    def _take_input(self, core: RaftCore) -> list[RaftMessage]:
+        """Returns the messages that the core has handled."""
         calls, self._calls = self._calls, []
         for call in calls:
             call(core)
@@ -211,6 +217,7 @@ class Owner:
             core.step(message)
         if self.proposals.waiting:
             self.proposals.propose(core, self._address_of(core.leader_id))
+        return inbox
 
     def _update_membership(self, core: RaftCore) -> None:
         """On a leader, makes at most one change: promotes a caught-up learner or records a member's new address."""
@@ -281,6 +288,8 @@ class Owner:
         self.proposals.close(self._not_leader())
         self._fail_reads()
         self._publish()
+        if self.core is not None:
+            self._recorder.inactive(self.core)
 
     def _not_leader(self) -> NotLeaderError:
         status = self.status
@@ -301,7 +310,9 @@ class Owner:
         return self._addresses.of(node_id) if node_id is not None else None
 
     def _on_written(self, group: Sequence[Ready]) -> None:
-        self._transport.send([message for ready in group for message in ready.messages])
+        messages = [message for ready in group for message in ready.messages]
+        self._recorder.sent(messages)
+        self._transport.send(messages)
         # It is enough to report the last entry, because if it is durable, so are all earlier ones.
         if last := next((ready.entries[-1] for ready in reversed(group) if ready.entries), None):
             self.tell(lambda core: core.persisted(last.index, last.term))
@@ -309,6 +320,7 @@ class Owner:
     def _on_full(self, is_full: bool) -> None:
         """While its disk is full, a node acts as if it were stopped, so that another node becomes the leader."""
         self._is_full = is_full
+        self._recorder.disk(is_full=is_full)
         if is_full:
             self._fail_pending()
         else:

@@ -10,6 +10,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.two_phase_commit.convert import attempt_to_proto, resolution_from_proto
 from utils.two_phase_commit.io.participant_service import LocalParticipant, carry_out
+from utils.two_phase_commit.io.recorder import record_received, record_sent
 from utils.two_phase_commit.messages import Attempt, Decision, ResolutionKind
 
 log = get_logger()
@@ -24,7 +25,11 @@ class InDoubtInquiry:
     A timeout never decides an attempt.
     """
 
-    def __init__(self, executors: ClusterChannel, participant: LocalParticipant, *, in_doubt_s: float) -> None:
+    def __init__(
+        self, executors: ClusterChannel, participant: LocalParticipant, *, in_doubt_s: float, name: str = ""
+    ) -> None:
+        """`name` identifies the participant in the lab's recording."""
+        self._name = name
         self._stub = two_phase_commit_pb2_grpc.CoordinatorServiceStub(executors)  # type: ignore[arg-type]
         self._participant = participant
         self._in_doubt_s = in_doubt_s
@@ -51,11 +56,14 @@ class InDoubtInquiry:
             return
         count("participant.inquiries")
         request = two_phase_commit_pb2.ResolveRequest(attempts=[attempt_to_proto(attempt) for attempt in due])
+        record_sent(self._name, due)
         response = await self._stub.Resolve(request, timeout=RESOLVE_TIMEOUT_S)
+        resolutions = [resolution_from_proto(message) for message in response.resolutions]
+        record_received(self._name, resolutions)
         self._since.update(dict.fromkeys(due, asyncio.get_running_loop().time()))
         decisions = [
             Decision(resolution.attempt, resolution.kind is ResolutionKind.COMMITTED, clock=resolution.clock)
-            for resolution in map(resolution_from_proto, response.resolutions)
+            for resolution in resolutions
             if resolution.kind is not ResolutionKind.UNDECIDED and resolution.attempt in self._since
         ]
         log.info("asked about attempts in doubt", attempts=len(due), resolved=len(decisions))

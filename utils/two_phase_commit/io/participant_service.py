@@ -1,6 +1,6 @@
 """The gRPC client and server of ParticipantService, through which executors call a participant."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, Protocol, TypeVar
 
 from utils.clocks.history import EventHistory
@@ -12,6 +12,7 @@ from utils.rpc.convert import history_to_proto, order_id_from_proto, packed_hist
 from utils.rpc.errors import Internal, InvalidArgument
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit import convert
+from utils.two_phase_commit.io.recorder import record_received, record_sent
 from utils.two_phase_commit.messages import (
     Acknowledgement,
     Attempt,
@@ -63,20 +64,28 @@ class LocalParticipant(Participant, Protocol):
 class ParticipantClient:
     """A remote Participant. If it does not respond, a call waits for the full `timeout_s` before it fails."""
 
-    def __init__(self, channel: ClusterChannel, *, timeout_s: float) -> None:
+    def __init__(self, channel: ClusterChannel, *, timeout_s: float, name: str = "") -> None:
+        """`name` identifies the participant in the lab's recording."""
+        self._name = name
         self._stub = two_phase_commit_pb2_grpc.ParticipantServiceStub(channel)  # type: ignore[arg-type]
         self._timeout_s = timeout_s
 
     async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
         messages = [convert.transaction_to_proto(transaction) for transaction in transactions]
         request = pb.PrepareRequest(transactions=messages, finished_below=finished_below)
+        record_sent(self._name, transactions)
         response = await self._stub.Prepare(request, timeout=self._timeout_s)
-        return _in_order(transactions, [convert.vote_from_proto(vote) for vote in response.votes])
+        votes = [convert.vote_from_proto(vote) for vote in response.votes]
+        record_received(self._name, votes)
+        return _in_order(transactions, votes)
 
     async def decide(self, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:
         request = pb.DecideRequest(decisions=[convert.decision_to_proto(decision) for decision in decisions])
+        record_sent(self._name, decisions)
         response = await self._stub.Decide(request, timeout=self._timeout_s)
-        return _in_order(decisions, [convert.acknowledgement_from_proto(one) for one in response.acknowledgements])
+        acknowledgements = [convert.acknowledgement_from_proto(one) for one in response.acknowledgements]
+        record_received(self._name, acknowledgements)
+        return _in_order(decisions, acknowledgements)
 
     async def compensate(self, compensation: Compensation) -> Compensated:
         request = convert.compensation_to_proto(compensation)
@@ -87,8 +96,14 @@ class ParticipantClient:
 class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, story_pb2_grpc.StoryServiceServicer):
     """Raises InvalidArgument for a malformed request, and propagates the errors of `participant`."""
 
-    def __init__(self, participant: LocalParticipant) -> None:
+    def __init__(self, participant: LocalParticipant, name: str = "", leads: Callable[[], bool] = lambda: True) -> None:
+        """`name` identifies the participant in the lab's recording.
+
+        A replica for which `leads` is False only redirects a request, so it does not record the request as received.
+        """
         self._participant = participant
+        self._name = name
+        self._leads = leads
 
     def add_to(self, server: RpcServer) -> None:
         two_phase_commit_pb2_grpc.add_ParticipantServiceServicer_to_server(self, server)  # type: ignore[arg-type]
@@ -97,17 +112,23 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
     async def Prepare(self, request: pb.PrepareRequest, context: Any) -> pb.PrepareResponse:
         _check_size(len(request.transactions))
         transactions = [convert.transaction_from_proto(message) for message in request.transactions]
+        if self._leads():
+            record_received(self._name, transactions)
         votes = await self._participant.prepare(transactions, convert.position_from_proto(request.finished_below))
         for vote in votes:
             count(f"participant.votes.{vote.kind}")
             reasons = [reason.code for reason in vote.reasons]
             log.info("answered a prepare", **vote.attempt.log_fields, vote=str(vote.kind), reasons=reasons)
+        record_sent(self._name, votes)
         return pb.PrepareResponse(votes=[convert.vote_to_proto(vote) for vote in votes])
 
     async def Decide(self, request: pb.DecideRequest, context: Any) -> pb.DecideResponse:
         _check_size(len(request.decisions))
         decisions = [convert.decision_from_proto(message) for message in request.decisions]
+        if self._leads():
+            record_received(self._name, decisions)
         acknowledgements = await carry_out(self._participant, decisions)
+        record_sent(self._name, acknowledgements)
         return pb.DecideResponse(acknowledgements=[convert.acknowledgement_to_proto(one) for one in acknowledgements])
 
     async def Compensate(self, request: pb.CompensateRequest, context: Any) -> pb.CompensateResponse:

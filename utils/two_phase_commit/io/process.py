@@ -7,6 +7,7 @@ from utils.backup_service import BackupServicer
 from utils.config import variable
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.server import RpcServer
+from utils.topology import PARTICIPANTS
 from utils.two_phase_commit.io.inquiry import InDoubtInquiry
 from utils.two_phase_commit.io.journal import JournalledParticipant
 from utils.two_phase_commit.io.journal_capture import JournalCaptures
@@ -34,11 +35,12 @@ async def serve_participant(
     participant: JournalledParticipant[Work], server: RpcServer, config: ParticipantConfig, stopping: asyncio.Event
 ) -> None:
     """Serves until `stopping` is set. The caller may have added other services to `server`."""
-    ParticipantServicer(participant).add_to(server)
+    name = PARTICIPANTS.get(config.node_id, config.node_id)
+    ParticipantServicer(participant, name).add_to(server)
     captures = JournalCaptures(participant)
     BackupServicer(captures.take).add_to(server)
     executors = ClusterChannel(config.order_executor)
-    inquiry = InDoubtInquiry(executors, participant, in_doubt_s=config.in_doubt_s)
+    inquiry = InDoubtInquiry(executors, participant, in_doubt_s=config.in_doubt_s, name=name)
     try:
         async with asyncio.TaskGroup() as tasks:
             asking = tasks.create_task(inquiry.run())

@@ -1,0 +1,74 @@
+"""Pairs each received message with the event that sent it."""
+
+from collections import OrderedDict
+from collections.abc import Hashable
+from typing import Any, Final
+
+import msgspec
+
+# Beyond these limits, the oldest sent messages count as lost.
+CONTENTS_MAX: Final = 8_192
+COPIES_MAX: Final = 128
+
+Event = dict[str, Any]
+
+
+class Pairing:
+    """Messages carry no ids, so they are paired by content.
+
+    Among identical messages, such as repeated pre-votes, the newest one that is still in flight is taken. Older ones
+    were either lost, or will be paired when they arrive too. So a lost message never appears to arrive late.
+    """
+
+    def __init__(self) -> None:
+        # Maps a message's content to the sent events that have not been received.
+        self._in_flight: OrderedDict[Hashable, list[Event]] = OrderedDict()
+        # A call to a cluster is repeated at the next node if the first one fails, so it may arrive more than once.
+        self._delivered: OrderedDict[Hashable, Event] = OrderedDict()
+        # The participant whose Resolve a coordinator is answering. The coordinator itself does not know who asks.
+        self._askers: OrderedDict[Hashable, str] = OrderedDict()
+
+    def sent(self, event: Event) -> None:
+        if event["message"] == "Resolution":
+            event["fields"]["participant"] = self._askers.pop(_inquiry(event), "")
+        content = _content(event, event["node"], event.get("peer"))
+        copies = self._in_flight.pop(content, [])
+        _put(self._in_flight, content, [*copies[1 - COPIES_MAX :], event])
+
+    def received(self, event: Event) -> None:
+        """Sets the event's `sent` and `peer`, unless the message was sent before the recording began."""
+        content = _content(event, event.get("peer"), event["node"])
+        if copies := self._in_flight.get(content):
+            sent = copies.pop()
+            if not copies:
+                del self._in_flight[content]
+            if "peer" not in sent:
+                _put(self._delivered, content, sent)
+        elif content in self._delivered:
+            sent = self._delivered[content]
+        else:
+            return
+        event |= {"sent": sent["number"], "peer": sent["node"], "fields": sent["fields"]}
+        if event["message"] == "Resolve":
+            _put(self._askers, _inquiry(event), sent["fields"].get("participant", ""))
+
+
+def _content(event: Event, sender: str | None, recipient: str | None) -> Hashable:
+    if event["message"] == "Resolve":
+        return _attempt(event)
+    link = (sender, recipient) if sender and recipient else None
+    return link, event["message"], msgspec.json.encode(event["fields"], order="sorted")
+
+
+def _attempt(event: Event) -> Hashable:
+    return msgspec.json.encode([event["fields"].get(name) for name in ("order_id", "epoch", "attempt")])
+
+
+def _inquiry(event: Event) -> Hashable:
+    return event["node"], _attempt(event)
+
+
+def _put(table: OrderedDict[Hashable, Any], key: Hashable, value: object) -> None:
+    table[key] = value
+    if len(table) > CONTENTS_MAX:
+        table.popitem(last=False)

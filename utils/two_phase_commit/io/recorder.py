@@ -1,0 +1,43 @@
+"""Records the messages of two-phase commit for the lab (utils/observe/recording.py), without the orders' contents."""
+
+from collections.abc import Iterable
+
+from utils.clocks.history import unpack_clock
+from utils.observe import recording, tracing
+from utils.observe.recording import Fields, Received, Sent
+from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, Resolution, Transaction, Vote
+
+# An Attempt by itself is the request of a participant that is in doubt.
+Message = Transaction | Vote | Decision | Acknowledgement | Attempt | Resolution
+
+
+def record_sent(participant: str, messages: Iterable[Message]) -> None:
+    """`participant` is the name of the participant that sends or receives the messages, such as "database".
+
+    It is empty on the coordinator's side of an inquiry, because the coordinator does not know who asks.
+    """
+    if recording.is_on():
+        recording.record(*(Sent(*_described(participant, message)) for message in messages))
+
+
+def record_received(participant: str, messages: Iterable[Message]) -> None:
+    if recording.is_on():
+        recording.record(*(Received(*_described(participant, message)) for message in messages))
+
+
+def _described(participant: str, message: Message) -> tuple[str, Fields]:
+    attempt = message if isinstance(message, Attempt) else message.attempt
+    fields: Fields = {**attempt.log_fields, "participant": participant}
+    match message:
+        case Transaction():
+            return "Prepare", fields | {"clock": dict(tracing.without_entry(unpack_clock(message.clock).entries))}
+        case Vote():
+            return "Vote", fields | {"vote": message.kind.value}
+        case Decision():
+            return "Decide", fields | {"commit": message.commit}
+        case Acknowledgement():
+            return "Acknowledgement", fields | {"done": message.done}
+        case Attempt():
+            return "Resolve", fields
+        case Resolution():
+            return "Resolution", fields | {"resolution": message.kind.value}
