@@ -1,17 +1,19 @@
-// Shows each node of the three clusters with its role, term, vote and log.
+// Draws each cluster: its nodes in a ring with their roles, terms and election timers, its logs, and its elections.
 
-import { announce, byId, make, setRows, setText } from "./page.js";
-import { processButton } from "./processes.js";
+import { drawLogs, logTable } from "./logs.js";
+import { byId, draw, make, setData, setRows, setText } from "./page.js";
+import { faultText, processButton } from "./processes.js";
+import { recording } from "./recording.js";
 
 const TITLES = {
   order_queue: ["Queue", "stores the orders"],
-  order_executor: ["Executors", "coordinate each order's commit"],
+  order_executor: ["Executors", "coordinate commits"],
   db_node: ["Database", "holds the inventory"],
 };
-const ROLES = { leader: "leader", follower: "follower", candidate: "candidate", "pre-candidate": "pre-candidate" };
-const ENTRIES = 10;
-const nodes = {};
-const leaders = {};
+const ELECTIONS_SHOWN = 2;
+const SILENT_AFTER_MS = 2000;
+// The live view shows a timer with this much left as full. Otherwise each heartbeat would make it flicker.
+const LIVE_FULL = 0.7;
 let clusters = {};
 
 export function showClusters(value) {
@@ -22,94 +24,80 @@ export function showClusters(value) {
     byId("clusters").append(
       make("section", { class: "panel", id: cluster, "aria-labelledby": `${cluster}-heading` },
         make("h2", { id: `${cluster}-heading` }, title, make("small", {}, purpose)),
-        make("div", { class: "nodes" }, ...names.map((name) => processButton(name))),
-        make("table", { class: "logs" },
-          make("caption", {}, "The last entries of each log, with their terms"),
-          make("tbody", {}, ...names.map(logRow))),
-        make("table", { class: "elections" },
-          make("caption", {}, "Who voted for whom, in the last terms"),
-          make("thead", {}, make("tr", {}, ...["term", ...names.map((name) => name.at(-1)), "result"].map((text) => make("th", { scope: "col" }, text)))),
-          make("tbody", { id: `${cluster}-elections` })),
-        make("h3", {}, "What happened"),
-        make("ol", { class: "news", id: `${cluster}-news`, tabindex: 0, "aria-label": `What happened: ${title}` })),
-    );
+        make("div", { class: names.length > 3 ? "ring crowded" : "ring" }, ...names.map(nodeButton)),
+        logTable(cluster, names),
+        make("ol", { class: "elections", id: `${cluster}-elections`, "aria-label": "Latest elections" })));
+    byId("follow").append(make("option", { value: cluster }, title));
   }
 }
 
-const logRow = (name) =>
-  make("tr", { id: `${name}-log` },
-    make("th", { scope: "row" }, name.at(-1)),
-    ...Array.from({ length: ENTRIES }, () => make("td")),
-    make("td", { class: "lag" }));
+function nodeButton(name, place, names) {
+  const timer = draw("svg", { viewBox: "0 0 40 40" }, draw("circle", { class: "timer", cx: 20, cy: 20, r: 18, pathLength: 100 }));
+  const button = processButton(name, [timer, make("span", { class: "term" })], make("span", { class: "role" }), make("span", { class: "note" }));
+  // The first node is at the top. `--x` runs from -1 to 1, and `--y` from 0 to 1.
+  const angle = (2 * Math.PI * place) / names.length;
+  const depth = 1 - Math.cos((2 * Math.PI * Math.floor(names.length / 2)) / names.length);
+  button.style.setProperty("--x", Math.sin(angle).toFixed(3));
+  button.style.setProperty("--y", (depth ? (1 - Math.cos(angle)) / depth : 0.5).toFixed(3));
+  return button;
+}
 
-export function showNode(node, name) {
-  nodes[name] = node;
-  const cluster = Object.keys(clusters).find((each) => clusters[each].includes(name));
+export function drawClusters(frame) {
+  for (const [cluster, names] of Object.entries(clusters)) {
+    const nodes = new Map(names.filter((name) => frame.nodes[name]).map((name) => [name, withSilence(frame.nodes[name], names, frame)]));
+    for (const name of names) drawNode(name, nodes.get(name), names.length, frame);
+    drawLogs(cluster, names, nodes, frame);
+    drawElections(cluster, names.length, nodes);
+  }
+}
+
+/** Raft nodes exchange heartbeats. So a silent one has a fault that the lab did not cause, such as a paused container. */
+function withSilence(node, names, frame) {
+  const isSilent = node.condition === "up" && names.length > 1 && node.terms.length
+    && frame.at_ms - node.heard_ms > Math.max(SILENT_AFTER_MS, 2 * node.timeout_ms);
+  return isSilent ? { ...node, condition: "silent", since_ms: node.heard_ms } : node;
+}
+
+function drawNode(name, node, size, frame) {
   const button = byId(name);
-  button.dataset.role = node.silent_since_ms ? "silent" : node.role;
-  button.dataset.colour = node.term % 6;
-  setText(button.querySelector(".disc"), node.silent_since_ms ? "?" : String(node.term));
-  setText(button.querySelector(".role"), roleOf(node));
-  setText(button.querySelector(".vote"), node.voted_for ? `voted for ${node.voted_for === name ? "itself" : node.voted_for.at(-1)}` : "");
-  showLogs(cluster);
-  if (node.role === "leader" && !node.silent_since_ms && (leaders[cluster]?.term ?? 0) < node.term) {
-    if (leaders[cluster]) announce(`${name} leads in term ${node.term}.`);
-    leaders[cluster] = { name, term: node.term };
-  }
+  const condition = node?.role || node?.condition === "down" ? node.condition : "silent";
+  const role = condition === "down" || condition === "silent" ? "" : node.role;
+  const fault = node ? faultText(node, frame) : "";
+  setData(button, { role, condition, colour: role ? node.term % 6 : "" });
+  setText(button.querySelector(".term"), role ? String(node.term) : condition === "down" ? "✕" : "?");
+  setText(button.querySelector(".role"), role ? `${role}, term ${node.term}` : node?.role ? `was ${node.role}` : "not seen yet");
+  setText(button.querySelector(".note"), fault || (role ? voteText(node, size) : ""));
+  const timer = button.querySelector(".timer");
+  const dashes = `${role ? Math.round(100 * timerLeft(node, frame)) : 0} 100`;
+  if (timer.getAttribute("stroke-dasharray") !== dashes) timer.setAttribute("stroke-dasharray", dashes);
 }
 
-const roleOf = (node) =>
-  node.silent_since_ms ? `silent for ${Math.max(0, Math.round((Date.now() - node.silent_since_ms) / 1000))} s` : ROLES[node.role];
-
-setInterval(() => {
-  for (const [name, node] of Object.entries(nodes)) if (node.silent_since_ms) setText(byId(name).querySelector(".role"), roleOf(node));
-}, 500);
-
-function showLogs(cluster) {
-  const names = clusters[cluster].filter((name) => nodes[name]);
-  const newest = Math.max(...names.map((name) => nodes[name].last_index));
-  const leader = names.map((name) => nodes[name]).filter((node) => node.role === "leader" && !node.silent_since_ms).sort((a, b) => b.term - a.term)[0];
-  for (const name of names) {
-    const node = nodes[name];
-    const cells = byId(`${name}-log`).children;
-    for (let place = 0; place < ENTRIES; place += 1) {
-      const index = newest - ENTRIES + 1 + place;
-      const term = node.latest_terms[node.latest_terms.length - 1 - (node.last_index - index)];
-      const cell = cells[place + 1];
-      const isThere = index <= node.last_index && term !== undefined;
-      setText(cell, isThere ? String(term) : "");
-      cell.className = !isThere ? "" : index <= node.commit_index ? "committed" : "uncommitted";
-      cell.dataset.colour = isThere ? term % 6 : "";
-    }
-    const has = leader?.match_index[name] ?? node.last_index;
-    const behind = Math.max(0, (leader?.last_index ?? newest) - has);
-    setText(cells[ENTRIES + 1], node.silent_since_ms ? "no response" : behind ? `${behind.toLocaleString("en")} behind` : "up to date");
-  }
+/** Returns the share of the election timer that is left. A paused process's timer stands still. */
+function timerLeft(node, frame) {
+  if (!node.timeout_ms) return 0;
+  const now = node.condition === "paused" ? node.since_ms : frame.at_ms;
+  const left = Math.max(0, node.timer_ms - Math.max(0, now - node.at_ms)) / node.timeout_ms;
+  return recording.mode === "live" && left > LIVE_FULL ? 1 : left;
 }
 
-/** Shows each node's vote in each recent term. */
-export function showElections(elections, cluster) {
-  const names = clusters[cluster];
-  setRows(byId(`${cluster}-elections`), elections.toReversed(), (election) => election.term,
-    () => make("tr", {}, make("th", { scope: "row" }, make("span", { class: "term" })), ...names.map(() => make("td")), make("td")),
-    (row, { term, votes, leader }) => {
-      row.firstChild.firstChild.dataset.colour = term % 6;
-      setText(row.firstChild.firstChild, String(term));
-      names.forEach((name, place) => {
-        const cell = row.children[place + 1];
-        setText(cell, !votes[name] ? "no vote" : votes[name] === name ? "itself" : `→ ${votes[name].at(-1)}`);
-        cell.className = name === leader ? "won" : votes[name] ? "" : "hint";
-      });
-      const count = Object.values(votes).filter((name) => name === leader).length;
-      setText(row.lastChild, leader ? `${leader.at(-1)} leads with ${count} of ${names.length}` : "no leader known");
+function voteText(node, size) {
+  const election = node.elections.at(-1);
+  if (node.role === "candidate" && election?.term === node.term) return `${voters(election, "granted").length} of ${size} votes`;
+  return node.vote?.term === node.term ? `voted for ${node.vote.candidate.at(-1)}` : "";
+}
+
+const voters = ({ votes }, response) => Object.keys(votes).filter((name) => votes[name] === response).map((name) => name.at(-1)).sort();
+
+function drawElections(cluster, size, nodes) {
+  const elections = [...nodes]
+    .flatMap(([name, node]) => node.elections.map((election) => ({ ...election, name, isOpen: node.role === "candidate" && node.term === election.term })))
+    .sort((a, b) => b.term - a.term || b.isWon - a.isWon);
+  setRows(byId(`${cluster}-elections`), elections.slice(0, ELECTIONS_SHOWN), ({ term, name }) => `${term} ${name}`,
+    ({ term }) => make("li", {}, make("span", { class: "badge", "data-colour": term % 6 }, `term ${term}`), " ", make("span")),
+    (row, election) => {
+      const [granted, refused] = [voters(election, "granted"), voters(election, "refused")];
+      const result = election.isWon ? "won with" : election.isOpen ? "has" : "failed with";
+      const refusals = refused.length ? `; ${refused.join(", ")} refused` : "";
+      setText(row.lastChild, `${election.name.at(-1)} ${result} ${granted.length} of ${size} votes (from ${granted.join(", ")}${refusals})`);
     });
-}
-
-export function showNews(news, cluster) {
-  const list = byId(`${cluster}-news`);
-  setRows(list, news.toReversed(), (item) => `${item.at_ms} ${item.node} ${item.text}`, () => make("li"), (row, item) => {
-    const at = new Date(item.at_ms);
-    const time = `${at.toLocaleTimeString("en-GB")}.${String(at.getMilliseconds()).padStart(3, "0")}`;
-    setText(row, `${time} ${item.node} ${item.text} (term ${item.term})`);
-  });
 }

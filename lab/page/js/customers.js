@@ -1,10 +1,12 @@
-// The buttons that place simulated orders, and the outcomes of those orders.
+// The buttons that place simulated orders, and the latest orders of all customers.
 
-import { byId, count, make, post, seconds, setRows, setText } from "./page.js";
+import { byId, count, make, post, seconds, setData, setRows, setText } from "./page.js";
 import { showOrderHistory } from "./order_history.js";
+import { recording } from "./recording.js";
 
-const STATES = { asking: "submitting", waiting: "waiting", approved: "approved", rejected: "rejected", lost: "lost!" };
 let isStreaming = false;
+// What the lab's own customers were told.
+let purchases = [];
 
 export function showCustomers(customers) {
   isStreaming = customers.isStreaming;
@@ -17,21 +19,37 @@ export function showCustomers(customers) {
   };
   setRows(byId("counts"), Object.entries(figures), ([name]) => name, ([name]) => make("div", {}, make("dt", {}, name), make("dd")),
     (row, [, figure]) => setText(row.lastChild, figure));
-  byId("no-orders").hidden = customers.latest.length > 0;
-  setRows(byId("latest"), customers.latest, (order) => order.key, orderRow, updateOrder);
+  purchases = customers.latest;
+  if (recording.mode === "live") drawOrders(recording.shown?.frame ?? { orders: [] });
 }
 
-const orderRow = () =>
-  make("li", {}, make("button", { type: "button", class: "link" }), make("span", { class: "state" }));
+/** Lists the recorded orders, which include those from the shop's page. */
+export function drawOrders(frame) {
+  const told = purchases.filter((purchase) => (recording.mode === "live" ? true : purchase.ended_ms && purchase.ended_ms <= frame.at_ms));
+  const orders = frame.orders.map((order) => ({ ...order, purchase: told.find((purchase) => purchase.order_id === order.id) }));
+  // An order that the orchestrator refuses reaches no service, so only its customer knows of it.
+  const refused = told
+    .filter((purchase) => ["rejected", "lost"].includes(purchase.state) && !orders.some((order) => order.purchase === purchase))
+    .map((purchase) => ({ id: purchase.order_id, began_ms: purchase.began_ms, purchase }));
+  const rows = refused.length ? [...orders, ...refused].sort((a, b) => b.began_ms - a.began_ms) : orders;
+  byId("no-orders").hidden = rows.length > 0;
+  setRows(byId("latest"), rows, (order) => order.id || order.purchase.key, orderRow, updateOrder);
+}
 
-function updateOrder(row, order) {
-  const [button, state] = row.children;
-  setText(button, `${count(order.copies, "book")}${order.title.includes("last copy") ? ", the last copy" : ""}`);
-  button.disabled = !order.order_id;
-  button.onclick = () => showOrderHistory(order.order_id);
-  const took = order.ended_ms ? ` in ${seconds(order.ended_ms - order.began_ms)}` : "";
-  setText(state, `${STATES[order.state]}${took}${order.reason ? `: ${order.reason}` : ""}`);
-  state.dataset.state = order.state;
+const orderRow = ({ id }) =>
+  make("li", {},
+    make("button", { type: "button", class: "link", disabled: !id && "", click: () => showOrderHistory(id) }, id.slice(0, 8) || "no id"),
+    make("span", { class: "books" }),
+    make("span", { class: "state" }));
+
+function updateOrder(row, { purchase, ...order }) {
+  const books = order.books ?? purchase?.copies;
+  setText(row.children[1], purchase?.title.includes("last copy") ? "the last copy" : books ? count(books, "book") : "");
+  const state = purchase?.ended_ms || purchase?.state === "lost" ? purchase.state : order.outcome;
+  const took = order.ended_ms && order.began_ms ? ` in ${seconds(order.ended_ms - order.began_ms)}` : "";
+  const progress = order.isAccepted ? "in the queue" : `verified up to ${order.verified}`;
+  setText(row.lastChild, state ? `${state}${purchase?.reason ? `: ${purchase.reason}` : took}` : progress);
+  setData(row.lastChild, { state: state ?? "waiting" });
 }
 
 byId("order").addEventListener("click", () => post("customers/order"));

@@ -1,17 +1,17 @@
-// Receives the event stream and dispatches each part of the lab's state to its view.
+// Receives the event stream, dispatches each part of the lab's state to its view, and draws the recording's frames.
 
-import { showClusters, showElections, showNews, showNode } from "./clusters.js";
-import { showCustomers } from "./customers.js";
+import { drawClusters, showClusters } from "./clusters.js";
+import { drawOrders, showCustomers } from "./customers.js";
+import { drawEvents } from "./event_list.js";
 import { showExperiment } from "./experiments.js";
-import { showFaults, showLimits, showProcesses, showUnavailable } from "./processes.js";
-import { showPromise, showQueue } from "./promises.js";
-import { Recording } from "./recording.js";
+import { drawMessages } from "./messages.js";
 import { byId, post, setText } from "./page.js";
+import { drawPlayback } from "./playback.js";
+import { drawServices, showFaults, showLimits, showProcesses, showUnavailable } from "./processes.js";
+import { showPromise, showQueue } from "./promises.js";
+import { recording } from "./recording.js";
 
 const VIEWS = {
-  node: showNode,
-  elections: showElections,
-  news: showNews,
   limits: showLimits,
   unavailable: showUnavailable,
   processes: showProcesses,
@@ -21,28 +21,32 @@ const VIEWS = {
   queue: showQueue,
   experiment: showExperiment,
 };
-const recording = new Recording(show);
-const stream = new EventSource("events");
-stream.addEventListener("message", (event) => recording.add(JSON.parse(event.data)));
 
-/** A part's name is a key of VIEWS, optionally followed by a space and a subject, such as "node db-node1". */
-function show({ clusters, ...parts }) {
-  // The clusters are drawn first, because other parts render into their elements.
+for (const view of [drawClusters, drawServices, drawOrders, drawEvents, drawPlayback, drawMessages]) recording.onFrame(view);
+
+/** A part's name is a key of VIEWS, optionally followed by a space and a subject, such as "promise stock". */
+function show({ clusters, recorded, ...parts }) {
+  // Other parts render into the clusters' elements, and refer to recorded events.
   if (clusters) showClusters(clusters);
+  if (recorded) recording.add(recorded);
   for (const [name, value] of Object.entries(parts)) {
     const [view, subject] = name.split(" ");
-    VIEWS[view](value, subject);
+    VIEWS[view]?.(value, subject);
   }
 }
 
-setInterval(() => {
-  const isLive = stream.readyState === EventSource.OPEN;
-  const state = isLive ? recording.state : "No connection. What you see may be old.";
-  setText(byId("connection"), state);
-  document.body.classList.toggle("stale", !isLive);
-}, 500);
+function showConnection(problem) {
+  setText(byId("connection"), problem);
+  document.body.classList.toggle("stale", Boolean(problem));
+}
+
+const stream = new EventSource("events");
+stream.addEventListener("message", (event) => show(JSON.parse(event.data)));
+stream.addEventListener("error", () => showConnection("No connection. What you see may be old."));
+stream.addEventListener("open", () => {
+  showConnection("");
+  // Each connection starts with the lab's whole recording, and a restarted lab numbers its events anew.
+  recording.clear();
+});
 
 byId("heal").addEventListener("click", () => post("heal"));
-byId("pause").addEventListener("click", () => recording.pause(byId("pause").ariaPressed !== "true"));
-byId("moment").addEventListener("input", () => recording.goBack(-byId("moment").value));
-byId("replay").addEventListener("click", () => recording.replay());

@@ -26,6 +26,11 @@ export function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
+/** Sets data attributes, without touching those that are unchanged. */
+export function setData(element, data) {
+  for (const [name, value] of Object.entries(data)) if (element.dataset[name] !== String(value)) element.dataset[name] = value;
+}
+
 /** Shows one row for each item. Rows are reused by key, so that they keep the keyboard focus. */
 export function setRows(list, items, keyOf, makeRow, updateRow) {
   const old = new Map([...list.children].map((row) => [row.dataset.key, row]));
@@ -33,7 +38,7 @@ export function setRows(list, items, keyOf, makeRow, updateRow) {
     const key = String(keyOf(item));
     const row = old.get(key) ?? makeRow(item);
     old.delete(key);
-    row.dataset.key = key;
+    setData(row, { key });
     updateRow(row, item);
     if (list.children[place] !== row) list.insertBefore(row, list.children[place] ?? null);
   });
@@ -58,3 +63,4 @@ export const announce = (sentence) => setText(byId("announcement"), sentence);
 
 export const count = (number, one, many = `${one}s`) => `${number.toLocaleString("en")} ${number === 1 ? one : many}`;
 export const seconds = (milliseconds) => `${(milliseconds / 1000).toFixed(1)} s`;
+export const clockTime = (ms) => `${new Date(ms).toTimeString().slice(0, 8)}.${String(Math.floor(ms) % 1000).padStart(3, "0")}`;

@@ -1,7 +1,8 @@
-// Shows each process as a button that opens a dialog for injecting faults.
+// Shows each process as a button with its condition. The button opens a dialog for injecting faults.
 
-import { announce, byId, count, make, post, setText } from "./page.js";
+import { byId, count, make, post, setData, setText } from "./page.js";
 import { pointsOf } from "./points.js";
+import { recording } from "./recording.js";
 
 const FAULTS = {
   kill: ["Kill it", "It is restarted immediately."],
@@ -20,20 +21,24 @@ const WORDS = {
   kill: "killed", down: "kept down", pause: "paused", cut: "partitioned", deafen: "partitioned one way",
   slow: "slow network", disk: "slow disk", "die-at": "dies at a point", "pause-at": "freezes at a point",
 };
+const CONDITIONS = { down: "down", paused: "paused", partitioned: "partitioned", "one-way": "one-way partition", silent: "silent" };
 const processes = {};
 let faults = {};
 let chosen = null;
 // Why fault injection is disabled, or "" if it is enabled.
 let limits = "";
 
-export const processButton = (name) =>
+/** `disc` are the contents of the circle, and `labels` go below the name. */
+export const processButton = (name, disc, ...labels) =>
   make("button", { type: "button", class: "node", id: name, click: () => choose(name) },
-    make("span", { class: "disc", "aria-hidden": "true" }),
-    // A long name breaks after an underscore.
-    make("span", { class: "name" }, ...name.split(/(?<=_)/).flatMap((part) => [part, make("wbr")])),
-    make("span", { class: "role" }),
-    make("span", { class: "vote" }),
-    make("span", { class: "fault" }));
+    make("span", { class: "disc", "aria-hidden": "true" }, ...disc),
+    make("span", { class: "labels" }, make("span", { class: "name" }, name), ...labels));
+
+/** Describes a node's fault at the frame's time, or returns "" if it has none. */
+export function faultText(node, frame) {
+  if (node.condition === "up") return node.armed ? "crash point set" : "";
+  return `${CONDITIONS[node.condition] ?? WORDS[node.fault]} for ${Math.floor((frame.at_ms - node.since_ms) / 1000)} s`;
+}
 
 export function showLimits(value) {
   limits = value;
@@ -55,36 +60,30 @@ export function showUnavailable(reasons) {
 export function showProcesses(value) {
   for (const process of value) {
     processes[process.name] = process;
-    if (!byId(process.name)) byId("services").append(processButton(process.name));
-    const button = byId(process.name);
-    if (button.closest("#services")) {
-      button.dataset.role = process.healthy ? "healthy" : "silent";
-      setText(button.querySelector(".disc"), process.healthy ? "✓" : "?");
-      setText(button.querySelector(".role"), process.pid === null && !limits ? "not running" : process.healthy ? "healthy" : "not healthy");
-    }
+    if (!byId(process.name)) byId("services").append(processButton(process.name, [], make("span", { class: "role" })));
   }
+  // Payment takes part in each commit, so it goes next to the database, which is the last cluster.
+  const payment = byId("payment-service");
+  if (payment?.nextSibling) byId("services").append(payment);
+  drawServices(recording.shown?.frame ?? { nodes: {} });
   showChosen();
+}
+
+/** Draws the processes that belong to no cluster. Their health is not recorded, so only the live view shows it. */
+export function drawServices(frame) {
+  for (const button of byId("services").children) {
+    const node = frame.nodes[button.id];
+    const fault = node ? faultText(node, frame) : "";
+    const isUnhealthy = !fault && recording.mode === "live" && !processes[button.id].healthy;
+    setData(button, { condition: isUnhealthy ? "silent" : node?.condition ?? "up" });
+    setText(button.querySelector(".role"), fault || (isUnhealthy ? "not healthy" : "running"));
+  }
 }
 
 export function showFaults(value) {
-  const now = Object.fromEntries(value.map((fault) => [fault.process, fault]));
-  for (const name of Object.keys(now)) if (!faults[name]) announce(`${name} is ${WORDS[now[name].kind]}.`);
-  for (const name of Object.keys(faults)) if (!now[name]) announce(`The fault of ${name} is over.`);
-  faults = now;
-  showTimes();
+  faults = Object.fromEntries(value.map((fault) => [fault.process, fault]));
   showChosen();
 }
-
-/** Shows the remaining time of each fault. */
-function showTimes() {
-  for (const name of Object.keys(processes)) {
-    const fault = faults[name];
-    const left = fault ? Math.max(0, Math.ceil((fault.ends_at_ms - Date.now()) / 1000)) : 0;
-    byId(name).classList.toggle("faulty", Boolean(fault));
-    setText(byId(name).querySelector(".fault"), fault ? `${WORDS[fault.kind]} ${left} s` : "");
-  }
-}
-setInterval(() => Object.keys(faults).length && showTimes(), 500);
 
 function choose(name) {
   chosen = name;
@@ -97,11 +96,11 @@ function choose(name) {
 }
 
 function showChosen() {
-  if (!chosen || limits) return;
+  if (!processes[chosen] || limits) return;
   const { pid, restarts, problem } = processes[chosen];
   const fault = faults[chosen];
   const life = pid === null ? "It is not running." : `Process ${pid}, restarted ${count(restarts, "time")}.`;
-  const state = fault ? `${life} Now ${WORDS[fault.kind]}: ${fault.effect || "beginning"}.` : life;
+  const state = fault ? `${life} Now ${WORDS[fault.kind]}: ${fault.effect || "beginning"}. The fault ends at ${new Date(fault.ends_at_ms).toTimeString().slice(0, 8)}.` : life;
   setText(byId("process-state"), problem ? `${state} ${problem}` : state);
 }
 

@@ -1,83 +1,187 @@
-// Records the last two minutes of events, for pausing, rewinding and slow-motion replay.
+// Keeps the latest events with their frames, and decides which frame is shown. This module does not touch the DOM.
 
-import { byId } from "./page.js";
+import { levelOf, MILESTONE, REPLICATION } from "./events.js";
+import { apply, clusterOf, emptyFrame } from "./frames.js";
+import { hurry, schedule } from "./slow_motion.js";
 
-const KEPT_MS = 120_000;
-const REPLAYED_MS = 10_000;
-const SLOWNESS = 8;
+// An idle bookstore records this many events in about three minutes.
+export const EVENTS_MAX = 80_000;
+const DROPPED_AT_ONCE = 4_000;
+// However long the teacher talks, this many events stay after the held event, and on each side of the shown one.
+const KEPT_AFTER_HELD = 40_000;
+const KEPT_AROUND_SHOWN = 12_000;
+const LIVE_INTERVAL_MS = 100;
+const SLOW_INTERVAL_MS = 30;
+// `playTo` takes at most the sum of these.
+const HURRIED_MS = 1_500;
+const UNHURRIED_MS = 5_000;
 
 export class Recording {
-  #show;
-  // The state of all parts before the first entry of `#changes`.
-  #before = {};
-  #changes = [];
-  // The time at which the view was paused, or 0 while the view is live.
-  #pausedAt = 0;
-  // The time that the paused view shows.
-  #moment = 0;
-  #replays = 0;
+  /**
+   * Each entry is { event, frame, before, level }: `frame` follows the event, and `before` is the event's node before it.
+   * The entry of a sent message has its `arrival`, and that of a received one its `departure`, if they are known.
+   */
+  entries = [];
+  /** The entries of faults, changes of role and the like. */
+  milestones = [];
+  /** "live", "paused" or "slow". */
+  mode = "live";
+  /** The entry that is shown. */
+  shown = null;
+  /** Steps and slow motion follow the events up to this level of detail, in this cluster ("" for all). */
+  level = REPLICATION;
+  cluster = "";
+  slowness = 10;
+  /** In slow motion, the result of `schedule`. */
+  times = null;
+  #held = null;
+  #listeners = [];
+  #timer = null;
+  #finishPlaying = null;
 
-  constructor(show) {
-    this.#show = show;
+  get events() {
+    return this.entries.map((entry) => entry.event);
   }
 
-  get state() {
-    if (this.#replays) return `Slow motion, ${SLOWNESS} times slower.`;
-    if (!this.#pausedAt) return "Live.";
-    const secondsBack = Math.round((this.#pausedAt - this.#moment) / 1000);
-    return secondsBack ? `Paused, ${secondsBack} s back. The bookstore keeps running.` : "Paused. The bookstore keeps running.";
+  get newest() {
+    return this.entries.at(-1);
   }
 
-  add(parts) {
-    const now = Date.now();
-    const last = this.#changes.at(-1);
-    // While paused, keep two minutes on each side of the pause, and merge all later changes into one.
-    if (this.#pausedAt && last?.at > this.#pausedAt + KEPT_MS) last.parts = { ...last.parts, ...parts };
-    else this.#changes.push({ at: now, parts });
-    const oldest = (this.#pausedAt || now) - KEPT_MS;
-    while (this.#changes[0].at < oldest) Object.assign(this.#before, this.#changes.shift().parts);
-    if (!this.#pausedAt && !this.#replays) this.#show(parts);
+  /** `listener` is called with each frame that is drawn. */
+  onFrame(listener) {
+    this.#listeners.push(listener);
   }
 
-  pause(isPaused) {
-    this.#pausedAt = this.#moment = isPaused ? Date.now() : 0;
-    this.#replays = 0;
-    byId("pause").ariaPressed = String(isPaused);
-    byId("moment").value = 0;
-    if (!isPaused) this.#show(this.#at(Infinity));
+  add(events) {
+    for (const event of events) this.#append(event);
+    while (this.entries.length > EVENTS_MAX) this.#drop();
+    if (this.mode === "live") this.#timer ??= setTimeout(() => this.goLive(), LIVE_INTERVAL_MS);
   }
 
-  /** Pauses the view and rewinds it by `seconds`, at most to the start of the recording. */
-  goBack(seconds) {
-    if (!this.#pausedAt) this.pause(true);
-    this.#moment = Math.max(this.#pausedAt - seconds * 1000, (this.#changes[0]?.at ?? 0) + 1);
-    byId("moment").value = -seconds;
-    this.#show(this.#at(this.#moment));
+  /** Starts a new recording. */
+  clear() {
+    this.entries = [];
+    this.milestones = [];
+    this.goLive();
   }
 
-  /** Replays in slow motion from the rewound moment (by default, ten seconds ago), then returns to the live view. */
-  async replay() {
-    const from = this.#moment < this.#pausedAt ? this.#moment : Date.now() - REPLAYED_MS;
-    const changes = this.#changes.filter((change) => change.at >= from);
-    this.pause(false);
-    this.#replays = from;
-    this.#show(this.#at(from));
-    let at = from;
-    for (const change of changes) {
-      await new Promise((resolve) => setTimeout(resolve, (change.at - at) * SLOWNESS));
-      if (this.#replays !== from) return;
-      this.#show(change.parts);
-      at = change.at;
+  /** Keeps the events from this number on from being dropped. `null` releases them. */
+  hold(fromNumber) {
+    this.#held = fromNumber;
+  }
+
+  /** Returns the position in `entries` of the last event up to this number, or 0 if there is none. */
+  placeOf(number) {
+    let [low, high] = [0, this.entries.length - 1];
+    while (low < high) {
+      const middle = Math.ceil((low + high) / 2);
+      if (this.entries[middle].event.number <= number) low = middle;
+      else high = middle - 1;
     }
-    this.pause(false);
+    return low;
   }
 
-  #at(time) {
-    let parts = { ...this.#before };
-    for (const change of this.#changes) {
-      // A part that did not exist at `time` is shown with its first value.
-      parts = change.at < time ? { ...parts, ...change.parts } : { ...change.parts, ...parts };
+  get place() {
+    return this.placeOf(this.shown?.event.number);
+  }
+
+  isFollowed(entry, cluster = this.cluster) {
+    if (entry.level > this.level) return false;
+    const names = [entry.event.node, entry.event.peer, entry.arrival?.event.node];
+    return !cluster || names.some((name) => name && clusterOf(name) === cluster);
+  }
+
+  goLive() {
+    this.#enter("live");
+    this.#show(this.newest);
+  }
+
+  /** Pauses at the event with this number. */
+  showAt(number) {
+    this.#enter("paused");
+    this.#show(this.entries[this.placeOf(number)]);
+  }
+
+  /** Pauses at the next (direction 1) or previous (-1) followed event, if there is one. */
+  step(direction) {
+    let place = this.place + direction;
+    while (this.entries[place] && !this.isFollowed(this.entries[place])) place += direction;
+    this.showAt((this.entries[place] ?? this.shown)?.event.number);
+  }
+
+  /** Plays from the shown event to this one within a few seconds, then pauses. Resolves early if it is interrupted. */
+  playTo(number) {
+    const entries = this.entries.slice(this.place, this.placeOf(number) + 1);
+    if (entries.length < 2) return Promise.resolve(this.showAt(number));
+    const cluster = clusterOf(entries.at(-1).event.node);
+    const times = schedule(entries, this.slowness, (entry) => this.isFollowed(entry, cluster));
+    return this.#play(hurry(times, HURRIED_MS, UNHURRIED_MS), () => this.showAt(number));
+  }
+
+  /** Plays from the shown event to the end of the recording so far, then goes live. */
+  replay() {
+    const entries = this.entries.slice(this.place);
+    if (entries.length) this.#play(schedule(entries, this.slowness, (entry) => this.isFollowed(entry)), () => this.goLive());
+  }
+
+  #play(times, finish) {
+    this.#enter("slow");
+    this.times = times;
+    const entries = [...times.keys()];
+    const began = performance.now();
+    let place = 0;
+    const tick = () => {
+      const now = performance.now() - began;
+      while (place + 1 < entries.length && times.get(entries[place + 1]) <= now) place += 1;
+      const [entry, next] = [entries[place], entries[place + 1]];
+      if (!next) return finish();
+      this.#timer = setTimeout(tick, SLOW_INTERVAL_MS);
+      // The recording's clock also runs between two events, so that the election timers run down smoothly.
+      const share = (now - times.get(entry)) / (times.get(next) - times.get(entry));
+      this.#show(entry, share * (next.frame.at_ms - entry.frame.at_ms));
+    };
+    return new Promise((resolve) => {
+      this.#finishPlaying = resolve;
+      tick();
+    });
+  }
+
+  #enter(mode) {
+    clearTimeout(this.#timer);
+    this.#finishPlaying?.();
+    this.#timer = this.#finishPlaying = this.times = null;
+    this.mode = this.entries.length ? mode : "live";
+  }
+
+  #show(entry, laterMs = 0) {
+    this.shown = entry;
+    const frame = entry ? { ...entry.frame, at_ms: entry.frame.at_ms + laterMs } : emptyFrame();
+    for (const listener of this.#listeners) listener(frame);
+  }
+
+  #append(event) {
+    const previous = this.newest?.frame ?? emptyFrame();
+    const frame = apply(previous, event);
+    const before = previous.nodes[event.node];
+    const entry = { event, frame, before, level: levelOf(event, before, frame.nodes[event.node]), arrival: null, departure: null };
+    const departure = event.sent && this.entries[this.placeOf(event.sent)];
+    if (departure && departure.event.number === event.sent) {
+      Object.assign(entry, { departure, level: departure.level });
+      departure.arrival = entry;
     }
-    return parts;
+    this.entries.push(entry);
+    if (entry.level === MILESTONE) this.milestones.push(entry);
+  }
+
+  /** Drops the oldest entries that nobody looks at. Each entry has its own frame, so a gap does no harm. */
+  #drop() {
+    const held = this.#held === null ? -Infinity : this.placeOf(this.#held);
+    const shown = this.mode === "live" ? -Infinity : this.place;
+    const isKept = (place) => (place >= held && place < held + KEPT_AFTER_HELD) || Math.abs(place - shown) < KEPT_AROUND_SHOWN;
+    let dropped = 0;
+    this.entries = this.entries.filter((_, place) => isKept(place) || ++dropped > DROPPED_AT_ONCE);
+    this.milestones = this.entries.filter((entry) => entry.level === MILESTONE);
   }
 }
+
+export const recording = new Recording();

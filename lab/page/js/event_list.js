@@ -1,0 +1,67 @@
+// Lists the faults and changes of role, and shows the fields of one event.
+
+import { describe, fateOf, number } from "./events.js";
+import { announce, byId, clockTime, make, setData, setRows, setText } from "./page.js";
+import { recording } from "./recording.js";
+
+// The list has this many milestones up to the shown event, and as many after it.
+const LISTED = 40;
+const STATE_FIELDS = ["role", "term", "leader", "commit_index", "last_index", "match_index", "timeout_ms"];
+let latest = null;
+let detailed = null;
+
+export function drawEvents(frame) {
+  const { milestones } = recording;
+  const past = milestones.findLastIndex((entry) => entry.event.number <= frame.number) + 1;
+  const listed = milestones.slice(Math.max(0, past - LISTED), past + LISTED).reverse();
+  const list = byId("events");
+  byId("no-events").hidden = listed.length > 0;
+  setRows(list, listed, (entry) => entry.event.number, eventRow, (row, entry) => setData(row, { future: entry.event.number > frame.number }));
+  if (latest !== milestones[past - 1]) {
+    latest = milestones[past - 1];
+    const row = list.children[listed.indexOf(latest)] ?? list.lastChild;
+    if (row) list.scrollTop = row.offsetTop - list.clientHeight / 2;
+    if (latest && recording.mode === "live") announce(describe(latest));
+  }
+  drawDetails(recording.mode === "live" ? null : stepAt(recording.place));
+}
+
+/** Slow motion also passes events that it does not follow. The details stay on the last one that it does follow. */
+function stepAt(place) {
+  while (recording.mode === "slow" && place > 0 && !recording.isFollowed(recording.entries[place])) place -= 1;
+  return recording.entries[place];
+}
+
+const eventRow = (entry) =>
+  make("li", { class: entry.event.what?.startsWith("fault") ? "fault" : entry.event.role === "leader" && "won" },
+    make("button", { type: "button", click: () => recording.showAt(entry.event.number) },
+      make("time", {}, clockTime(entry.frame.at_ms)), " ", make("span", {}, describe(entry))));
+
+/** Shows an entry's sentence and fields, or the instructions if `entry` is null. */
+export function drawDetails(entry) {
+  if (entry === detailed) return;
+  detailed = entry;
+  byId("no-details").hidden = Boolean(entry);
+  setText(byId("sentence"), entry ? describe(entry) : "");
+  setText(byId("fate"), entry ? fateText(entry.departure ?? entry) : "");
+  byId("fields").replaceChildren(...(entry ? fieldsOf(entry) : []).map(([name, value]) => make("div", {}, make("dt", {}, name), make("dd", {}, valueText(value)))));
+  if (entry && recording.mode === "paused") announce(describe(entry));
+}
+
+function fateText(entry) {
+  if (entry.event.kind !== "sent") return "";
+  if (entry.arrival) return `Delivered after ${number(Math.round(10 * (entry.arrival.event.at_ms - entry.event.at_ms)) / 10)} ms.`;
+  return fateOf(entry, recording.newest.frame.at_ms) === "lost" ? "Lost: it has not arrived." : "Still travelling.";
+}
+
+function fieldsOf({ event, frame }) {
+  return event.kind === "state" ? STATE_FIELDS.map((name) => [name, frame.nodes[event.node][name]]) : Object.entries(event.fields ?? {});
+}
+
+function valueText(value) {
+  if (typeof value !== "object") return value === "" ? "none" : String(value);
+  const items = Array.isArray(value)
+    ? value.map((item) => (Array.isArray(item) ? `${item[0]} (term ${item[1]})` : item))
+    : Object.entries(value).map(([name, index]) => `${name.at(-1)}: ${index}`);
+  return items.join(", ") || "none";
+}

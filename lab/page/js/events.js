@@ -1,0 +1,99 @@
+// Says how important a recorded event is, and puts it into words. This module does not touch the DOM.
+
+/** Levels of detail. Each includes the ones before it. SILENT events, such as a timer's restart, are never a step. */
+export const [MILESTONE, PROTOCOL, REPLICATION, HEARTBEAT, SILENT] = [0, 1, 2, 3, 4];
+
+// A message that has not arrived after this time counts as lost, until it does arrive.
+export const LATE_MS = 500;
+
+const PARTICIPANTS = { database: "db_node", payment: "payment-service" };
+const ORDER_EVENTS = ["verified", "accepted", "completed", "decided", "response", "outcome", "promises checked"];
+const ROLES = { leader: "becomes leader", candidate: "becomes a candidate", "pre-candidate": "starts a pre-vote", follower: "becomes a follower" };
+const FAULTS = {
+  kill: "is killed", down: "is killed and kept down", pause: "is paused", cut: "is partitioned", deafen: "is partitioned one way",
+  slow: "has a slow network", disk: "has a slow disk", "die-at": "dies at its crash point", "pause-at": "is paused at its crash point",
+};
+const HAPPENINGS = {
+  "fault armed": ({ point }) => `has a crash point set: ${point}`,
+  "fault began": ({ fault, point }) => `${FAULTS[fault]}${point ? ` ${point}` : ""}`,
+  "fault ended": ({ fault }) => (fault === "cut" || fault === "deafen" ? "is no longer partitioned" : "is at the end of its fault"),
+  "fault failed": ({ why }) => `did not get its fault: ${why}`,
+  exited: ({ preparing }) => (preparing ? "exits, to restart with fault hooks" : "has exited"),
+  started: () => "has restarted",
+  "log truncated": (fields) => `deletes its conflicting ${entries(fields.first_index, fields.last_index)}`,
+  "snapshot installed": ({ index }) => `installs a snapshot up to index ${number(index)}`,
+  verified: (fields) => `completes step ${fields.event} of ${order(fields)}`,
+  accepted: (fields) => `accepts ${order(fields)}`,
+  completed: (fields) => `records ${order(fields)} as ${fields.approved ? "approved" : "rejected"}`,
+  decided: (fields) => `has durably decided to ${decision(fields)} ${order(fields)}`,
+  "decision found": (fields) => `finds the decision to ${decision(fields)} ${order(fields)} in its log`,
+  "decision refused": (fields) => `cannot record a decision for ${order(fields)}`,
+  response: ({ status }) => `get a response with status ${status}`,
+  outcome: ({ state }) => `learn that an order is ${state}`,
+  "promises checked": ({ broken }) => `checks the promises: ${broken.length ? `${broken.length} broken` : "all are kept"}`,
+};
+
+export const number = (value) => value.toLocaleString("en");
+const entries = (first, last) => (first === last ? `entry ${number(first)}` : `entries ${number(first)}–${number(last)}`);
+const order = (fields) => `order ${fields.order_id.slice(0, 8)}`;
+const decision = (fields) => (fields.commit ? "commit" : "abort");
+
+/** `before` and `after` are the event's node in the frames around it. A received message has the level of its sending. */
+export function levelOf(event, before, after) {
+  if (event.kind === "happened") return ORDER_EVENTS.includes(event.what) ? PROTOCOL : MILESTONE;
+  if (event.kind === "state") {
+    if (!before?.role) return SILENT;
+    if (before.role !== after.role || !before.isRunning) return MILESTONE;
+    if (before.term !== after.term || before.voted_for !== after.voted_for) return PROTOCOL;
+    return stateChanges(before, after).length ? REPLICATION : SILENT;
+  }
+  if (event.message === "AppendEntries") return event.fields.entries?.length ? REPLICATION : HEARTBEAT;
+  if (event.message !== "AppendEntriesResponse") return PROTOCOL;
+  return event.fields.success && before?.acknowledged === after?.acknowledged ? HEARTBEAT : REPLICATION;
+}
+
+function stateChanges(before, after) {
+  if (!before.isRunning) return [`recovers as a ${after.role} in term ${after.term}`];
+  const isNewTerm = before.term !== after.term;
+  const hasVoted = after.voted_for && (isNewTerm || before.voted_for !== after.voted_for);
+  return [
+    before.role !== after.role ? `${ROLES[after.role]} in term ${after.term}` : isNewTerm && `moves to term ${after.term}`,
+    hasVoted && after.role === "follower" && !after.leader && `votes for ${after.voted_for}`,
+    after.last_index > before.last_index && `appends ${entries(before.last_index + 1, after.last_index)}`,
+    after.commit_index > before.commit_index && `advances its commit index to ${number(after.commit_index)}`,
+  ].filter(Boolean);
+}
+
+/** Returns a message's name with its gist, such as "RequestVoteResponse (granted)". */
+export function titleOf({ message, fields }) {
+  const gist =
+    message === "AppendEntries" ? (fields.entries?.length ? entries(fields.entries[0][0], fields.entries.at(-1)[0]) : "heartbeat")
+    : message === "AppendEntriesResponse" ? (fields.success ? "success" : "rejected")
+    : message.endsWith("VoteResponse") ? (fields.granted ? "granted" : "refused")
+    : message === "Decide" ? decision(fields)
+    : fields.vote ?? fields.resolution;
+  return gist ? `${message} (${gist})` : message;
+}
+
+/** Returns the recipient of a sent message. A client of a cluster may not know which node its request will reach. */
+export function recipientOf({ event, arrival }) {
+  const isToParticipant = ["Prepare", "Decide", "Resolution"].includes(event.message);
+  return arrival?.event.node || event.peer || (isToParticipant ? PARTICIPANTS[event.fields.participant] : "order_executor");
+}
+
+/** Returns "delivered", "delayed", "lost" or "travelling" for a sent message, given the time of the newest event. */
+export function fateOf({ event, arrival }, newestMs) {
+  const isLate = (arrival?.event.at_ms ?? newestMs) - event.at_ms > LATE_MS;
+  return arrival ? (isLate ? "delayed" : "delivered") : isLate ? "lost" : "travelling";
+}
+
+/** Returns a sentence for an entry of the recording. */
+export function describe(entry) {
+  const { event, before, frame } = entry;
+  const { node, fields = {} } = event;
+  if (event.kind === "sent") return `${node} sends ${titleOf(event)} to ${recipientOf(entry)}`;
+  if (event.kind === "received") return `${node} receives ${titleOf(event)}${event.peer ? ` from ${event.peer}` : ""}`;
+  if (event.kind === "happened") return `${node} ${HAPPENINGS[event.what]?.(fields) ?? event.what}`;
+  if (!before?.role) return `${node} is ${event.role} in term ${event.term}`;
+  return `${node} ${stateChanges(before, frame.nodes[node]).join(", ") || `is ${event.role} in term ${event.term}`}`;
+}

@@ -1,0 +1,101 @@
+// A frame is the state of the bookstore after a prefix of the recorded events. This module does not touch the DOM.
+
+const ELECTIONS_KEPT = 3;
+const ORDERS_KEPT = 30;
+const FATAL_FAULTS = ["kill", "down", "die-at"];
+const CONDITIONS = { pause: "paused", "pause-at": "paused", cut: "partitioned", deafen: "one-way", slow: "slow", disk: "slow" };
+// The events leave out fields that have these values.
+const DEFAULTS = { leader: "", voted_for: "", commit_index: 0, last_index: 0, terms: [], match_index: {}, timeout_ms: 0, timer_ms: 0 };
+const NEW_NODE = { ...DEFAULTS, role: "", term: 0, condition: "up", since_ms: 0, isRunning: true, fault: "", armed: "", elections: [] };
+
+/**
+ * `nodes[name]` has the fields of the process's latest state event, and:
+ * - `condition`: "up", "down", "paused", "partitioned", "one-way" or "slow", since `since_ms`;
+ * - `fault` and `armed`: the kind of its active fault, and of the fault that waits at a crash point;
+ * - `elections`: its latest candidacies, as { term, votes, isWon };
+ * - `vote`: the latest vote that it sent, as { term, candidate };
+ * - `acknowledged`: the highest index that it has confirmed to this term's leader;
+ * - `truncated`: the entries that it deleted last, as { first_index, last_index, at_ms };
+ * - `heard_ms`: the time of the latest Raft event that it recorded itself.
+ */
+export const emptyFrame = () => ({ number: 0, at_ms: 0, nodes: {}, orders: [] });
+
+/** Returns the frame after `event`. Frames are immutable, and share whatever the event leaves unchanged. */
+export function apply(frame, event) {
+  const before = frame.nodes[event.node] ?? NEW_NODE;
+  const node = CHANGES[event.kind](before, event);
+  return {
+    number: event.number,
+    // The file's order is causal, but a process may be preempted between reading the clock and writing.
+    at_ms: Math.max(frame.at_ms, event.at_ms),
+    nodes: node === before ? frame.nodes : { ...frame.nodes, [event.node]: withCondition(node, event.at_ms) },
+    orders: event.kind === "happened" ? ordersAfter(frame.orders, event) : frame.orders,
+  };
+}
+
+const CHANGES = {
+  state(before, { kind, node: name, ...state }) {
+    const node = { ...before, ...DEFAULTS, ...state, isRunning: true, heard_ms: state.at_ms };
+    if (node.term !== before.term) node.acknowledged = before.role ? 0 : node.last_index;
+    if (node.role === "candidate" && node.voted_for === name && node.elections.at(-1)?.term !== node.term) {
+      node.elections = [...node.elections, { term: node.term, votes: { [name]: "granted" }, isWon: false }].slice(-ELECTIONS_KEPT);
+    }
+    return node.role === "leader" && before.role !== "leader" ? withElection(node, node.term, () => ({ isWon: true })) : node;
+  },
+
+  sent(node, { message, fields, peer, at_ms }) {
+    if (message === "RequestVoteResponse" && fields.granted) return { ...node, vote: { term: fields.term, candidate: peer } };
+    if (message === "AppendEntries") return { ...node, heard_ms: at_ms };
+    const isProgress = message === "AppendEntriesResponse" && fields.match_index > node.acknowledged;
+    return isProgress ? { ...node, acknowledged: fields.match_index } : node;
+  },
+
+  // Only the responses that reach the candidate count. A node's own `voted_for` does not prove that it took part.
+  received(node, { message, fields, peer }) {
+    if (message !== "RequestVoteResponse") return node;
+    return withElection(node, fields.term, ({ votes, isWon }) => (
+      { votes: { [peer]: !fields.granted ? "refused" : isWon ? "late" : "granted", ...votes } }));
+  },
+
+  happened(node, { what, fields = {}, at_ms }) {
+    switch (what) {
+      case "fault armed": return { ...node, armed: fields.fault };
+      case "fault began": return { ...node, armed: "", fault: fields.fault, isRunning: node.isRunning && !FATAL_FAULTS.includes(fields.fault) };
+      case "fault ended": case "fault failed": return { ...node, armed: "", fault: "" };
+      case "exited": return { ...node, isRunning: false };
+      // A cluster node's last state is that of its previous life, so it stays down until it records a new one.
+      case "started": return node.role ? node : { ...node, isRunning: true };
+      case "log truncated": return { ...node, truncated: { ...fields, at_ms } };
+      default: return node;
+    }
+  },
+};
+
+const withElection = (node, term, change) =>
+  ({ ...node, elections: node.elections.map((election) => (election.term === term ? { ...election, ...change(election) } : election)) });
+
+function withCondition(node, at_ms) {
+  const condition = node.isRunning ? CONDITIONS[node.fault] ?? "up" : "down";
+  return condition === node.condition ? node : { ...node, condition, since_ms: at_ms };
+}
+
+function ordersAfter(orders, { what, fields, at_ms }) {
+  const change =
+    what === "verified" ? { verified: fields.event }
+    : what === "accepted" ? { isAccepted: true, books: fields.books }
+    : what === "completed" ? { outcome: fields.approved ? "approved" : "rejected", ended_ms: at_ms }
+    : null;
+  if (!change) return orders;
+  const id = fields.order_id;
+  if (orders.some((order) => order.id === id)) return orders.map((order) => (order.id === id ? { ...order, ...change } : order));
+  return [{ id, began_ms: what === "completed" ? 0 : at_ms, ...change }, ...orders].slice(0, ORDERS_KEPT);
+}
+
+/** Returns the term of a node's log entry, 0 if the entry is older than the recorded terms, or null if there is none. */
+export function termAt(node, index) {
+  if (index < 1 || index > node.last_index) return null;
+  return node.terms.findLast(([first]) => first <= index)?.[1] ?? 0;
+}
+
+/** Returns "db_node" for "db-node2", as utils/topology.py does. */
+export const clusterOf = (name) => name.replace(/_?\d+$/, "").replace("db-node", "db_node");
