@@ -11,7 +11,6 @@ const TITLES = {
   db_node: ["Database", "holds the inventory"],
 };
 const ELECTIONS_SHOWN = 2;
-const SILENT_AFTER_MS = 2000;
 // The live view shows a timer with this much left as full. Otherwise each heartbeat would make it flicker.
 const LIVE_FULL = 0.7;
 let clusters = {};
@@ -44,18 +43,11 @@ function nodeButton(name, place, names) {
 
 export function drawClusters(frame) {
   for (const [cluster, names] of Object.entries(clusters)) {
-    const nodes = new Map(names.filter((name) => frame.nodes[name]).map((name) => [name, withSilence(frame.nodes[name], names, frame)]));
+    const nodes = new Map(names.filter((name) => frame.nodes[name]).map((name) => [name, frame.nodes[name]]));
     for (const name of names) drawNode(name, nodes.get(name), names.length, frame);
     drawLogs(cluster, names, nodes, frame);
     drawElections(cluster, names.length, nodes);
   }
-}
-
-/** Raft nodes exchange heartbeats. So a silent one has a fault that the lab did not cause, such as a paused container. */
-function withSilence(node, names, frame) {
-  const isSilent = node.condition === "up" && names.length > 1 && node.terms.length
-    && frame.at_ms - node.heard_ms > Math.max(SILENT_AFTER_MS, 2 * node.timeout_ms);
-  return isSilent ? { ...node, condition: "silent", since_ms: node.heard_ms } : node;
 }
 
 function drawNode(name, node, size, frame) {
@@ -66,7 +58,7 @@ function drawNode(name, node, size, frame) {
   setData(button, { role, condition, colour: role ? node.term % 6 : "" });
   setText(button.querySelector(".term"), role ? String(node.term) : condition === "down" ? "✕" : "?");
   setText(button.querySelector(".role"), role ? `${role}, term ${node.term}` : node?.role ? `was ${node.role}` : "not seen yet");
-  setText(button.querySelector(".note"), fault || (role ? voteText(node, size) : ""));
+  setText(button.querySelector(".note"), fault || (role ? voteText(name, node, size) : ""));
   const timer = button.querySelector(".timer");
   const dashes = `${role ? Math.round(100 * timerLeft(node, frame)) : 0} 100`;
   if (timer.getAttribute("stroke-dasharray") !== dashes) timer.setAttribute("stroke-dasharray", dashes);
@@ -80,10 +72,10 @@ function timerLeft(node, frame) {
   return recording.mode === "live" && left > LIVE_FULL ? 1 : left;
 }
 
-function voteText(node, size) {
+function voteText(name, node, size) {
   const election = node.elections.at(-1);
   if (node.role === "candidate" && election?.term === node.term) return `${voters(election, "granted").length} of ${size} votes`;
-  return node.vote?.term === node.term ? `voted for ${node.vote.candidate.at(-1)}` : "";
+  return node.voted_for && node.role === "follower" ? `voted for ${node.voted_for === name ? "itself" : node.voted_for.at(-1)}` : "";
 }
 
 const voters = ({ votes }, response) => Object.keys(votes).filter((name) => votes[name] === response).map((name) => name.at(-1)).sort();

@@ -6,7 +6,7 @@ import { recording } from "./recording.js";
 
 // The list has this many milestones up to the shown event, and as many after it.
 const LISTED = 40;
-const STATE_FIELDS = ["role", "term", "leader", "commit_index", "last_index", "match_index", "timeout_ms"];
+const STATE_FIELDS = ["role", "term", "voted_for", "leader", "commit_index", "last_index", "match_index", "timeout_ms"];
 let latest = null;
 let detailed = null;
 

@@ -20,6 +20,11 @@ const HAPPENINGS = {
   "fault failed": ({ why }) => `did not get its fault: ${why}`,
   exited: ({ preparing }) => (preparing ? "exits, to restart with fault hooks" : "has exited"),
   started: () => "has restarted",
+  silent: () => "has stopped recording events",
+  "heard again": () => "records events again",
+  "disk full": () => "has a full disk",
+  "disk has space": () => "has disk space again",
+  "events lost": () => "has missed some events",
   "log truncated": (fields) => `deletes its conflicting ${entries(fields.first_index, fields.last_index)}`,
   "snapshot installed": ({ index }) => `installs a snapshot up to index ${number(index)}`,
   verified: (fields) => `completes step ${fields.event} of ${order(fields)}`,
@@ -58,7 +63,7 @@ function stateChanges(before, after) {
   const hasVoted = after.voted_for && (isNewTerm || before.voted_for !== after.voted_for);
   return [
     before.role !== after.role ? `${ROLES[after.role]} in term ${after.term}` : isNewTerm && `moves to term ${after.term}`,
-    hasVoted && after.role === "follower" && !after.leader && `votes for ${after.voted_for}`,
+    hasVoted && after.role === "follower" && `votes for ${after.voted_for}`,
     after.last_index > before.last_index && `appends ${entries(before.last_index + 1, after.last_index)}`,
     after.commit_index > before.commit_index && `advances its commit index to ${number(after.commit_index)}`,
   ].filter(Boolean);

@@ -10,13 +10,11 @@ const NEW_NODE = { ...DEFAULTS, role: "", term: 0, condition: "up", since_ms: 0,
 
 /**
  * `nodes[name]` has the fields of the process's latest state event, and:
- * - `condition`: "up", "down", "paused", "partitioned", "one-way" or "slow", since `since_ms`;
+ * - `condition`: "up", "down", "paused", "partitioned", "one-way", "slow", "disk full" or "silent", since `since_ms`;
  * - `fault` and `armed`: the kind of its active fault, and of the fault that waits at a crash point;
  * - `elections`: its latest candidacies, as { term, votes, isWon };
- * - `vote`: the latest vote that it sent, as { term, candidate };
  * - `acknowledged`: the highest index that it has confirmed to this term's leader;
- * - `truncated`: the entries that it deleted last, as { first_index, last_index, at_ms };
- * - `heard_ms`: the time of the latest Raft event that it recorded itself.
+ * - `truncated`: the entries that it deleted last, as { first_index, last_index, at_ms }.
  */
 export const emptyFrame = () => ({ number: 0, at_ms: 0, nodes: {}, orders: [] });
 
@@ -35,7 +33,7 @@ export function apply(frame, event) {
 
 const CHANGES = {
   state(before, { kind, node: name, ...state }) {
-    const node = { ...before, ...DEFAULTS, ...state, isRunning: true, heard_ms: state.at_ms };
+    const node = { ...before, ...DEFAULTS, ...state, isRunning: true };
     if (node.term !== before.term) node.acknowledged = before.role ? 0 : node.last_index;
     if (node.role === "candidate" && node.voted_for === name && node.elections.at(-1)?.term !== node.term) {
       node.elections = [...node.elections, { term: node.term, votes: { [name]: "granted" }, isWon: false }].slice(-ELECTIONS_KEPT);
@@ -43,14 +41,12 @@ const CHANGES = {
     return node.role === "leader" && before.role !== "leader" ? withElection(node, node.term, () => ({ isWon: true })) : node;
   },
 
-  sent(node, { message, fields, peer, at_ms }) {
-    if (message === "RequestVoteResponse" && fields.granted) return { ...node, vote: { term: fields.term, candidate: peer } };
-    if (message === "AppendEntries") return { ...node, heard_ms: at_ms };
+  sent(node, { message, fields }) {
     const isProgress = message === "AppendEntriesResponse" && fields.match_index > node.acknowledged;
     return isProgress ? { ...node, acknowledged: fields.match_index } : node;
   },
 
-  // Only the responses that reach the candidate count. A node's own `voted_for` does not prove that it took part.
+  // Only the responses that reach the candidate count. A vote that arrives after the win does not change the result.
   received(node, { message, fields, peer }) {
     if (message !== "RequestVoteResponse") return node;
     return withElection(node, fields.term, ({ votes, isWon }) => (
@@ -65,6 +61,8 @@ const CHANGES = {
       case "exited": return { ...node, isRunning: false };
       // A cluster node's last state is that of its previous life, so it stays down until it records a new one.
       case "started": return node.role ? node : { ...node, isRunning: true };
+      case "silent": case "heard again": return { ...node, isSilent: what === "silent" };
+      case "disk full": case "disk has space": return { ...node, isDiskFull: what === "disk full" };
       case "log truncated": return { ...node, truncated: { ...fields, at_ms } };
       default: return node;
     }
@@ -75,7 +73,9 @@ const withElection = (node, term, change) =>
   ({ ...node, elections: node.elections.map((election) => (election.term === term ? { ...election, ...change(election) } : election)) });
 
 function withCondition(node, at_ms) {
-  const condition = node.isRunning ? CONDITIONS[node.fault] ?? "up" : "down";
+  // A silent node has a fault that the lab did not cause, such as a paused container.
+  const unforced = node.isSilent ? "silent" : node.isDiskFull ? "disk full" : "up";
+  const condition = node.isRunning ? CONDITIONS[node.fault] ?? unforced : "down";
   return condition === node.condition ? node : { ...node, condition, since_ms: at_ms };
 }
 

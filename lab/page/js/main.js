@@ -45,7 +45,7 @@ stream.addEventListener("message", (event) => show(JSON.parse(event.data)));
 stream.addEventListener("error", () => showConnection("No connection. What you see may be old."));
 stream.addEventListener("open", () => {
   showConnection("");
-  // Each connection starts with the lab's whole recording, and a restarted lab numbers its events anew.
+  // Each connection starts with the nodes' latest events, and a restarted lab numbers its events anew.
   recording.clear();
 });
 

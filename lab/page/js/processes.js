@@ -21,7 +21,6 @@ const WORDS = {
   kill: "killed", down: "kept down", pause: "paused", cut: "partitioned", deafen: "partitioned one way",
   slow: "slow network", disk: "slow disk", "die-at": "dies at a point", "pause-at": "freezes at a point",
 };
-const CONDITIONS = { down: "down", paused: "paused", partitioned: "partitioned", "one-way": "one-way partition", silent: "silent" };
 const processes = {};
 let faults = {};
 let chosen = null;
@@ -37,7 +36,8 @@ export const processButton = (name, disc, ...labels) =>
 /** Describes a node's fault at the frame's time, or returns "" if it has none. */
 export function faultText(node, frame) {
   if (node.condition === "up") return node.armed ? "crash point set" : "";
-  return `${CONDITIONS[node.condition] ?? WORDS[node.fault]} for ${Math.floor((frame.at_ms - node.since_ms) / 1000)} s`;
+  const words = node.condition === "slow" ? WORDS[node.fault] : node.condition.replace("one-way", "one-way partition");
+  return `${words} for ${Math.floor((frame.at_ms - node.since_ms) / 1000)} s`;
 }
 
 export function showLimits(value) {
