@@ -64,12 +64,12 @@ def test_a_pause_stops_descendants_and_ends_on_an_error(worker: subprocess.Popen
 
     def fail_while_paused() -> None:
         with paused([worker.pid]):
-            eventually(lambda: child.status() == psutil.STATUS_STOPPED)
+            eventually(lambda: child.status() == psutil.STATUS_STOPPED, "the child to stop")
             raise InterruptedError
 
     with pytest.raises(InterruptedError):
         fail_while_paused()
-    eventually(lambda: child.status() != psutil.STATUS_STOPPED)
+    eventually(lambda: child.status() != psutil.STATUS_STOPPED, "the child to continue")
 
 
 @pytest.mark.parametrize(
@@ -84,7 +84,7 @@ def test_a_pause_stops_descendants_and_ends_on_an_error(worker: subprocess.Popen
     ],
 )
 def test_a_shop_must_have_stored_and_sold_what_it_approved(
-    monkeypatch: pytest.MonkeyPatch, approved: str, errors: int, stored: str, sold: int, is_right: bool
+    monkeypatch: pytest.MonkeyPatch, *, approved: str, errors: int, stored: str, sold: int, is_right: bool
 ) -> None:
     phase = LoadPhase(latencies_ms=[1.0] * 3, errors=[""] * errors, approved_ids=list(approved))
     monkeypatch.setattr(figures, "drive", lambda *_: phase)
