@@ -53,6 +53,8 @@ x-addresses: &addresses
   # Services authenticate each other. "off" is for teaching (utils/identity/README.md).
   MUTUAL_TLS: ${MUTUAL_TLS:-on}
   TLS_DIR: /run/identity
+  # This file exists only while the lab is open, and only for the containers that mount x-recording.
+  RECORDING_FILE: /run/recording/events.jsonl
   # Telemetry is exported if either of the next two variables is set (docs/observability.md).
   OTEL_EXPORTER_OTLP_ENDPOINT: ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
   OTEL_METRICS_EXPORTER: ${OTEL_METRICS_EXPORTER:-}
@@ -60,6 +62,9 @@ x-addresses: &addresses
   OTEL_METRIC_EXPORT_INTERVAL: ${OTEL_METRIC_EXPORT_INTERVAL:-60000}
   OTEL_TRACES_SAMPLER: ${OTEL_TRACES_SAMPLER:-parentbased_always_on}
   OTEL_TRACES_SAMPLER_ARG: ${OTEL_TRACES_SAMPLER_ARG:-1}
+
+# The volume on which services record their events for the lab (docs/lab.md).
+x-recording: &recording recording:/run/recording
 
 # The certificate authority. It writes each process's certificate to a separate volume, that process's TLS_DIR.
 x-authority: &authority
@@ -255,56 +260,68 @@ services:
   order_queue_1:
     <<: *order-queue
     environment: {<<: *order-queue-environment, NODE_ID: order_queue_1}
-    volumes: [order_queue_1:/data, order_queue_secrets:/run/secrets:ro, order_queue_1_identity:/run/identity:ro]
+    volumes:
+      - order_queue_1:/data
+      - order_queue_secrets:/run/secrets:ro
+      - order_queue_1_identity:/run/identity:ro
+      - *recording
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}71:50054"]
   order_queue_2:
     <<: *order-queue
     environment: {<<: *order-queue-environment, NODE_ID: order_queue_2}
-    volumes: [order_queue_2:/data, order_queue_secrets:/run/secrets:ro, order_queue_2_identity:/run/identity:ro]
+    volumes:
+      - order_queue_2:/data
+      - order_queue_secrets:/run/secrets:ro
+      - order_queue_2_identity:/run/identity:ro
+      - *recording
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}72:50054"]
   order_queue_3:
     <<: *order-queue
     environment: {<<: *order-queue-environment, NODE_ID: order_queue_3}
-    volumes: [order_queue_3:/data, order_queue_secrets:/run/secrets:ro, order_queue_3_identity:/run/identity:ro]
+    volumes:
+      - order_queue_3:/data
+      - order_queue_secrets:/run/secrets:ro
+      - order_queue_3_identity:/run/identity:ro
+      - *recording
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}73:50054"]
 
   order_executor_1:
     <<: *order-executor
     environment: {<<: *order-executor-environment, NODE_ID: order_executor_1}
-    volumes: [order_executor_1:/data, order_executor_1_identity:/run/identity:ro]
+    volumes: [order_executor_1:/data, order_executor_1_identity:/run/identity:ro, *recording]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}61:50051"]
   order_executor_2:
     <<: *order-executor
     environment: {<<: *order-executor-environment, NODE_ID: order_executor_2}
-    volumes: [order_executor_2:/data, order_executor_2_identity:/run/identity:ro]
+    volumes: [order_executor_2:/data, order_executor_2_identity:/run/identity:ro, *recording]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}62:50051"]
   order_executor_3:
     <<: *order-executor
     environment: {<<: *order-executor-environment, NODE_ID: order_executor_3}
-    volumes: [order_executor_3:/data, order_executor_3_identity:/run/identity:ro]
+    volumes: [order_executor_3:/data, order_executor_3_identity:/run/identity:ro, *recording]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}63:50051"]
   # Only for `--env-file docker/bully.env`.
   order_executor_4:
     <<: *order-executor
     profiles: [bully]
     environment: {<<: *order-executor-environment, NODE_ID: order_executor_4}
-    volumes: [order_executor_4:/data, order_executor_4_identity:/run/identity:ro]
+    volumes: [order_executor_4:/data, order_executor_4_identity:/run/identity:ro, *recording]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}64:50051"]
 
   db-node1:
     <<: *db-node
     environment: {<<: *db-node-environment, NODE_ID: db-node1, DB_NODE_ID: db-node1, DB_ROLE: primary}
-    volumes: [db-node1:/data, db-node1_identity:/run/identity:ro]
+    volumes: [db-node1:/data, db-node1_identity:/run/identity:ro, *recording]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}66:50052"]
   db-node2:
     <<: *db-node
     environment: {<<: *db-node-environment, NODE_ID: db-node2, DB_NODE_ID: db-node2, DB_ROLE: replica}
-    volumes: [db-node2:/data, db-node2_identity:/run/identity:ro]
+    volumes: [db-node2:/data, db-node2_identity:/run/identity:ro, *recording]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}67:50052"]
   db-node3:
     <<: *db-node
     environment: {<<: *db-node-environment, NODE_ID: db-node3, DB_NODE_ID: db-node3, DB_ROLE: replica}
-    volumes: [db-node3:/data, db-node3_identity:/run/identity:ro]
+    volumes: [db-node3:/data, db-node3_identity:/run/identity:ro, *recording]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}68:50052"]
 
   payment-service:
@@ -319,7 +336,11 @@ services:
       PAYMENT_SEED: ${PAYMENT_SEED:-}
       STRIPE_SECRET_KEY_FILE: /run/secrets/stripe_secret_key
       STRIPE_API_BASE: ${STRIPE_API_BASE:-}
-    volumes: [payment-service:/data, payment_secrets:/run/secrets:ro, payment-service_identity:/run/identity:ro]
+    volumes:
+      - payment-service:/data
+      - payment_secrets:/run/secrets:ro
+      - payment-service_identity:/run/identity:ro
+      - *recording
     networks: [payments, payment_provider]
     healthcheck:
       <<: *healthcheck
@@ -329,7 +350,7 @@ services:
     <<: *service
     command: python -m transaction_verification
     environment: {<<: *addresses, NODE_ID: transaction_verification, PORT: 50052}
-    volumes: [transaction_verification_identity:/run/identity:ro]
+    volumes: [transaction_verification_identity:/run/identity:ro, *recording]
     networks: [verification]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}52:50052"]
     healthcheck:
@@ -347,7 +368,7 @@ services:
       GOOGLE_API_KEY_FILE: /run/secrets/google_api_key
       GOOGLE_API_BASE_URL: ${GOOGLE_API_BASE_URL:-}
       GOOGLE_MODEL: ${GOOGLE_MODEL:-gemini-flash-lite-latest}
-    volumes: [fraud_detection_secrets:/run/secrets:ro, fraud_detection_identity:/run/identity:ro]
+    volumes: [fraud_detection_secrets:/run/secrets:ro, fraud_detection_identity:/run/identity:ro, *recording]
     networks: [verification]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}51:50051"]
     healthcheck:
@@ -378,7 +399,7 @@ services:
       GOOGLE_API_KEY_FILE: /run/secrets/google_api_key
       GOOGLE_API_BASE_URL: ${GOOGLE_API_BASE_URL:-}
       GOOGLE_MODEL: ${GOOGLE_MODEL:-gemini-flash-lite-latest}
-    volumes: [suggestions_secrets:/run/secrets:ro, suggestions_identity:/run/identity:ro]
+    volumes: [suggestions_secrets:/run/secrets:ro, suggestions_identity:/run/identity:ro, *recording]
     networks: [verification, book_vectors, stock]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}53:50053"]
     healthcheck:
@@ -535,7 +556,7 @@ services:
     profiles: [lab]
     command: python -m lab.in_containers
     environment: {<<: *addresses, PORT: 8082, ORCHESTRATOR: "orchestrator:5000"}
-    volumes: [lab_identity:/run/identity:ro]
+    volumes: [lab_identity:/run/identity:ro, *recording]
     networks: [page, core, payments]
     ports: ["127.0.0.1:8082:8082"]
     depends_on:
@@ -601,6 +622,7 @@ volumes:
   operator_identity:
   lab_identity:
   back_office_identity:
+  recording:
   postgres:
   order_queue_1:
   order_queue_2:

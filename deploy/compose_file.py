@@ -13,12 +13,16 @@ ROOT: Final = Path(__file__).resolve().parent.parent
 def read_compose(*, on_etcd: bool = False) -> dict[str, Any]:
     """Returns the parsed compose file. `${NAME}` is not expanded.
 
-    Services that have a profile are omitted, and so is the back office, which only Compose runs.
-    With `on_etcd`, docker/etcd.yaml is merged in, as Compose would merge it.
+    Services that have a profile are omitted, and so are the back office and the lab's recording, which only
+    Compose has. With `on_etcd`, docker/etcd.yaml is merged in, as Compose would merge it.
     """
     compose: dict[str, Any] = yaml.safe_load((ROOT / "docker-compose.yaml").read_text())
     services = {name: service for name, service in compose["services"].items() if "profiles" not in service}
     del services["back_office"]
+    for service in services.values():
+        service.get("environment", {}).pop("RECORDING_FILE", None)
+        if compose["x-recording"] in service.get("volumes", ()):
+            service["volumes"].remove(compose["x-recording"])
     added = yaml.safe_load((ROOT / "docker/etcd.yaml").read_text()) if on_etcd else {"services": {}}
     for name, service in added["services"].items():
         usual = services.get(name, {"environment": {}, "networks": []})

@@ -81,4 +81,4 @@ class Board:
                 else:
                     await changed.wait()
                     await asyncio.sleep(GATHER_S)
-                recorded, number = self.timeline.since(number)
+                recorded, number = self.timeline.since(number), self.timeline.number

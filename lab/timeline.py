@@ -15,10 +15,8 @@ from lab.pairing import Event, Pairing
 from lab.recording_file import RecordingFile
 from utils.observe import recording
 
-# An idle bookstore records this many events in about two minutes.
+# An idle bookstore records this many events in more than two minutes.
 EVENTS_MAX: Final = 50_000
-# The most events that a page gets in one piece.
-BATCH_MAX: Final = 2_000
 READ_INTERVAL_S: Final = 0.05
 # A running node repeats its state several times within this period.
 SILENT_AFTER_S: Final = 3.0
@@ -108,21 +106,20 @@ class Timeline:
         """Returns the events from which a new page learns each node's state, fault and process, oldest first."""
         return sorted([*self.states.values(), *self._latest.values()], key=lambda event: event["number"])
 
-    def since(self, number: int) -> tuple[list[Event], int]:
-        """Returns the next events for a page that is up to date as of `number`, and its number after them.
+    def since(self, number: int) -> list[Event]:
+        """Returns the events that bring a page up to date, if it was up to date as of `number`.
 
         If the page is so far behind that those events are gone, it is told so and skips to the present.
         """
         if self.number - number <= len(self.events):
-            events = self._after(number)[:BATCH_MAX]
-            return events, number + len(events)
+            return self._after(number)
         kept = {event["number"]: event for event in self.present() if event["number"] > number}
         lost = next(each for each in itertools.count(number + 1) if each not in kept)
         if lost <= self.number:
             # The notice takes the place of the first event that the page misses.
             at_ms = next((kept[each]["at_ms"] for each in sorted(kept) if each > lost), _now_ms())
             kept[lost] = {"kind": "happened", "node": LAB, "at_ms": at_ms, "what": EVENTS_LOST, "number": lost}
-        return [kept[each] for each in sorted(kept)], self.number
+        return [kept[each] for each in sorted(kept)]
 
     def _after(self, number: int) -> list[Event]:
         return list(itertools.islice(reversed(self.events), max(0, self.number - number)))[::-1]

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from tests.containers.compose import Compose, docker
+from utils.topology import NODE_PREFIXES, PAYMENT, VERIFICATION_SERVICES, cluster_of
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 
@@ -15,6 +16,8 @@ MAKE_SECRETS = ("secrets", "certificates")
 AUTHORITY = "authority"
 # The chaos container exists only for tests.
 CHAOS = "chaos"
+# These services record events for the lab, on a volume that they share. No web server is among them.
+RECORDING = {*NODE_PREFIXES, *VERIFICATION_SERVICES, PAYMENT}
 
 
 def _environment(container: dict[str, Any]) -> dict[str, str]:
@@ -26,15 +29,17 @@ def _writable(container: dict[str, Any]) -> set[str]:
 
 
 def _may_write(container: dict[str, Any], path: str) -> bool:
-    is_authority = container["Config"]["Labels"]["com.docker.compose.service"] == AUTHORITY
-    return path == "/data" or (is_authority and path.startswith("/granted/"))
+    service = container["Config"]["Labels"]["com.docker.compose.service"]
+    if path == "/run/recording":
+        return cluster_of(service) in RECORDING
+    return path == "/data" or (service == AUTHORITY and path.startswith("/granted/"))
 
 
 # Each rule is a function that checks the `docker inspect` output of one container.
 RULES: dict[str, Callable[[dict[str, Any]], bool]] = {
     "the root file system is read-only": lambda it: it["HostConfig"]["ReadonlyRootfs"] is True,
     "temporary files are few and in memory": lambda it: it["HostConfig"]["Tmpfs"] == {"/tmp": "size=32m"},
-    "only its own data is written": lambda it: all(_may_write(it, path) for path in _writable(it)),
+    "only its own data and the lab's recording are written": lambda it: all(_may_write(it, path) for path in _writable(it)),
     "no capability is left": lambda it: it["HostConfig"]["CapDrop"] == ["ALL"] and not it["HostConfig"]["CapAdd"],
     "no privilege is gained": lambda it: "no-new-privileges:true" in it["HostConfig"]["SecurityOpt"],
     "it is not privileged": lambda it: it["HostConfig"]["Privileged"] is False,

@@ -2,16 +2,21 @@
 
 import json
 import re
+import time
+from typing import Any
 
 import httpx
 import pytest
 
 from tests.containers.compose import Compose, docker
 from tests.support.waiting import eventually
+from utils.topology import NODE_PREFIXES, PAYMENT, VERIFICATION_SERVICES, nodes_of
 
 pytestmark = pytest.mark.system
 
-PARTS = {"node order_queue_1", "node order_executor_1", "node db-node1", "processes", "promise charges"}
+PARTS = {"processes", "promise charges"}
+# Each of these containers has to reach the lab through the shared volume.
+RECORDING = {*(node for cluster in NODE_PREFIXES for node in nodes_of(cluster)), *VERIFICATION_SERVICES, PAYMENT}
 
 
 def test_the_lab_shows_the_containers_and_an_approved_order(compose: Compose) -> None:
@@ -21,14 +26,23 @@ def test_the_lab_shows_the_containers_and_an_approved_order(compose: Compose) ->
         container = compose(*lab, "ps", "--quiet", "lab").strip()
         eventually(lambda: "http://" in docker("logs", container), "its log has the link")
         link = re.findall(r"http://\S+", docker("logs", container))[0]
-        shown: dict[str, object] = {}
+        shown: dict[str, Any] = {}
+        heard: set[str] = set()
+        has_ordered = False
         with httpx.stream("GET", f"{link}events", timeout=60, trust_env=False) as events:
-            assert httpx.post(f"{link}customers/order", timeout=60, trust_env=False).status_code == 202
+            deadline = time.monotonic() + 120
             for line in events.iter_lines():
+                assert time.monotonic() < deadline, f"nothing from {RECORDING - heard}; {shown.get('promise charges')}"
                 if line.startswith("data: "):
                     shown |= json.loads(line.removeprefix("data: "))
-                if shown.keys() >= PARTS and "1 approved and charged once" in str(shown["promise charges"]):
+                    heard |= {event["node"] for event in shown.pop("recorded", ())}
+                if "order_queue_1" in heard and not has_ordered:
+                    has_ordered = True
+                    assert httpx.post(f"{link}customers/order", timeout=60, trust_env=False).status_code == 202
+                is_charged = shown.keys() >= PARTS and "1 approved and charged once" in str(shown["promise charges"])
+                if is_charged and heard >= RECORDING:
                     break
+        assert heard >= RECORDING
         assert all(process["healthy"] for process in shown["processes"])
     finally:
         compose(*lab, "rm", "--stop", "--force", "lab")

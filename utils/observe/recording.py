@@ -19,6 +19,8 @@ import msgspec
 BYTES_MAX: Final = 8 * 1024 * 1024
 # A process that found no file looks again with its first event after this time.
 RECHECK_S: Final = 0.05
+# Other containers can write to the folder, so a link or a pipe in place of the file must do no harm.
+_OPEN_FLAGS: Final = os.O_WRONLY | os.O_APPEND | os.O_NOFOLLOW | os.O_NONBLOCK
 
 Fields = dict[str, Any]
 
@@ -100,7 +102,7 @@ class Recorder:
             event.node, event.at_ms = event.node or self._node_id, event.at_ms or at_ms
         # The file is opened for each write, because the lab replaces it when it grows and deletes it when it closes.
         with contextlib.suppress(OSError):
-            descriptor = os.open(self._path, os.O_WRONLY | os.O_APPEND)
+            descriptor = os.open(self._path, _OPEN_FLAGS)
             try:
                 os.write(descriptor, _ENCODER.encode_lines(events))
             finally:
