@@ -17,7 +17,7 @@ from orchestrator.model.schemas import PricedCheckout
 from utils.clocks.history import EventHistory, HistoryEvent, pack
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import REASONS_MAX, Book, PaymentInstrument, Reason
-from utils.observe import metrics, tracing
+from utils.observe import metrics, recording, tracing
 from utils.observe.logging import get_logger
 from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, Unavailable
 
@@ -113,6 +113,7 @@ class Verification:
         )
         if run.timeout_s <= 0:
             raise ComponentUnavailable("No time was left to verify the order; nothing was ordered. Please try again.")
+        recording.happened("received", order_id=order.order_id)
         begun = {
             service: self._pool.submit(copy_context().run, self._client.begin, service, order, run)
             for service in Service

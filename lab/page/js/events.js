@@ -7,7 +7,7 @@ export const [MILESTONE, PROTOCOL, REPLICATION, HEARTBEAT, SILENT] = [0, 1, 2, 3
 export const LATE_MS = 500;
 
 const PARTICIPANTS = { database: "db_node", payment: "payment-service" };
-const ORDER_EVENTS = ["verified", "accepted", "completed", "decided", "response", "outcome", "promises checked"];
+const ORDER_EVENTS = ["received", "verified", "accepted", "completed", "decided", "response", "outcome", "promises checked"];
 const ROLES = { leader: "becomes leader", candidate: "becomes a candidate", "pre-candidate": "starts a pre-vote", follower: "becomes a follower" };
 const FAULTS = {
   kill: "is killed", down: "is killed and kept down", pause: "is paused", cut: "is partitioned", deafen: "is partitioned one way",
@@ -27,6 +27,7 @@ const HAPPENINGS = {
   "events lost": () => "has missed some events",
   "log truncated": (fields) => `deletes its conflicting ${entries(fields.first_index, fields.last_index)}`,
   "snapshot installed": ({ index }) => `installs a snapshot up to index ${number(index)}`,
+  received: (fields) => `receives ${order(fields)}`,
   verified: (fields) => `completes step ${fields.event} of ${order(fields)}`,
   accepted: (fields) => `accepts ${order(fields)}`,
   completed: (fields) => `records ${order(fields)} as ${fields.approved ? "approved" : "rejected"}`,
