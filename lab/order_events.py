@@ -29,6 +29,9 @@ class OrderEvents:
         if len(events) > EVENTS_PER_ORDER_MAX:
             del events[EVENTS_PER_ORDER_MAX // 2]
 
+    def has(self, order_id: str, what: str) -> bool:
+        return any(event.get("what") == what for event in self._orders.get(order_id, ()))
+
     def add_landmark(self, event: Event) -> None:
         """A landmark concerns every order in progress: a fault, an exit, a start or a new leader."""
         self._landmarks.append(event)
@@ -38,7 +41,7 @@ class OrderEvents:
         events = self._orders.get(order_id)
         if not events:
             return []
-        is_completed = any(event.get("what") == "completed" for event in events)
+        is_completed = self.has(order_id, "completed")
         first, last = events[0]["number"], events[-1]["number"] if is_completed else float("inf")
         during = [event for event in self._landmarks if first < event["number"] < last]
         return sorted([*self._preceding[order_id], *events, *during], key=lambda event: event["number"])

@@ -31,6 +31,7 @@ _TOPICS: Final = {
     **dict.fromkeys(("silent", "heard again"), "silence"),
 }
 _LASTING: Final = ("fault began", "exited", "disk full", "silent")
+_ONCE_PER_ORDER: Final = ("accepted", "completed")
 _DECODER: Final[msgspec.json.Decoder[recording.Event]] = msgspec.json.Decoder(recording.Event)
 
 
@@ -134,6 +135,9 @@ class Timeline:
         event: Event = {"node": recorded.node, **msgspec.json.decode(msgspec.json.encode(recorded))}
         if event["kind"] == "state" and not self._is_news(event):
             return
+        order_id = str(event.get("fields", {}).get("order_id", ""))
+        if event.get("what") in _ONCE_PER_ORDER and self.orders.has(order_id, event["what"]):
+            return
         self.number = event["number"] = self.number + 1
         self.events.append(event)
         match event["kind"]:
@@ -146,7 +150,7 @@ class Timeline:
             case _ if event["what"] in _TOPICS:
                 self._take_landmark(event)
                 return
-        if isinstance(order_id := event.get("fields", {}).get("order_id"), str):
+        if order_id:
             self.orders.add(order_id, event, self._in_effect())
 
     def _is_news(self, state: Event) -> bool:

@@ -104,12 +104,15 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
                 return pb.DequeueResponse()
 
     async def Complete(self, request: pb.CompleteRequest, context: Any) -> pb.CompleteResponse:
-        result = await self._propose(commands.CompleteOrders(validation.results(request.results)), context)
+        results = validation.results(request.results)
+        result = await self._propose(commands.CompleteOrders(results), context)
         assert isinstance(result, commands.Completed)
+        if recording.is_on():
+            for record in filter(None, (self._machine.record(one.order_id) for one in results)):
+                _record_for_lab(record)
         for record in result.records:
             log.info("order completed", order_id=record.order_id, state=record.state, position=record.position)
             measure(record)
-            _record_for_lab(record)
         for alarm in result.alarms:
             count("order_queue.alarms")
             log.error(
@@ -174,6 +177,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
                 if result.is_new:
                     log.info("order registered", order_id=order_id, state=record.state, position=record.position)
                     measure(record)
+                if result.is_new or record.state is OrderState.PENDING:
                     _record_for_lab(record)
                 return record
             if isinstance(result, commands.InArchive):
@@ -217,6 +221,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
 
 
 def _record_for_lab(record: OrderRecord) -> None:
+    """A retry is recorded too, because the first leader may have died right after the commit. The lab drops repeats."""
     if record.state is OrderState.PENDING:
         recording.happened("accepted", order_id=record.order_id, books=record.order.quantity if record.order else 0)
     else:

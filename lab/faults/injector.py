@@ -178,6 +178,7 @@ class Faults:
         run = self._runs[fault.process] = _Run(fault, self._timeline, self._on_change)
         try:
             if not await _inject(process, others, run):
+                process.may_run.set()
                 # Keep the reason on the page for as long as the fault would have lasted.
                 await asyncio.sleep(fault.duration_s)
         finally:
@@ -280,7 +281,7 @@ def _end_at(end: signal.Signals) -> _Injection:
         async with _restarted_with_hooks(process, others, run, must_lead=True) as folder:
             pid = process.pid
             process.may_run.clear()
-            await _reach_point(folder, end, run)
+            await _reach_point(process, folder, end, run)
             with run.in_effect(is_noted=True):
                 what = "died" if end is signal.SIGKILL else "is paused"
                 run.show(f"process {pid} {what} at the crash point", for_s=run.fault.duration_s)
@@ -289,7 +290,7 @@ def _end_at(end: signal.Signals) -> _Injection:
     return end_at
 
 
-async def _reach_point(folder: Path, end: signal.Signals, run: _Run) -> None:
+async def _reach_point(process: Process, folder: Path, end: signal.Signals, run: _Run) -> None:
     """Arms the crash point, and waits for it. The process itself records that the fault begins."""
     run.why_not = "no order reached the crash point"
     run.note("fault armed")
@@ -297,12 +298,21 @@ async def _reach_point(folder: Path, end: signal.Signals, run: _Run) -> None:
     run.show(WAITS, for_s=ARMED_S_MAX)
     try:
         await until(lambda: in_process.has_sprung(folder), timeout_s=ARMED_S_MAX)
+        await until(lambda: _has_halted(process))
     except BaseException:
         # The process may have reached the point since the last look.
         if not in_process.disarm(folder, run.fault.point):
-            run.has_begun = True
-            run.note("fault ended")
+            with run.in_effect(is_noted=True):
+                await until(lambda: _has_halted(process))
         raise
+
+
+def _has_halted(process: Process) -> bool:
+    """A process that has reached its crash point may not have signalled itself yet, and an early SIGCONT is lost."""
+    try:
+        return process.pid is None or psutil.Process(process.pid).status() == psutil.STATUS_STOPPED
+    except psutil.NoSuchProcess:
+        return True
 
 
 @contextlib.asynccontextmanager

@@ -39,7 +39,9 @@ def _may_write(container: dict[str, Any], path: str) -> bool:
 RULES: dict[str, Callable[[dict[str, Any]], bool]] = {
     "the root file system is read-only": lambda it: it["HostConfig"]["ReadonlyRootfs"] is True,
     "temporary files are few and in memory": lambda it: it["HostConfig"]["Tmpfs"] == {"/tmp": "size=32m"},
-    "only its own data and the lab's recording are written": lambda it: all(_may_write(it, path) for path in _writable(it)),
+    "only its own data and the lab's recording are written": lambda it: all(
+        _may_write(it, path) for path in _writable(it)
+    ),
     "no capability is left": lambda it: it["HostConfig"]["CapDrop"] == ["ALL"] and not it["HostConfig"]["CapAdd"],
     "no privilege is gained": lambda it: "no-new-privileges:true" in it["HostConfig"]["SecurityOpt"],
     "it is not privileged": lambda it: it["HostConfig"]["Privileged"] is False,

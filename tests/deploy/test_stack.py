@@ -141,3 +141,7 @@ def test_with_etcd_its_members_are_on_three_machines_and_every_node_uses_them(fi
             assert service["deploy"] == before["deploy"]
         else:
             assert service == before
+
+
+def test_nothing_records_for_the_lab(described: Described) -> None:
+    assert "recording" not in str(described).lower()

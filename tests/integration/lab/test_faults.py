@@ -12,6 +12,7 @@ import pytest
 
 from bookstore.launcher.supervisor import Supervised, Supervisor
 from bookstore.launcher.system import HOST, ProcessSpec, free_ports
+from lab.faults import injector
 from lab.faults.injector import Fault, FaultKind, Faults
 from lab.timeline import Timeline
 from tests.integration.bookstore.test_supervisor import WAIT_S, AlwaysHealthy
@@ -21,12 +22,17 @@ from tests.support.waiting import eventually_async
 needs_packet_loss = needs_linux("socket filters")
 
 NAME = "echo"
+POINT = "queue-dequeue-before-service"
 ECHO = """
-import socket, sys
-listening = socket.create_server(("127.0.0.1", int(sys.argv[1])))
+import os, pathlib, socket, sys
+listening = socket.create_server(("127.0.0.1", int(sys.argv[-1])))
 while True:
     connection = listening.accept()[0]
     while data := connection.recv(100):
+        if "INNER_FAULTS" in os.environ:
+            from lab.faults import in_process
+            in_process.recording.start(os.environ["RECORDING_FILE"], "echo")
+            in_process._Trap(pathlib.Path(os.environ["INNER_FAULTS"])).passed("queue", "dequeue", "before", "service")
         connection.sendall(data)
 """
 
@@ -36,10 +42,11 @@ class Echo:
 
     def __init__(self, directory: Path) -> None:
         self.port = free_ports([NAME])[NAME]
-        spec = ProcessSpec(NAME, (sys.executable, "-c", ECHO, str(self.port)), dict(os.environ), self.port, "grpc")
+        environment = {**os.environ, "RECORDING_FILE": str(directory / "events.jsonl")}
+        spec = ProcessSpec(NAME, (sys.executable, "-c", ECHO, str(self.port)), environment, self.port, "grpc")
         self._changed = asyncio.Event()
         self.supervisor = Supervisor([spec], directory, AlwaysHealthy(), self._on_process_change)
-        self.timeline = Timeline(on_change=self._changed.set)
+        self.timeline = Timeline(directory / "events.jsonl", self._changed.set)
         self.faults = Faults(self.supervisor.processes, self._changed.set, self.timeline)
 
     def _on_process_change(self) -> None:
@@ -88,11 +95,13 @@ def echoes(connection: socket.socket, timeout_s: float) -> bool:
 @pytest.fixture
 async def echo(tmp_path: Path) -> AsyncIterator[Echo]:
     echo = Echo(tmp_path)
+    recording = asyncio.create_task(echo.timeline.run())
     echo.supervisor.start()
     await echo.until(lambda: echo.supervisor.all_healthy)
     yield echo
     await echo.faults.end()
     await echo.supervisor.stop()
+    recording.cancel()
 
 
 async def test_a_killed_process_is_restarted_immediately(echo: Echo) -> None:
@@ -101,6 +110,7 @@ async def test_a_killed_process_is_restarted_immediately(echo: Echo) -> None:
     assert fault.effect == f"process {killed} was killed"
     await echo.until(lambda: not echo.faults.active)
     assert echo.process.pid not in (None, killed)
+    assert echo.noted == ["fault began", "exited", "started", "fault ended"]
 
 
 async def test_a_process_is_kept_down_for_the_duration(echo: Echo) -> None:
@@ -136,5 +146,28 @@ async def test_the_next_fault_replaces_the_last_one_and_heal_ends_all(echo: Echo
     assert echo.faults.active[NAME].kind is FaultKind.PARTITION
     echo.faults.heal()
     await echo.until(lambda: not echo.faults.active)
+    with await echo.connect() as connection:
+        assert echoes(connection, WAIT_S)
+
+
+async def test_a_crash_point_lasts_its_duration_from_when_it_is_reached(echo: Echo) -> None:
+    # The restart with hooks takes longer than the whole fault, because the supervisor waits 0.2 s before it.
+    echo.faults.begin(Fault(FaultKind.PAUSE_AT, NAME, 0.1, point=POINT))
+    await echo.until(lambda: "fault armed" in echo.noted)
+    with await echo.connect() as connection:
+        assert await asyncio.to_thread(echoes, connection, WAIT_S)
+    assert echo.noted == ["exited", "started", "fault armed", "fault began", "fault ended"]
+    exited, _, _, began, ended = echo.timeline.events
+    assert (exited["fields"], began["fields"]) == ({"preparing": True}, {"fault": "pause-at", "point": POINT})
+    assert ended["at_ms"] - began["at_ms"] > 90
+
+
+async def test_a_crash_point_that_is_never_reached_says_so(echo: Echo, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(injector, "ARMED_S_MAX", 0.01)
+    echo.faults.begin(Fault(FaultKind.DIE_AT, NAME, 60, point=POINT))
+    await echo.until(lambda: "fault failed" in echo.noted)
+    assert echo.timeline.events[-1]["fields"]["why"] == "no order reached the crash point"
+    assert echo.faults.active[NAME].effect == "no effect: no order reached the crash point"
+    assert echo.process.may_run.is_set()
     with await echo.connect() as connection:
         assert echoes(connection, WAIT_S)

@@ -1,6 +1,6 @@
 """Records a node's state and messages for the lab (utils/observe/recording.py). Entries are recorded without data."""
 
-import time
+import asyncio
 from collections.abc import Sequence
 from typing import Final
 
@@ -93,7 +93,7 @@ class RaftRecorder:
     def _if_changed(self, state: NodeState, ticks: int) -> list[recording.Event]:
         # A running timer is no change, but a restarted one is, so compare the tick at which the timer expires.
         expires_at = ticks + round(state.timer_ms / self._tick_ms) if state.timer_ms else 0
-        compared, now = (msgspec.structs.replace(state, timer_ms=0), expires_at), time.monotonic()
+        compared, now = (msgspec.structs.replace(state, timer_ms=0), expires_at), asyncio.get_running_loop().time()
         if compared == self._recorded and now < self._repeat_at:
             return []
         self._recorded, self._repeat_at = compared, now + REPEAT_S
