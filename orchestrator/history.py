@@ -8,7 +8,9 @@ from orchestrator.model.history import DECISIONS, VOTES, AttemptKey, OrderHistor
 from orchestrator.responses import STATUSES, refund_response
 from orchestrator.shiviz import in_causal_order, shiviz_log
 from utils.clocks.history import ORDER_EXECUTOR, HistoryEvent
+from utils.clocks.vector_clock import VectorClock
 from utils.domain.order_record import OrderState
+from utils.observe import tracing
 
 _TEXTS: Final = {
     "received": "checkout received",
@@ -55,14 +57,21 @@ def shiviz_response(history: OrderHistory) -> str:
 
 
 def _events(history: OrderHistory) -> dict[str, Any]:
+    # After renumbering, the n-th event of a host has the count n, which leads back to the clock that was stored.
+    stored: dict[str, dict[int, VectorClock]] = {}
+    for event in history.events:
+        stored.setdefault(event.host, {})[event.clock[event.host]] = event.clock
+    clocks = {host: [by_count[count] for count in sorted(by_count)] for host, by_count in stored.items()}
+    events = in_causal_order(history.events)
     return {
-        "events": [_event(event) for event in in_causal_order(history.events)],
+        "events": [_event(event, clocks[event.host][event.clock[event.host] - 1]) for event in events],
         "missing": [{"part": part, "why": why} for part, why in history.missing.items()],
     }
 
 
-def _event(event: HistoryEvent) -> dict[str, Any]:
+def _event(event: HistoryEvent, stored_clock: VectorClock) -> dict[str, Any]:
     body: dict[str, Any] = {"host": event.host, "event": event.name, "clock": event.clock.entries}
+    body["storedClock"] = tracing.without_entry(stored_clock.entries)
     if event.number:
         body["attempt"] = _number((event.epoch, event.number))
     elif event.epoch:

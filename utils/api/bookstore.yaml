@@ -1192,6 +1192,10 @@ components:
           description: The event's vector clock, renumbered to count only the events listed here.
           type: object
           additionalProperties: {type: integer, minimum: 1}
+        storedClock:
+          description: The event's vector clock as its host stored it. It also counts events that are not listed here.
+          type: object
+          additionalProperties: {type: integer, minimum: 1}
         attempt: {$ref: "#/components/schemas/Attempt"}
         epoch: {type: integer, description: The epoch of the leader that reported the event.}
     Events:

@@ -1,62 +1,99 @@
-// An order's event history: its commit attempts with votes and decisions, and its events with vector clocks.
+// The dialog with an order's event history: its commit attempts, and its events as a space-time diagram and as a list.
 
+import { orderDiagram } from "./order_rows.js";
+import { STEPS } from "./order_words.js";
 import { byId, make, setText } from "./page.js";
 import { spaceTimeDiagram } from "./space_time.js";
 
 const VOTES = { commit: "✓ yes", abort: "✕ no", busy: "busy, retry" };
 const REFRESH_MS = 1000;
-let chosen = null;
+let view = null;
 
 export function showOrderHistory(orderId) {
-  chosen = orderId;
+  view = { orderId, shown: "", selection: {} };
   setText(byId("order-history-heading"), `Order ${orderId.slice(0, 8)}`);
   byId("order-history-body").replaceChildren(make("p", {}, "Loading the event history…"));
   byId("order-history").showModal();
-  refresh(orderId, "");
+  refresh(view);
 }
 
-byId("order-history").addEventListener("close", () => (chosen = null));
-
-/** Polls until the order has completed. */
-async function refresh(orderId, shown) {
-  const response = await fetch(`orders/${orderId}`).catch(() => null);
-  const text = response ? await response.text() : "";
-  if (chosen !== orderId) return;
-  if (response?.ok && text !== shown) byId("order-history-body").replaceChildren(...render(JSON.parse(text)));
-  if (!response?.ok && !shown) byId("order-history-body").replaceChildren(make("p", {}, "The event history is temporarily unavailable. Retrying…"));
-  if (!response?.ok || !JSON.parse(text).queue.ended) setTimeout(() => refresh(orderId, response?.ok ? text : shown), REFRESH_MS);
+async function get(path) {
+  try {
+    const response = await fetch(path);
+    return response.ok ? await response.json() : null;
+  } catch {
+    return null;
+  }
 }
 
-function render(trace) {
-  const names = [...new Set(trace.attempts.flatMap((attempt) => Object.keys(attempt.votes)))].sort();
-  const rest = [
+/** Polls while the dialog is open. Even a completed order gets new rows, for example when a stale leader resumes. */
+async function refresh(own) {
+  const isOpen = () => view === own && byId("order-history").open;
+  if (!isOpen()) return;
+  // The recording is fetched second, so that it covers the events of the trace.
+  const trace = await get(`orders/${own.orderId}`);
+  const recorded = trace && (await get(`orders/${own.orderId}/recorded`));
+  if (!isOpen()) return;
+  // The lab keeps only the latest orders' recordings, so the open dialog keeps its own.
+  if (recorded?.events.length) own.recorded = recorded.events;
+  const data = JSON.stringify([trace, own.recorded]);
+  if (trace && data !== own.shown) {
+    own.shown = data;
+    replaceBody(render(trace, own.recorded ?? [], own.selection));
+  } else if (!own.shown) replaceBody([make("p", {}, "The event history is temporarily unavailable. Retrying…")]);
+  setTimeout(() => refresh(own), REFRESH_MS);
+}
+
+/** Keeps the reader's place: the focus, the horizontal scroll position, and whether the list is open. */
+function replaceBody(children) {
+  const [focused, left, isListOpen] = [document.activeElement.id, byId("order-scroll")?.scrollLeft, byId("order-list")?.open];
+  byId("order-history-body").replaceChildren(...children);
+  if (left) byId("order-scroll").scrollLeft = left;
+  if (isListOpen) byId("order-list").open = true;
+  if (focused) byId(focused)?.focus({ preventScroll: true });
+}
+
+function render(trace, recorded, selection) {
+  const diagram = orderDiagram(trace, recorded);
+  // The trace calls an attempt "attempt EPOCH.NUMBER".
+  const reworded = (text) => text.replace(/attempt (\d+)\.(\d+)/, (_, epoch, number) => `the ${diagram.nameOf({ epoch: Number(epoch), number: Number(number) })}`);
+  const sentences = [
     ...trace.reasons.map((reason) => reason.message),
-    ...trace.pending.map((step) => `Still to happen: ${step}.`),
+    ...trace.pending.map((step) => `Still to happen: ${reworded(step)}.`),
     ...trace.missing.map((part) => `${part.part} did not respond.`),
+  ];
+  const hints = [
+    "Time runs down. A clock has one entry for each lane with events, from left to right, and counts only the events shown. An arrow is a message. It bends at a host that passes the clock on without an event.",
+    `Verification: ${Object.entries(STEPS).map(([letter, words]) => `${letter}: ${words}.`).join(" ")}`,
+    ...(recorded.length ? [] : ["The lab has no recording of this order, so the diagram cannot show faults or repeated messages."]),
+    ...trace.unrecorded.map((what) => `No service has stored ${reworded(what)}.`),
   ];
   return [
     make("p", {}, make("strong", {}, trace.status), trace.confirmationCode ? `, confirmed as ${trace.confirmationCode}` : ""),
-    ...rest.map((sentence) => make("p", {}, sentence)),
-    ...(trace.attempts.length ? [attemptsTable(trace, names)] : []),
-    make("h3", {}, "Event history"),
-    make("p", { class: "hint" }, "Time runs down. A line is a message: the event at its top happened before the event at its bottom."),
-    make("div", { class: "scroll", role: "region", tabindex: 0, "aria-label": "Space-time diagram" }, spaceTimeDiagram(trace.events)),
-    ...trace.unrecorded.map((what) => make("p", { class: "hint" }, `Not recorded: ${what}.`)),
-    make("details", {},
-      make("summary", {}, "The same as a list, with vector clocks"),
-      make("ol", {}, ...trace.events.map((event) => make("li", {}, `${event.host}: ${event.event} `, make("code", {}, clockText(event.clock)))))),
-    make("p", {}, make("a", { href: `orders/${trace.orderId}?format=shiviz`, download: `${trace.orderId}.log` }, "Save the log for ShiViz")),
+    ...sentences.map((sentence) => make("p", {}, sentence)),
+    ...(diagram.attempts.length ? [attemptsTable(diagram)] : []),
+    ...spaceTimeDiagram(diagram, selection),
+    ...hints.map((hint) => make("p", { class: "hint" }, hint)),
+    make("details", { id: "order-list" },
+      make("summary", { id: "order-list-summary" }, "The same as a list, with vector clocks"),
+      make("ol", {}, ...diagram.rows.map(listItem))),
+    make("p", {}, make("a", { id: "order-shiviz", href: `orders/${trace.orderId}?format=shiviz`, download: `${trace.orderId}.log` }, "Save the stored events for ShiViz")),
   ];
 }
 
-const clockText = (clock) => Object.entries(clock).map(([host, number]) => `${host} ${number}`).join(", ");
+function listItem({ host, event, text, clock }) {
+  if (!clock) return make("li", {}, text);
+  return make("li", {}, `${host}: ${event} (${text}) `, make("code", {}, Object.entries(clock).map((entry) => entry.join(" ")).join(", ")));
+}
 
-const attemptsTable = (trace, names) =>
-  make("table", { class: "attempts" },
-    make("caption", {}, "Two-phase commit: the votes and the decision of each attempt"),
-    make("thead", {}, make("tr", {}, ...["Attempt", ...names, "Decision"].map((text) => make("th", { scope: "col" }, text)))),
-    make("tbody", {}, ...trace.attempts.map((attempt) =>
-      make("tr", {},
-        make("th", { scope: "row" }, `${attempt.number} in epoch ${attempt.epoch}`),
-        ...names.map((name) => make("td", {}, VOTES[attempt.votes[name]] ?? "not yet")),
-        make("td", {}, attempt.state)))));
+function attemptsTable({ attempts, nameOf }) {
+  const voters = [...new Set(attempts.flatMap((attempt) => Object.keys(attempt.votes)))].sort();
+  const row = (attempt) =>
+    make("tr", {},
+      make("th", { scope: "row" }, nameOf(attempt), attempt.leader ? `, led by ${attempt.leader}` : ""),
+      ...voters.map((name) => make("td", {}, VOTES[attempt.votes[name]] ?? (attempt.state === "under way" ? "not yet" : "no vote"))),
+      make("td", {}, attempt.state));
+  return make("table", { class: "order-attempts" },
+    make("thead", {}, make("tr", {}, ...["Two-phase commit", ...voters.map((name) => `Vote of ${name}`), "Outcome"].map((text) => make("th", { scope: "col" }, text)))),
+    make("tbody", {}, ...attempts.map(row)));
+}

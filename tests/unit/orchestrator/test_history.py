@@ -14,6 +14,7 @@ from utils.clocks.history import HistoryEvent
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import PricedItem, QueuedOrder, Reason
 from utils.domain.order_record import OrderRecord, OrderState, Refund
+from utils.observe import tracing
 
 ORDER_ID = "0" * 31 + "7"
 ORDER = QueuedOrder(ORDER_ID, (PricedItem("Book A", 1, 1999),), 0, 1999, INSTRUMENT)
@@ -86,6 +87,14 @@ def test_current_and_abandoned_attempts_are_listed_with_their_votes(shop: Shop) 
     ]
     assert payload["pending"] == ["attempt 3.2 is decided", "the queue records the result"]
     assert payload["unrecorded"] == ["the beginning of attempt 3.1: only its leader knew of it"]
+
+
+def test_each_event_also_has_its_stored_clock_without_the_trace_context(shop: Shop) -> None:
+    context = VectorClock({f"{tracing._CLOCK_ENTRY}abc": 1})
+    events = tuple(msgspec.structs.replace(each, clock=each.clock.merge(context)) for each in COMMITTING.events)
+    payload = trace(shop, msgspec.structs.replace(COMMITTING, events=events[::-1]))
+    stored = {(each["host"], each["event"]): each["storedClock"] for each in payload["events"]}
+    assert stored == {(each.host, each.name): each.clock.entries for each in COMMITTING.events}
 
 
 def test_a_decision_is_listed_with_the_participants_that_applied_it(shop: Shop) -> None:

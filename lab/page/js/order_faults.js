@@ -1,0 +1,60 @@
+// Turns the recorded faults and leader changes into rows of an order's diagram (see order_rows.js).
+
+import { HOSTS, hostOf } from "./order_words.js";
+import { pointsOf } from "./points.js";
+
+const CRASH = { mark: "crash", begins: "crashes" };
+const PAUSE = { mark: "pause", begins: "is paused", ends: "resumes" };
+const FAULTS = {
+  kill: CRASH,
+  down: CRASH,
+  "die-at": CRASH,
+  pause: PAUSE,
+  "pause-at": PAUSE,
+  cut: { mark: "fault", begins: "is partitioned", ends: "is no longer partitioned" },
+  deafen: { mark: "fault", begins: "is behind a one-way partition", ends: "is no longer partitioned" },
+  slow: { mark: "fault", begins: "has a slow network", ends: "has a normal network again" },
+  disk: { mark: "fault", begins: "has a slow disk", ends: "has a normal disk again" },
+};
+
+/** A row that begins a fault has `isOutage`, and `end` is the row that ends the fault, if there is one. */
+export function faultRows(recorded) {
+  const rows = [];
+  const outages = new Map();
+  const leaders = new Set();
+  for (const event of recorded) {
+    const { node, what, fields = {} } = event;
+    const host = hostOf(node);
+    if (!HOSTS.includes(host)) continue;
+    const add = (mark, words) => rows[rows.push({ place: event.number, atMs: event.at_ms, host, node, mark, text: `${node} ${words}` }) - 1];
+    const begin = (fault, words) => {
+      const row = Object.assign(add(fault.mark, words), { isOutage: true, fault });
+      // A crash also ends a pause or a partition.
+      if (outages.has(node)) outages.get(node).end = row;
+      outages.set(node, row);
+    };
+    const end = (words) => {
+      const row = add("recovery", words);
+      if (outages.has(node)) outages.get(node).end = row;
+      outages.delete(node);
+    };
+    const outage = outages.get(node);
+    const isDown = outage?.fault === CRASH;
+
+    if (what === "fault began" && fields.fault in FAULTS) {
+      const fault = FAULTS[fields.fault];
+      const point = pointsOf(node).find(([label]) => label === fields.point)?.[1];
+      const words = point ? `${fault.begins} ${point}` : fault.begins;
+      // The lab may notice the exit before it notices that the crash point was reached.
+      if (isDown && fault === CRASH) outage.text = `${node} ${words}`;
+      else begin(fault, words);
+    } else if (what === "exited" && !isDown) begin(CRASH, fields.preparing ? "is stopped, to install a fault" : "exits");
+    else if (what === "started") end("restarts");
+    else if (what === "fault ended" && outage && !isDown) end(outage.fault.ends);
+    else if (event.kind === "state" && event.role === "leader" && !leaders.has(`${node} ${event.term}`)) {
+      leaders.add(`${node} ${event.term}`);
+      add("leader", `is the leader in term ${event.term}`);
+    }
+  }
+  return rows;
+}

@@ -1,0 +1,64 @@
+// The hosts of an order, and the words for its events and commit attempts.
+
+export const EXECUTOR = "order_executor";
+export const QUEUE = "order_queue";
+export const VERIFIERS = ["transaction_verification", "fraud_detection", "suggestions"];
+/** In the order of the lanes, and of the entries of a displayed clock. */
+export const HOSTS = ["orchestrator", ...VERIFIERS, QUEUE, EXECUTOR, "database", "payment"];
+
+const PREFIXES = { order_queue_: QUEUE, order_executor_: EXECUTOR, "db-node": "database", "payment-service": "payment" };
+
+/** Returns the host of a process. A cluster counts as one host. */
+export const hostOf = (node) => Object.entries(PREFIXES).find(([prefix]) => node.startsWith(prefix))?.[1] ?? node;
+
+/** The verification steps, as in utils/verification/events.py. */
+export const STEPS = {
+  A: "the items are checked",
+  B: "the user data is checked",
+  C: "the means of payment is checked",
+  D: "the user is checked for fraud",
+  E: "the means of payment is checked for fraud",
+  F: "books are suggested",
+};
+
+const EVENTS = {
+  received: "receives the checkout",
+  enqueued: "commits the order to the queue",
+  "rejection recorded": "records that verification rejected the order",
+  prepare: "asks for votes",
+  prepared: "votes yes",
+  declined: "votes no",
+  busy: "is busy and cannot vote",
+  "commit decided": "decides to commit",
+  "reject decided": "decides to reject",
+  committed: "commits",
+  aborted: "aborts",
+  completed: "records the result",
+  "refund requested": "records a request for a refund",
+  refunded: "records the refund",
+  restocked: "puts the copies back in stock",
+};
+
+/** Describes an event of the trace. `node` is the process in which it was recorded, if any. */
+export function eventText({ event, host, node }) {
+  return event in STEPS ? `${event}: ${STEPS[event]}` : `${node ?? host} ${EVENTS[event] ?? event}`;
+}
+
+const ORDINALS = ["first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth", "tenth"];
+
+/**
+ * Returns a function that names an attempt, such as "second attempt (term 5)".
+ * Each leader numbers its attempts from 1, so the attempts of earlier terms are added.
+ */
+export function attemptNamer(attempts) {
+  const perEpoch = new Map();
+  for (const { epoch, number } of attempts) perEpoch.set(epoch, Math.max(number, perEpoch.get(epoch) ?? 0));
+  return ({ epoch, number }) => {
+    const place = [...perEpoch].reduce((sum, [other, count]) => sum + (other < epoch ? count : 0), number);
+    return `${place <= ORDINALS.length ? `${ORDINALS[place - 1]} attempt` : `attempt ${place}`} (term ${epoch})`;
+  };
+}
+
+/** Returns the attempt to which a recorded event belongs, in the form that the trace uses. */
+export const attemptOf = ({ fields }) => ({ epoch: fields.epoch, number: fields.attempt });
+export const isSameAttempt = (a, b) => a?.epoch === b.epoch && a?.number === b.number;
