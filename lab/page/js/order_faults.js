@@ -16,12 +16,16 @@ const FAULTS = {
   slow: { mark: "fault", begins: "has a slow network", ends: "has a normal network again" },
   disk: { mark: "fault", begins: "has a slow disk", ends: "has a normal disk again" },
 };
+// The lab did not cause these conditions. An example is a container that was paused with Docker.
+const CONDITIONS = {
+  silent: { mark: "pause", begins: "has stopped responding", ends: "responds again", endedBy: "heard again" },
+  "disk full": { mark: "fault", begins: "has a full disk", ends: "has disk space again", endedBy: "disk has space" },
+};
 
 /** A row that begins a fault has `isOutage`, and `end` is the row that ends the fault, if there is one. */
 export function faultRows(recorded) {
   const rows = [];
   const outages = new Map();
-  const leaders = new Set();
   for (const event of recorded) {
     const { node, what, fields = {} } = event;
     const host = hostOf(node);
@@ -45,16 +49,12 @@ export function faultRows(recorded) {
       const fault = FAULTS[fields.fault];
       const point = pointsOf(node).find(([label]) => label === fields.point)?.[1];
       const words = point ? `${fault.begins} ${point}` : fault.begins;
-      // The lab may notice the exit before it notices that the crash point was reached.
-      if (isDown && fault === CRASH) outage.text = `${node} ${words}`;
-      else begin(fault, words);
+      if (!isDown) begin(fault, words);
     } else if (what === "exited" && !isDown) begin(CRASH, fields.preparing ? "is stopped, to install a fault" : "exits");
     else if (what === "started") end("restarts");
-    else if (what === "fault ended" && outage && !isDown) end(outage.fault.ends);
-    else if (event.kind === "state" && event.role === "leader" && !leaders.has(`${node} ${event.term}`)) {
-      leaders.add(`${node} ${event.term}`);
-      add("leader", `is the leader in term ${event.term}`);
-    }
+    else if (what in CONDITIONS && !isDown) begin(CONDITIONS[what], CONDITIONS[what].begins);
+    else if (outage && !isDown && what === (outage.fault.endedBy ?? "fault ended")) end(outage.fault.ends);
+    else if (event.kind === "state") add("leader", `becomes the leader in term ${event.term}`);
   }
   return rows;
 }

@@ -27,7 +27,7 @@ export function orderDiagram(trace, recorded) {
   const messages = messageRows(recorded, events, trace.queue.ended);
   const sorted = [...events, ...messages, ...faultRows(recorded)].sort((a, b) => a.place - b.place);
   const rows = withWaits(withGaps(sorted, nameOf));
-  const hosts = [...new Set([...HOSTS, ...events.map((event) => event.host)])].filter((host) => rows.some((row) => row.host === host || row.lostTo === host));
+  const hosts = [...new Set([...HOSTS, ...sorted.flatMap((row) => [row.host, row.lostTo ?? row.host])])].filter((host) => rows.some((row) => row.host === host || row.lostTo === host));
   return { hosts, rows, arrows: arrowsOf(events, messages, rows), attempts, nameOf };
 }
 
