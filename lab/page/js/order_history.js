@@ -66,7 +66,8 @@ function render(trace, recorded, selection) {
     "Time runs down. A clock has one entry for each lane with events, from left to right, and counts only the events shown. An arrow is a message. It bends at a host that passes the clock on without an event.",
     `Verification: ${Object.entries(STEPS).map(([letter, words]) => `${letter}: ${words}.`).join(" ")}`,
     ...(recorded.length ? [] : ["The lab has no recording of this order, so the diagram cannot show faults or repeated messages."]),
-    ...trace.unrecorded.map((what) => `No service has stored ${reworded(what)}.`),
+    // The recording names the executors, although no service stores them.
+    ...trace.unrecorded.filter((what) => !(what.startsWith("which executor") && diagram.attempts.some((attempt) => attempt.leader))).map((what) => `No service has stored ${reworded(what)}.`),
   ];
   return [
     make("p", {}, make("strong", {}, trace.status), trace.confirmationCode ? `, confirmed as ${trace.confirmationCode}` : ""),

@@ -2,7 +2,7 @@
 //
 // The lanes are an SVG picture. Each row is also a line of text beside them, and a row with a clock can be selected.
 
-import { count, draw, make, setText } from "./page.js";
+import { byId, count, draw, make, setText } from "./page.js";
 import { relation } from "./vector_clocks.js";
 
 const LANE = 80;
@@ -52,10 +52,17 @@ export function spaceTimeDiagram(diagram, selection) {
   const { picture, marks } = lanes(diagram);
   const lines = rows.map((row) => line(row, clockText, () => select(row)));
   const summary = make("span", { role: "status" });
-  const clear = make("button", { type: "button", id: "order-clear", class: "link", click: () => select(undefined) }, "Clear the selection");
+  const clear = make("button", { type: "button", id: "order-clear", class: "link", click: deselect }, "Clear the selection");
+
+  function deselect() {
+    // The button disappears, so the focus moves on to the diagram.
+    byId("order-scroll").focus({ preventScroll: true });
+    select(undefined);
+  }
 
   function select(chosen) {
     selection.key = chosen && keyOf(chosen);
+    clear.hidden = !chosen;
     const counts = { same: 0, before: 0, after: 0, concurrent: 0 };
     rows.forEach((row, index) => {
       if (!row.clock) return;
