@@ -1,5 +1,6 @@
 """The Flask application: routes, CORS and JSON error responses."""
 
+import re
 import time
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -65,11 +66,14 @@ class _Application(Flask):
         # Do not trace health checks or requests refused by edge.py, because they would flood the traces.
         if request.path in _HEALTH_PATHS or PROBLEM in request.environ:
             return super().full_dispatch_request()
-        attributes = _labels()
-        with tracing.request(f"{_method()} {_route()}", request.headers.get("traceparent", ""), attributes):
+        route = request.url_rule and _route()
+        attributes: dict[str, Any] = {"http.request.method": _method(), "http.route": route}
+        with tracing.request(f"{_method()} {route or ''}".rstrip(), request.headers.get("traceparent", ""), attributes):
             response = super().full_dispatch_request()
-            attributes["http.response.status_code"] = response.status_code
-            attributes["bookstore.order_id"] = g.get("order_id")
+            if tracing.here():
+                attributes["url.scheme"], attributes["url.path"] = request.scheme, _traced_path(response)
+                attributes["http.response.status_code"] = response.status_code
+                attributes["bookstore.order_id"] = g.get("order_id")
             return response
 
 
@@ -85,6 +89,18 @@ def _method() -> str:
 def _route() -> str:
     """Returns the route template, such as /v2/orders/<order_id>."""
     return str(request.url_rule)
+
+
+def _traced_path(response: Response) -> str:
+    """Returns the path without anything private.
+
+    A link to an order gives access to it, and a path that named nothing in the shop may hold whatever somebody typed.
+    """
+    if request.url_rule is None:
+        return "/REDACTED"
+    if response.status_code in (200, 304) and "order_id" not in (request.view_args or {}):
+        return request.path
+    return re.sub("<[^>]*>", "REDACTED", _route())
 
 
 def _http_error(error: HTTPException) -> Response:

@@ -43,6 +43,7 @@ from orchestrator.responses import (
 )
 from utils.domain.order import ORDER_ID
 from utils.domain.order_record import OrderRecord, OrderState
+from utils.observe import tracing
 
 WAIT_S_MAX: Final = 20
 API_FILE: Final = Path(__file__).parents[1] / "utils/api/bookstore.yaml"
@@ -226,9 +227,12 @@ class Routes:
         )
         ticket = self._checkout.begin(request.headers.get("Idempotency-Key"), waits=waits, client=client)
         g.order_id = ticket.order_id
-        return ticket, self._checkout.accept(ticket, _body())
+        record = self._checkout.accept(ticket, _body())
+        _trace_outcome(record)
+        return ticket, record
 
     def _order(self, record: OrderRecord) -> Response:
+        _trace_outcome(record)
         return json_response(order_response(record, self._cache.known_settings(_SETTINGS_WAIT_S)))
 
     def _history(self, order_id: str) -> OrderHistory:
@@ -241,6 +245,10 @@ class Routes:
         ):
             return history
         raise NotPublic("This shop does not publish the event history of this order.")
+
+
+def _trace_outcome(record: OrderRecord) -> None:
+    tracing.annotate_outcome(record.state.value, (reason.code for reason in record.reasons))
 
 
 def _body() -> dict[str, Any]:

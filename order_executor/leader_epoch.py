@@ -44,6 +44,7 @@ from utils.two_phase_commit.actions import (
 from utils.two_phase_commit.coordinator import Coordinator
 from utils.two_phase_commit.decision_log import Command, PublishFinished, RecordDecision, RecordFinished
 from utils.two_phase_commit.io.participant_service import Participant
+from utils.two_phase_commit.io.spans import annotate_decision, annotate_vote
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, Transaction, Vote
 
 log = get_logger()
@@ -231,7 +232,8 @@ class LeaderEpoch:
         with tracing.of_clock(unpack_clock(clock).entries):
             if order is not None:
                 measure_wait(order)
-            self._perform(taken, coordinator.start())
+            with tracing.consumed("take order", {"bookstore.order_id": order_id, "bookstore.epoch": self.epoch}):
+                self._perform(taken, coordinator.start())
 
     def _perform(self, order: _Order, actions: Sequence[Action]) -> None:
         coordinator = order.coordinator
@@ -263,7 +265,9 @@ class LeaderEpoch:
         if action.tries:
             await asyncio.sleep(backoff_s(action.tries, PAUSE_S_MAX))
         try:
-            with tracing.span(type(action).__name__, is_parent=False):
+            with tracing.span(
+                type(action).__name__, is_client=isinstance(action, SendPrepare | SendDecision | Complete)
+            ):
                 following = await self._send(order, action)
         except ServiceError as error:
             assert not isinstance(action, TryAgain)
@@ -289,16 +293,21 @@ class LeaderEpoch:
         coordinator, clock = order.coordinator, order.clock
         match action:
             case SendPrepare(participant, attempt):
+                tracing.annotate({"bookstore.participant": participant})
                 vote = await self._prepares[participant].submit(order.transaction(attempt))
                 clock.voted(vote.clock)
+                annotate_vote(vote)
                 return coordinator.voted(participant, vote)
             case Propose(decision):
                 recorded = await self._propose(clock.decide(decision))
                 if recorded is None:
                     return coordinator.confirmed(self._decisions.finished_below)
                 log.info("decided", **recorded.attempt.log_fields, commit=recorded.commit)
+                annotate_decision(recorded.attempt, commit=recorded.commit)
                 return coordinator.recorded(recorded)
             case SendDecision(participant, message):
+                tracing.annotate({"bookstore.participant": participant})
+                annotate_decision(message.attempt, commit=message.commit)
                 if participant not in self._deliveries:
                     raise Unavailable(f"PARTICIPANTS does not name {participant}, which took part in this order")
                 if (known := self._decisions.decision(coordinator.order_id)) is not None:
@@ -311,6 +320,7 @@ class LeaderEpoch:
                 result = OrderResult(
                     order_id, self.epoch, approved, confirmation_code, reasons, clock.history, clock.now
                 )
+                tracing.annotate_outcome(result.state.value, (reason.code for reason in reasons))
                 await self._results.submit(result)
                 return coordinator.completed()
             case RecordAsFinished(order_id):

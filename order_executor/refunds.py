@@ -51,7 +51,8 @@ class Refunds:
     async def _traced(self, refund: UnfinishedRefund) -> None:
         """Executes the refund as a span in its order's trace."""
         clock = unpack_clock(refund.compensation.clock)
-        with tracing.of_clock(clock.entries), tracing.span("refund", is_parent=False):
+        taken = {"bookstore.order_id": refund.compensation.order_id}
+        with tracing.of_clock(clock.entries), tracing.consumed("take refund", taken), tracing.span("refund"):
             await self._carry_out(refund)
 
     async def _carry_out(self, refund: UnfinishedRefund) -> None:

@@ -8,7 +8,7 @@ from typing import Any, Self
 
 from opentelemetry.proto.collector.metrics.v1.metrics_service_pb2 import ExportMetricsServiceRequest
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
-from opentelemetry.proto.trace.v1.trace_pb2 import Span as SpanMessage
+from opentelemetry.proto.trace.v1.trace_pb2 import Span as SpanMessage, Status
 
 from bookstore.launcher.system import HOST
 
@@ -24,6 +24,8 @@ class Span:
         self.parent_id = message.parent_span_id.hex()
         self.began_at = message.start_time_unix_nano
         self.ended_at = message.end_time_unix_nano
+        self.is_error = message.status.code == Status.STATUS_CODE_ERROR
+        self.attributes = {one.key: _value(one.value) for one in message.attributes}
 
     def __repr__(self) -> str:
         return f"{self.process}: {self.name} ({self.span_id} in {self.parent_id or 'none'})"
@@ -43,6 +45,8 @@ class OtlpReceiver:
         self.traces: list[bytes] = []
         self.metrics: list[bytes] = []
         self.logs: list[bytes] = []
+        self.authorizations: set[str | None] = set()
+        authorizations = self.authorizations
         kept = {"/v1/traces": self.traces, "/v1/metrics": self.metrics, "/v1/logs": self.logs}
 
         class Handler(BaseHTTPRequestHandler):
@@ -52,6 +56,7 @@ class OtlpReceiver:
                 body = self.rfile.read(int(self.headers["Content-Length"]))
                 if self.headers.get("Content-Encoding") == "gzip":
                     body = gzip.decompress(body)
+                authorizations.add(self.headers.get("Authorization"))
                 kept[self.path].append(body)
                 self.send_response(200)
                 self.send_header("Content-Type", "application/x-protobuf")
@@ -94,6 +99,11 @@ class OtlpReceiver:
                 names = found.setdefault(_process(resource.resource.attributes), set())
                 names.update(metric.name for scope in resource.scope_metrics for metric in scope.metrics)
         return found
+
+
+def _value(value: Any) -> Any:
+    kind = value.WhichOneof("value")
+    return [_value(each) for each in value.array_value.values] if kind == "array_value" else getattr(value, kind)
 
 
 def _process(attributes: Any) -> str:

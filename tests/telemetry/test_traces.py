@@ -1,4 +1,4 @@
-"""With OpenTelemetry enabled, each order is one trace."""
+"""With OpenTelemetry enabled, each order is one trace that shows who called whom, and with what result."""
 
 import json
 import os
@@ -18,7 +18,7 @@ from bookstore.testing.shop_client import order_body, runtime
 from tests.conftest import FIXED_PAYMENT_OUTCOMES
 from tests.e2e.shop_http import shop_http
 from tests.support.otlp import OtlpReceiver, Span
-from tests.support.shop import leader
+from tests.support.shop import bank_transfer_body, leader
 from tests.support.waiting import eventually
 from utils.pb import refund_pb2, refund_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
@@ -35,6 +35,7 @@ STEPS: Final = (
     "bookstore.v1.TransactionVerificationService/VerifyTransaction",
     "event A",
     "bookstore.v1.OrderQueueService/Enqueue",
+    "take order",
     "SendPrepare",
     "Propose",
     "SendDecision",
@@ -98,6 +99,12 @@ def whole_trace(shop: Shop, trace_id: str, client_span: str) -> list[Span]:
     return spans
 
 
+def errors(shop: Shop, trace_id: str) -> list[Span]:
+    """Leaves out timeouts, and the suggestions with their short deadline: on a slow machine those really fail."""
+    failed = (span for span in shop.receiver.spans(trace_id) if span.is_error and span.process != "suggestions")
+    return [span for span in failed if span.attributes["error.type"] != "DEADLINE_EXCEEDED"]
+
+
 def test_an_order_is_one_trace_through_every_service(shop: Shop, http: httpx.Client) -> None:
     trace_id, client_span, parent = traceparent()
     body = http.post("/checkout", json=order_body(("Harry Potter", 1)), headers={"traceparent": parent}).json()
@@ -122,10 +129,82 @@ def test_an_order_is_one_trace_through_every_service(shop: Shop, http: httpx.Cli
     assert [span.name for span in spans if span.parent_id == client_span] == ["POST /checkout"]
     first = [next(index for index, span in enumerate(spans) if span.name == step) for step in STEPS]
     assert first == sorted(first), spans
+    processes = {span.span_id: SERVICES[span.process] for span in spans}
+    edges = {(processes.get(span.parent_id), SERVICES[span.process]) for span in spans}
+    assert {caller for caller, callee in edges if callee in ("payment", "db_node")} == {"order_executor"}
     runtime().run(refund(shop.system, body["orderId"]))
     eventually(
         lambda: any(span.name == "refund" for span in shop.receiver.spans(trace_id)), "the refund is in the same trace"
     )
+
+
+@pytest.mark.parametrize(
+    ("order", "decision", "outcome"),
+    [
+        (order_body(("Harry Potter", 1)), "commit", "approved"),
+        (bank_transfer_body(("Harry Potter", 1)), "abort", "rejected"),
+    ],
+)
+def test_spans_carry_the_votes_and_the_outcome_and_none_is_an_error(
+    shop: Shop, http: httpx.Client, order: Any, decision: str, outcome: str
+) -> None:
+    trace_id, client_span, parent = traceparent()
+    # With a key, the orchestrator first asks the queue for an earlier order, which does not exist.
+    http.post("/checkout", json=order, headers={"traceparent": parent, "Idempotency-Key": secrets.token_hex(16)})
+
+    def values(name: str) -> dict[str, Any]:
+        spans = shop.receiver.spans(trace_id)
+        return {SERVICES[span.process]: span.attributes[name] for span in spans if name in span.attributes}
+
+    eventually(
+        lambda: values("bookstore.vote").keys() == {"order_executor", "db_node", "payment"},
+        lambda: f"the spans have the votes: {values('bookstore.vote')}",
+    )
+    assert values("bookstore.vote")["payment"] == decision
+    everywhere = dict.fromkeys(("order_executor", "db_node", "payment"), decision)
+    eventually(lambda: values("bookstore.decision") == everywhere, "the spans have the decision")
+    whole_trace(shop, trace_id, client_span)
+    assert values("bookstore.outcome") == {"orchestrator": outcome, "order_executor": outcome}
+    assert values("bookstore.reasons").get("orchestrator") == (None if outcome == "approved" else ["payment_declined"])
+    eventually(
+        lambda: any("NOT_FOUND" in span.attributes.values() for span in shop.receiver.spans(trace_id)),
+        "the queue has sent the span of the lookup",
+    )
+    assert errors(shop, trace_id) == []
+
+
+def test_an_order_that_fails_verification_has_no_error_span(shop: Shop, http: httpx.Client) -> None:
+    trace_id, _, parent = traceparent()
+    assert http.post("/v2/checkout", json=order_body(("No Such Book", 1)), headers={"traceparent": parent}).is_error
+
+    def rejections() -> set[str]:
+        spans = shop.receiver.spans(trace_id)
+        return {span.name for span in spans if span.attributes.get("bookstore.outcome") == "rejected"}
+
+    eventually(lambda: rejections() == {"POST /v2/checkout", "event A"}, "the failed step names the outcome")
+    assert errors(shop, trace_id) == []
+
+
+def test_http_spans_have_the_path_without_private_parts(shop: Shop, http: httpx.Client) -> None:
+    trace_id, _, parent = traceparent()
+    order_id = http.post("/checkout", json=order_body(("Harry Potter", 1))).json()["orderId"]
+    paths = {
+        "/books/search?q=private": "/books/search",
+        "/api/database/stock/1984": "/api/database/stock/1984",
+        f"/v2/orders/{order_id}": "/v2/orders/REDACTED",
+        "/book/ada@example.com": "/book/REDACTED",
+        "/reset/a-token": "/REDACTED",
+    }
+    for path in paths:
+        http.get(path, headers={"traceparent": parent})
+
+    def requests() -> list[Span]:
+        return [span for span in shop.receiver.spans(trace_id) if "url.path" in span.attributes]
+
+    eventually(lambda: len(requests()) == len(paths), "every request has a span")
+    assert [span.attributes["url.path"] for span in requests()] == list(paths.values())
+    assert {span.attributes["url.scheme"] for span in requests()} == {"http"}
+    assert requests()[-1].name == "GET"
 
 
 def test_the_next_leader_continues_the_trace(shop: Shop, http: httpx.Client) -> None:
@@ -146,10 +225,20 @@ def test_the_next_leader_continues_the_trace(shop: Shop, http: httpx.Client) -> 
     finally:
         os.kill(payment, signal.SIGCONT)
     assert http.get(f"/v2/orders/{order_id}", headers={"Prefer": "wait=20"}).json()["status"] == "Order Approved"
-    spans = whole_trace(shop, trace_id, client_span)
+
+    def is_attached() -> bool:
+        """The only spans without a parent are calls whose caller was killed before it exported its span."""
+        spans = shop.receiver.spans(trace_id)
+        known = {client_span, *(span.span_id for span in spans)}
+        attached = [span.name for span in spans if span.parent_id in known]
+        orphans = {span.name for span in spans if span.parent_id not in known}
+        has_both_attempts = attached.count(prepared) >= 2 and sum(span.name == prepared for span in spans) > 2
+        return "RecordAsFinished" in attached and has_both_attempts and orphans <= {prepared}
+
+    eventually(is_attached, "the next leader's steps and their calls are attached to the request")
+    spans = shop.receiver.spans(trace_id)
     [complete] = [span for span in spans if span.name == "Complete"]
     assert complete.process != killed
-    assert sum(span.name == prepared for span in spans) > 2
 
 
 def test_the_log_of_an_order_names_its_trace(shop: Shop, http: httpx.Client) -> None:
@@ -161,6 +250,6 @@ def test_the_log_of_an_order_names_its_trace(shop: Shop, http: httpx.Client) -> 
         found = [json.loads(line) for log in logs for line in log.read_text().splitlines() if order_id in line]
         return [line for line in found if line.get("order_id") == order_id]
 
-    logged = lines()
-    assert {line["trace_id"] for line in logged if "trace_id" in line} == {trace_id}
-    assert {line["service"] for line in logged if "trace_id" in line} >= {"orchestrator", "order_queue", "payment"}
+    services = {"orchestrator", "order_queue", "payment"}
+    eventually(lambda: {line["service"] for line in lines() if "trace_id" in line} >= services, "the lines are written")
+    assert {line["trace_id"] for line in lines() if "trace_id" in line} == {trace_id}

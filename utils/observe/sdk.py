@@ -3,8 +3,8 @@
 import resource
 import shutil
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import ExitStack, suppress
 from datetime import datetime
 from functools import partial
 from importlib import import_module
@@ -27,30 +27,19 @@ from opentelemetry.sdk.metrics.export import (
 from opentelemetry.sdk.resources import OTELResourceDetector, Resource
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor, ConsoleSpanExporter
-from opentelemetry.trace import (
-    NonRecordingSpan,
-    Span,
-    SpanContext,
-    SpanKind,
-    StatusCode,
-    TraceFlags,
-    set_span_in_context,
-)
-from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 from prometheus_client import start_http_server
 
 from utils.config import ConfigError
 from utils.observe import log_export, metrics, tracing
 from utils.observe.config import TelemetryConfig
 from utils.observe.metrics import METRICS, Figure, Labels
+from utils.observe.sdk_tracer import SCOPE, SdkTracer, context_of
 
-_SCOPE: Final = "bookstore"
 _SEVERITIES: Final = {
     "warning": SeverityNumber.WARN,
     "error": SeverityNumber.ERROR,
     "critical": SeverityNumber.FATAL,
 }
-_CLIENTS_CONTEXT: Final = TraceContextTextMapPropagator()
 # OpenTelemetry's log records have dedicated fields for these keys, so the keys are not repeated as attributes.
 _RECORD_FIELDS: Final = frozenset({"event", "level", "timestamp", "trace_id", "span_id", "service", "node_id"})
 # The histogram buckets range from 1 ms (a fast call) to 30 s (an order that is delayed by a service restart).
@@ -101,69 +90,9 @@ def start(config: TelemetryConfig, service: str, node_id: str) -> Callable[[], N
     return ending.close
 
 
-class SdkTracer:
-    def __init__(self, provider: TracerProvider) -> None:
-        self._tracer = provider.get_tracer(_SCOPE)
-
-    @contextmanager
-    def request(self, name: str, traceparent: str, attributes: dict[str, Any]) -> Iterator[None]:
-        parent = _CLIENTS_CONTEXT.extract({"traceparent": traceparent}) if traceparent else None
-        span = self._tracer.start_span(name, parent, SpanKind.SERVER)
-        if not span.is_recording():
-            yield
-            return
-        with _recorded([span], _sampled([span])):
-            yield
-            span.set_attributes({name: value for name, value in attributes.items() if value is not None})
-            if attributes.get("http.response.status_code", 0) >= 500:
-                span.set_status(StatusCode.ERROR)
-
-    @contextmanager
-    def span(self, name: str, *, is_call: bool, is_parent: bool) -> Iterator[None]:
-        kind = SpanKind.SERVER if is_call else SpanKind.INTERNAL
-        attributes = {"rpc.system.name": "grpc", "rpc.method": name.lstrip("/")} if is_call else None
-        parents = tracing.here()
-        spans = [self._tracer.start_span(name.lstrip("/"), _context(one), kind, attributes) for one in parents]
-        with _recorded(spans, _sampled(spans) if is_parent else parents):
-            yield
-
-    def past(self, name: str, began_at_ms: int) -> None:
-        for parent in tracing.here():
-            self._tracer.start_span(name, _context(parent), start_time=began_at_ms * 1_000_000).end()
-
-
-@contextmanager
-def _recorded(spans: Sequence[Span], parents: Iterable[str]) -> Iterator[None]:
-    """Ends the spans when the block exits. Error messages are not recorded, because they might contain secrets."""
-    with tracing.within(parents) as present:
-        try:
-            yield
-        except BaseException as error:
-            for span in spans:
-                span.set_attribute("error.type", type(error).__name__)
-                span.set_status(StatusCode.ERROR)
-            raise
-        finally:
-            # Background tasks that outlive the block must not stay attached to its spans.
-            present.clear()
-            for span in spans:
-                span.end()
-
-
-def _sampled(spans: Iterable[Span]) -> list[str]:
-    contexts = [span.get_span_context() for span in spans]
-    return [f"00-{one.trace_id:032x}-{one.span_id:016x}-01" for one in contexts if one.trace_flags.sampled]
-
-
-def _context(traceparent: str) -> Context:
-    _, trace_id, span_id, _ = traceparent.split("-")
-    parent = SpanContext(int(trace_id, 16), int(span_id, 16), is_remote=True, trace_flags=TraceFlags(1))
-    return set_span_in_context(NonRecordingSpan(parent))
-
-
 class _LogLines:
     def __init__(self, provider: LoggerProvider) -> None:
-        self._logger = provider.get_logger(_SCOPE)
+        self._logger = provider.get_logger(SCOPE)
 
     def write(self, line: Mapping[str, Any]) -> None:
         """Exports warnings, errors and the lines of traced requests. Exporting every line would cost too much CPU."""
@@ -174,7 +103,7 @@ class _LogLines:
         self._logger.emit(
             LogRecord(
                 timestamp=round(datetime.fromisoformat(line["timestamp"]).timestamp() * 1e6) * 1_000,
-                context=_context(f"00-{line['trace_id']}-{line['span_id']}-01") if is_traced else Context(),
+                context=context_of(f"00-{line['trace_id']}-{line['span_id']}-01") if is_traced else Context(),
                 severity_text=line["level"],
                 severity_number=_SEVERITIES.get(line["level"], SeverityNumber.INFO),
                 body=line["event"],
@@ -195,7 +124,7 @@ class SdkMeter:
     """
 
     def __init__(self, provider: MeterProvider) -> None:
-        self._meter = provider.get_meter(_SCOPE)
+        self._meter = provider.get_meter(SCOPE)
         self._instruments = {
             name: self._instrument(name) for name, metric in METRICS.items() if metric.kind == "histogram"
         }

@@ -7,12 +7,13 @@ A batched RPC can carry several orders. The callee then records one span in each
 """
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
 from typing import Any, Final, Protocol
 
 Traceparents = tuple[str, ...]
+Attributes = Mapping[str, str | int | Sequence[str]]
 
 _SAMPLED = re.compile(r"00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-01")
 # The maximum number of parent spans. A batched call has one parent per order, and even the largest batch fits.
@@ -22,13 +23,22 @@ _NOTHING: Final = nullcontext()
 
 
 class Tracer(Protocol):
-    """The interface that sdk.py implements with OpenTelemetry."""
+    """The interface that sdk_tracer.py implements with OpenTelemetry."""
 
     def request(self, name: str, traceparent: str, attributes: dict[str, Any]) -> AbstractContextManager[None]:
         """Implements `tracing.request`."""
 
-    def span(self, name: str, *, is_call: bool, is_parent: bool) -> AbstractContextManager[None]:
+    def call(self, method: str) -> AbstractContextManager[None]:
+        """Implements `tracing.received`."""
+
+    def span(self, name: str, *, is_client: bool) -> AbstractContextManager[None]:
         """Implements `tracing.span`."""
+
+    def consumed(self, name: str, attributes: Attributes) -> list[str]:
+        """Records the spans of `tracing.consumed`, and returns their traceparents."""
+
+    def annotate(self, attributes: Attributes, trace_id: str | None) -> None:
+        """Implements `tracing.annotate`."""
 
     def past(self, name: str, began_at_ms: int) -> None:
         """Implements `tracing.past`."""
@@ -81,13 +91,32 @@ def received(traceparents: Iterable[str], method: str) -> AbstractContextManager
     return _server_span(_tracer, [one for one in traceparents if _SAMPLED.fullmatch(one)][:_PARENTS_MAX], method)
 
 
-def span(name: str, *, is_parent: bool = True) -> AbstractContextManager[None]:
-    """Records a span for the block. If `is_parent` is False, nested spans attach to the enclosing span instead.
+def span(name: str, *, is_client: bool = False) -> AbstractContextManager[None]:
+    """Records a span for the block. `is_client` says that the block is a call to another service."""
+    return _NOTHING if _tracer is None or not here() else _tracer.span(name, is_client=is_client)
 
-    Pass False if other processes continue the work. Otherwise their spans would be orphaned if this process were killed
-    before it exported the parent span.
+
+def consumed(name: str, attributes: Attributes) -> AbstractContextManager[object]:
+    """Records that this process took work from the queue. The spans of the block and its tasks become the children.
+
+    The span ends immediately, so it is exported before its children. A span that lasted as long as the work would be
+    lost if the process were killed, and the steps that it had already exported would have no parent.
     """
-    return _NOTHING if _tracer is None or not here() else _tracer.span(name, is_call=False, is_parent=is_parent)
+    return _NOTHING if _tracer is None or not here() else within(_tracer.consumed(name, attributes))
+
+
+def annotate(attributes: Attributes, *, clock: Iterable[str] | None = None) -> None:
+    """Adds attributes to the current span. In a batched call, the entries of an order's `clock` select its span."""
+    if _tracer is not None and here():
+        for trace_id in [None] if clock is None else [parent[3:35] for parent in _stored_in(clock)]:
+            _tracer.annotate(attributes, trace_id)
+
+
+def annotate_outcome(outcome: str, reason_codes: Iterable[str]) -> None:
+    """Adds an order's state to the current span, with the reasons if it was rejected."""
+    if here():
+        codes = list(reason_codes)
+        annotate({"bookstore.outcome": outcome, **({"bookstore.reasons": codes} if codes else {})})
 
 
 def past(name: str, began_at_ms: int) -> None:
@@ -113,10 +142,14 @@ def of_clock(entries: Iterable[str]) -> AbstractContextManager[object]:
     """Runs the block as part of an order's trace. The trace context is read from the order's vector clock entries."""
     if _tracer is None:
         return _NOTHING
-    return apart(tuple(f"00-{name[len(_CLOCK_ENTRY) :]}-01" for name in entries if name.startswith(_CLOCK_ENTRY)))
+    return apart(_stored_in(entries))
+
+
+def _stored_in(entries: Iterable[str]) -> Traceparents:
+    return tuple(f"00-{name[len(_CLOCK_ENTRY) :]}-01" for name in entries if name.startswith(_CLOCK_ENTRY))
 
 
 @contextmanager
 def _server_span(tracer: Tracer, parents: Iterable[str], method: str) -> Iterator[None]:
-    with within(parents), tracer.span(method, is_call=True, is_parent=True):
+    with within(parents), tracer.call(method):
         yield

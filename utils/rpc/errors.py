@@ -11,6 +11,11 @@ from google.rpc import code_pb2, error_details_pb2, status_pb2
 
 DOMAIN = "bookstore"
 _MESSAGE_LENGTH_MAX = 1_000
+# OpenTelemetry's conventions for gRPC count only these statuses as errors of a server span.
+_SERVER_FAULTS = (
+    code_pb2.UNKNOWN, code_pb2.DEADLINE_EXCEEDED, code_pb2.UNIMPLEMENTED, code_pb2.INTERNAL, code_pb2.UNAVAILABLE,
+    code_pb2.DATA_LOSS,
+)  # fmt: skip
 
 
 class ServiceError(Exception):
@@ -30,6 +35,11 @@ class ServiceError(Exception):
     def code(self) -> str:
         """The name of the gRPC status, for example "invalid_argument"."""
         return str(code_pb2.Code.Name(self.grpc_code)).lower()
+
+    @property
+    def is_server_fault(self) -> bool:
+        """Whether the callee failed, as opposed to refusing the request or redirecting it to the leader."""
+        return self.grpc_code in _SERVER_FAULTS and not isinstance(self, NotLeader)
 
 
 class InvalidArgument(ServiceError):

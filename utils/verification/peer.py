@@ -161,6 +161,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
                 if run.stopped.is_set():
                     return
                 if check.reasons:
+                    tracing.annotate_outcome("rejected", (reason.code for reason in check.reasons))
                     run.stop(check.reasons[0].code)
                     self._notifier.notify_stop(run)
                     return

@@ -65,6 +65,26 @@ def test_everything_is_exported_by_http() -> None:
     assert b"a line of no request" not in b"".join(receiver.logs)
 
 
+@pytest.mark.parametrize(
+    ("headers", "sent"), [("", None), ("a=b, authorization=Basic%20c2VjcmV0==", "Basic c2VjcmV0==")]
+)
+def test_headers_are_sent_and_empty_settings_count_as_unset(headers: str, sent: str | None) -> None:
+    with OtlpReceiver() as receiver:
+        logged = run({**receiver.settings, "OTEL_EXPORTER_OTLP_PROTOCOL": "", "OTEL_EXPORTER_OTLP_HEADERS": headers})
+    assert receiver.authorizations == {sent}
+    assert "warning" not in logged
+    assert "c2VjcmV0" not in logged
+
+
+@pytest.mark.parametrize("headers", ["Authorization: Bearer secret", 'key="secret"', "a=b,secret", "key=secret%0Ax"])
+def test_a_malformed_header_is_refused_without_showing_it(monkeypatch: pytest.MonkeyPatch, headers: str) -> None:
+    monkeypatch.setenv("OTEL_TRACES_EXPORTER", "console")
+    monkeypatch.setenv("OTEL_EXPORTER_OTLP_HEADERS", headers)
+    with pytest.raises(ConfigError, match="OTEL_EXPORTER_OTLP_HEADERS must be") as refusal:
+        start_telemetry("a service", "a node")
+    assert "secret" not in str(refusal.value)
+
+
 def test_everything_is_exported_by_grpc() -> None:
     with grpc_receiver() as (port, received):
         run({"OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{HOST}:{port}", "OTEL_EXPORTER_OTLP_PROTOCOL": "grpc"})

@@ -8,9 +8,11 @@ import pytest
 from opentelemetry.sdk.trace import ReadableSpan, TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+from opentelemetry.trace import StatusCode
 
 from utils.observe import tracing
-from utils.observe.sdk import SdkTracer
+from utils.observe.sdk_tracer import SdkTracer
+from utils.rpc import errors
 from utils.rpc.batching import Batcher
 
 CLIENT = f"00-{'a' * 32}-{'b' * 16}-01"
@@ -97,6 +99,54 @@ def test_a_span_records_the_error_type_but_not_the_message(exporter: InMemorySpa
     assert span.attributes is not None
     assert span.attributes["error.type"] == "ValueError"
     assert "secret" not in span.to_json()
+
+
+@pytest.mark.parametrize(
+    ("error", "status", "is_error"),
+    [
+        (errors.NotFound("a"), "NOT_FOUND", False),
+        (errors.FailedPrecondition("a"), "FAILED_PRECONDITION", False),
+        (errors.NotLeader("a"), "UNAVAILABLE", False),
+        (asyncio.CancelledError(), "CANCELLED", False),
+        (errors.Unavailable("a"), "UNAVAILABLE", True),
+        (errors.DeadlineExceeded("a"), "DEADLINE_EXCEEDED", True),
+        (errors.Internal("a"), "INTERNAL", True),
+    ],
+)
+def test_a_call_is_an_error_only_if_the_server_failed(
+    exporter: InMemorySpanExporter, error: BaseException, status: str, is_error: bool
+) -> None:
+    with pytest.raises(type(error)), tracing.received([FIRST], "/Service/Method"):
+        raise error
+    [span] = exporter.get_finished_spans()
+    assert (span.attributes or {})["rpc.response.status_code"] == status
+    assert (span.status.status_code is StatusCode.ERROR) == is_error
+
+
+def test_a_refusal_is_an_error_of_the_step_that_made_the_call(exporter: InMemorySpanExporter) -> None:
+    with pytest.raises(errors.NotFound), tracing.within([FIRST]), tracing.span("step", is_client=True):
+        raise errors.NotFound("a")
+    assert exporter.get_finished_spans()[0].status.status_code is StatusCode.ERROR
+
+
+def test_each_order_of_a_batch_annotates_only_its_own_span(exporter: InMemorySpanExporter) -> None:
+    with tracing.received([FIRST, SECOND], "/Service/Method"):
+        tracing.annotate({"vote": "commit"}, clock=[f"trace-{FIRST[3:52]}"])
+        tracing.annotate({"vote": "abort"}, clock=["orchestrator", f"trace-{SECOND[3:52]}"])
+        tracing.annotate({"vote": "of an order that is not traced"}, clock=["orchestrator"])
+    assert [(span.attributes or {})["vote"] for span in exporter.get_finished_spans()] == ["commit", "abort"]
+
+
+async def test_a_consumer_span_is_exported_before_the_work_that_it_starts(exporter: InMemorySpanExporter) -> None:
+    async def work() -> None:
+        with tracing.span("step"):
+            assert [span.name for span in exporter.get_finished_spans()] == ["take order"]
+
+    with tracing.within([FIRST]), tracing.consumed("take order", {}):
+        [taken] = tracing.here()
+        task = asyncio.create_task(work())
+    await task
+    assert parents(exporter.get_finished_spans()) == {"take order": FIRST, "step": taken}
 
 
 async def test_a_task_that_outlives_a_call_does_not_belong_to_it(exporter: InMemorySpanExporter) -> None:

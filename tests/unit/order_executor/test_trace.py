@@ -10,7 +10,7 @@ from tests.unit.order_executor.world import World, order_id, queued_order
 from utils.clocks.history import ORDER_EXECUTOR, append_event
 from utils.clocks.vector_clock import VectorClock
 from utils.observe import tracing
-from utils.observe.sdk import SdkTracer
+from utils.observe.sdk_tracer import SdkTracer
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import RecordDecision, encode
 from utils.two_phase_commit.messages import Attempt, Transaction
@@ -35,8 +35,10 @@ async def test_the_decision_of_an_earlier_leader_is_delivered_in_the_same_trace(
             await eventually_async(lambda: setup.decisions.unfinished() == [], "the order is finished")
     finally:
         tracing.use(None)
-    spans = exporter.get_finished_spans()
+    taken, *spans = exporter.get_finished_spans()
     assert {span.name for span in spans} >= {"SendDecision", "Complete", "RecordAsFinished"}
-    assert {span.parent and (span.parent.trace_id, span.parent.span_id) for span in spans} == {
-        (int("a" * 32, 16), int("b" * 16, 16))
-    }
+    assert taken.name == "take order"
+    assert taken.parent
+    assert taken.context
+    assert (taken.parent.trace_id, taken.parent.span_id) == (int("a" * 32, 16), int("b" * 16, 16))
+    assert {span.parent and span.parent.span_id for span in spans} == {taken.context.span_id}

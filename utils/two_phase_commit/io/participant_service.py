@@ -13,6 +13,7 @@ from utils.rpc.errors import Internal, InvalidArgument
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit import convert
 from utils.two_phase_commit.io.recorder import record_received, record_sent
+from utils.two_phase_commit.io.spans import annotate_decision, annotate_vote
 from utils.two_phase_commit.messages import (
     Acknowledgement,
     Attempt,
@@ -115,7 +116,8 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
         if self._leads():
             record_received(self._name, transactions)
         votes = await self._participant.prepare(transactions, convert.position_from_proto(request.finished_below))
-        for vote in votes:
+        for transaction, vote in zip(transactions, votes, strict=True):
+            annotate_vote(vote, transaction.clock)
             count(f"participant.votes.{vote.kind}")
             reasons = [reason.code for reason in vote.reasons]
             log.info("answered a prepare", **vote.attempt.log_fields, vote=str(vote.kind), reasons=reasons)
@@ -148,6 +150,7 @@ async def carry_out(participant: Participant, decisions: Sequence[Decision]) -> 
     """
     acknowledgements = await participant.decide(decisions)
     for decision, acknowledgement in zip(decisions, acknowledgements, strict=True):
+        annotate_decision(decision.attempt, decision.clock, commit=decision.commit)
         fields = decision.attempt.log_fields | {"commit": decision.commit}
         if acknowledgement.done:
             log.info("carried out a decision", **fields)
