@@ -97,9 +97,14 @@ def settle(system: RunningSystem) -> None:
     """Waits until the suggestions service has computed the embeddings of all books. Raises TimeoutError."""
     deadline = time.monotonic() + _IDLE_TIMEOUT_S
     before, after = 0, _cpu_ms(system)["suggestions"]
-    # Use abs(), because the total CPU time drops when an embedding worker exits and the next has not yet started.
-    while abs(after - before) >= _IDLE_CPU_MS:
+    # CPU time alone can mislead, because the embedding worker has a low priority and gets none on a busy machine.
+    while after - before >= _IDLE_CPU_MS or _is_computing_vectors(system):
         if time.monotonic() > deadline:
             raise TimeoutError(f"the suggestions service is still busy after {_IDLE_TIMEOUT_S} s")
         time.sleep(1)
         before, after = after, _cpu_ms(system)["suggestions"]
+
+
+def _is_computing_vectors(system: RunningSystem) -> bool:
+    log = (system.data_directory / "logs" / "suggestions.log").read_text(errors="replace")
+    return log.rfind("computing vectors") > max(log.rfind("vectors are stored"), log.rfind("cannot be computed"))

@@ -68,12 +68,13 @@ def _tree(pid: int) -> list[psutil.Process]:
 
 
 def cpu_ms(pid: int) -> float:
-    """Returns the CPU time of a process and its children since their start."""
+    """Returns the CPU time of a process and its descendants, including those that have exited."""
     spent_ms = 0.0
     for member in _tree(pid):
         # PostgreSQL's child processes can exit at any time.
         with suppress(psutil.NoSuchProcess, OSError):
-            spent_ms += _own_cpu_ms(member)
+            times = member.cpu_times()
+            spent_ms += _own_cpu_ms(member) + 1_000 * (times.children_user + times.children_system)
     return spent_ms
 
 
