@@ -17,6 +17,8 @@ class NodeStatus(msgspec.Struct, frozen=True):
     leader_id: str
     # True if the node is the leader and has committed an entry of its own term.
     ready: bool
+    # Why the cluster's log accepts no writes, or empty.
+    storage_problem: str = ""
 
 
 async def ask_status(channel: Channel, *, timeout_s: float) -> NodeStatus:
@@ -29,4 +31,4 @@ async def ask_status(channel: Channel, *, timeout_s: float) -> NodeStatus:
         executor = await executors.GetExecutorStatus(order_executor_pb2.GetExecutorStatusRequest(), timeout=timeout_s)
         role = "leader" if executor.is_leader else "follower"
         return NodeStatus(executor.node_id, role, executor.epoch, executor.leader_id, executor.is_leader)
-    return NodeStatus(status.node_id, status.role, status.term, status.leader_id, status.ready)
+    return NodeStatus(status.node_id, status.role, status.term, status.leader_id, status.ready, status.storage_problem)

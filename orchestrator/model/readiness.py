@@ -17,10 +17,17 @@ class Component(msgspec.Struct, frozen=True):
 
 
 def cluster_component(statuses: Sequence[NodeStatus], nodes: int) -> Component:
-    """A cluster is ready if a majority of its `nodes` follow the same ready leader in the same term.
+    """A cluster is ready if a majority of its `nodes` follow the same ready leader in the same term, and its log has space.
 
     `statuses` has one entry for each node that responded.
     """
+    leadership = _leadership(statuses, nodes)
+    if problem := next((status.storage_problem for status in statuses if status.storage_problem), ""):
+        return Component(ready=False, detail=f"{leadership.detail}; {problem}")
+    return leadership
+
+
+def _leadership(statuses: Sequence[NodeStatus], nodes: int) -> Component:
     leaders = [status for status in statuses if status.role == "leader" and status.ready]
     if not leaders:
         return Component(ready=False, detail=f"no leader is ready; {len(statuses)} of {nodes} nodes respond")

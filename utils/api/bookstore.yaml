@@ -591,8 +591,8 @@ paths:
       operationId: getReadiness
       summary: Whether the shop can accept and process orders
       description: |
-        200 only when each cluster has a leader with a committed entry of its own term, PostgreSQL has the books, and
-        verification, fraud detection, suggestions and payment are healthy.
+        200 only when each cluster has a leader with a committed entry of its own term, etcd (if used) has space,
+        PostgreSQL has the books, and verification, fraud detection, suggestions and payment are healthy.
       responses:
         "200":
           description: Everything is ready.

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 import grpc
 
-from utils.etcd.errors import EtcdRefusedError, EtcdUnavailableError
+from utils.etcd.errors import EtcdFullError, EtcdRefusedError, EtcdUnavailableError
 from utils.pb import etcd_pb2 as pb, etcd_pb2_grpc
 from utils.rpc.transport import CHANNEL_OPTIONS, backoff_s, open_channel, own_credentials
 
@@ -176,7 +176,7 @@ class EtcdClient:
         except grpc.aio.AioRpcError as error:
             what = f"{member.address}: {error.details() or error.code().name}"
             if _NO_SPACE in what:
-                what += " (to free space, see docs/engines.md)"
+                raise EtcdFullError(f"{what} (to free space, see docs/engines.md)") from error
             if error.code() not in _RETRYABLE:
                 raise EtcdRefusedError(what) from error
             self._fail_over(member_index)

@@ -10,4 +10,8 @@ class EtcdUnavailableError(EtcdError):
 
 
 class EtcdRefusedError(EtcdError):
-    """A member refused the request, for example because etcd is out of space."""
+    """A member refused the request."""
+
+
+class EtcdFullError(EtcdRefusedError):
+    """etcd refuses writes until an operator frees space."""

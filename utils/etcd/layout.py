@@ -146,6 +146,10 @@ class Layout:
         found = response.responses[0].response_range.kvs
         return int(found[0].value) if found else 0
 
+    def probe_space(self) -> pb.TxnRequest:
+        """Writes nothing, because no term is negative. A full etcd refuses it all the same, since it contains a put."""
+        return pb.TxnRequest(compare=[self._leads(-1)], success=[_put(self._head, b"")])
+
     def write_chunk(self, term: int, index: int, number: int, chunk: bytes) -> pb.TxnRequest:
         return pb.TxnRequest(compare=[self._leads(term)], success=[_put(self._chunk_key(index, number), chunk)])
 

@@ -16,7 +16,7 @@ import grpc
 
 from utils.etcd.client import EtcdClient
 from utils.etcd.config import EtcdConfig
-from utils.etcd.errors import EtcdError
+from utils.etcd.errors import EtcdError, EtcdFullError
 from utils.etcd.layout import EtcdLeader, Layout, View
 from utils.etcd.leader_term import LeaderTerm
 from utils.etcd.lease import Lease
@@ -64,6 +64,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         self._last_read_at = float("-inf")
         # True during a leadership transfer, when this node must not campaign.
         self._abstains = False
+        self._is_etcd_full = False
         self._etcd_changed = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
         self._watch = StatusWatch()
@@ -72,7 +73,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         raft_pb2_grpc.add_RaftServiceServicer_to_server(self, server)  # type: ignore[arg-type]
 
     async def start(self) -> None:
-        self._tasks = [asyncio.create_task(part) for part in (self._run(), self._watch_etcd())]
+        self._tasks = [asyncio.create_task(part) for part in (self._run(), self._watch_etcd(), self._check_space())]
         self._publish()
 
     async def stop(self) -> None:
@@ -244,6 +245,24 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
                 failures += 1
                 await asyncio.sleep(backoff_s(failures))
 
+    async def _check_space(self) -> None:
+        """Finds out once per lease period whether etcd accepts writes, so that an idle cluster notices too.
+
+        A full etcd still renews leases and serves reads, so the leader stays. Each probe is an entry in etcd's own log,
+        so a follower leaves it to its leader.
+        """
+        while True:
+            await asyncio.sleep(self._config.etcd_lease_s)
+            try:
+                if self._leading is not None or self._leader is None:
+                    await self._client.txn(self._layout.probe_space(), timeout_s=CALL_TIMEOUT_S)
+                self._is_etcd_full = False
+            except EtcdFullError:
+                self._is_etcd_full = True
+            except EtcdError:
+                # The last result stands. A member does not respond while it is being defragmented.
+                pass
+
     def _active(self) -> LeaderTerm:
         """Returns the term that this node is leading. Raises NotLeaderError."""
         leading = self._leading
@@ -268,4 +287,6 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
     async def GetRaftStatus(
         self, request: raft_pb2.GetRaftStatusRequest, context: Any
     ) -> raft_pb2.GetRaftStatusResponse:
-        return status_to_proto(self.status, self._config.cluster_id)
+        response = status_to_proto(self.status, self._config.cluster_id)
+        response.storage_problem = "etcd is out of space" if self._is_etcd_full else ""
+        return response

@@ -860,6 +860,7 @@ class GetRaftStatusResponse(_message.Message):
     LAST_APPLIED_FIELD_NUMBER: _builtins.int
     LAST_LOG_INDEX_FIELD_NUMBER: _builtins.int
     READY_FIELD_NUMBER: _builtins.int
+    STORAGE_PROBLEM_FIELD_NUMBER: _builtins.int
     node_id: _builtins.str
     cluster_id: _builtins.str
     role: _builtins.str
@@ -872,6 +873,8 @@ class GetRaftStatusResponse(_message.Message):
     last_log_index: _builtins.int
     ready: _builtins.bool
     """Whether the leader has committed an entry of its own term."""
+    storage_problem: _builtins.str
+    """Why the cluster's log accepts no writes, or empty. Only a node that keeps its log in etcd sets this."""
     def __init__(
         self,
         *,
@@ -885,10 +888,11 @@ class GetRaftStatusResponse(_message.Message):
         last_applied: _builtins.int = ...,
         last_log_index: _builtins.int = ...,
         ready: _builtins.bool = ...,
+        storage_problem: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cluster_id", b"cluster_id", "commit_index", b"commit_index", "last_applied", b"last_applied", "last_log_index", b"last_log_index", "leader_address", b"leader_address", "leader_id", b"leader_id", "node_id", b"node_id", "ready", b"ready", "role", b"role", "term", b"term"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cluster_id", b"cluster_id", "commit_index", b"commit_index", "last_applied", b"last_applied", "last_log_index", b"last_log_index", "leader_address", b"leader_address", "leader_id", b"leader_id", "node_id", b"node_id", "ready", b"ready", "role", b"role", "storage_problem", b"storage_problem", "term", b"term"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

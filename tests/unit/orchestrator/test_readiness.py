@@ -39,3 +39,10 @@ def test_a_cluster_is_ready_when_most_nodes_follow_a_ready_leader(statuses: list
 )
 def test_a_cluster_is_not_ready_when_too_few_nodes_follow_a_ready_leader(statuses: list[NodeStatus]) -> None:
     assert not cluster_component(statuses, 3).ready
+
+
+def test_a_cluster_whose_log_is_full_is_not_ready_and_says_why() -> None:
+    full = NodeStatus("n1", "leader", 2, "n1", ready=True, storage_problem="etcd is out of space")
+    component = cluster_component([full, NodeStatus("n2", "follower", 2, "n1", ready=False)], 3).without_node_name()
+    assert not component.ready
+    assert component.detail == "one node leads 2 of 3 nodes in term 2; etcd is out of space"
