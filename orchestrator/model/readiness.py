@@ -17,7 +17,7 @@ class Component(msgspec.Struct, frozen=True):
 
 
 def cluster_component(statuses: Sequence[NodeStatus], nodes: int) -> Component:
-    """A cluster is ready if a majority of its `nodes` follow the same ready leader in the same term, and its log has space.
+    """A cluster is ready if its log has space, and a majority of its `nodes` follow one ready leader in one term.
 
     `statuses` has one entry for each node that responded.
     """
