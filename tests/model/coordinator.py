@@ -18,6 +18,7 @@ from tests.model.messages import (
     Unknown,
     Voted,
 )
+from tests.model.participant import code_of
 from tests.model.rules import Rule
 from utils.domain.order import Reason
 from utils.two_phase_commit.actions import (
@@ -158,12 +159,14 @@ class ModelCoordinator:
         actions: list[Action] = [Propose(decision)]
         if Rule.RECORDED_BEFORE_TOLD in self._without:
             actions += _send_decisions(proposed)
+        if Rule.COMPLETE_AFTER_RECORDED in self._without:
+            actions.append(_complete_early(proposed))
         return proposed, actions
 
     def _take(self, state: State, decision: OrderDecision) -> Step:
         telling = State(state.attempt, state.position, Phase.DELIVERING, decision=decision)
         if Rule.COMPLETE_AFTER_ACKNOWLEDGED in self._without:
-            return telling._replace(phase=Phase.COMPLETING), [*_send_decisions(telling), _complete(telling)]
+            return telling._replace(phase=Phase.COMPLETING), [*_send_decisions(telling), _complete_early(telling)]
         return telling, _send_decisions(telling)
 
     def _acknowledged(self, state: State, message: Acknowledged) -> Step:
@@ -202,6 +205,12 @@ def _decision_message(state: State) -> Decision:
 
 def _send_decisions(state: State) -> list[Action]:
     return [SendDecision(participant, _decision_message(state)) for participant in PARTICIPANTS]
+
+
+def _complete_early(state: State) -> Complete:
+    """Assumes the best case for an early answer: payment's vote already carried the confirmation code."""
+    assert state.decision is not None
+    return _complete(state._replace(code=code_of(state.decision.attempt) if state.decision.commit else ""))
 
 
 def _complete(state: State) -> Complete:

@@ -38,14 +38,24 @@ Progress = Callable[[int, int, int], None]
 
 
 class Explorer:
-    """`reduces` enables state-space reduction. `checks_liveness` checks that orders can complete from every state."""
+    """`reduces` enables state-space reduction. `checks_liveness` checks that orders can complete from every state.
+
+    If `only` names a safety guarantee, the search continues past violations of the others.
+    """
 
     def __init__(
-        self, world: World, *, reduces: bool = True, checks_liveness: bool = True, progress: Progress | None = None
+        self,
+        world: World,
+        *,
+        reduces: bool = True,
+        checks_liveness: bool = True,
+        only: str = "",
+        progress: Progress | None = None,
     ) -> None:
         self._world = world
         self._reduction = Reduction(world) if reduces else None
-        self._checks_liveness = checks_liveness
+        self._checks_liveness = checks_liveness and not only
+        self._only = only
         self._progress = progress
         self._came_by: dict[State, tuple[State, Step] | None] = {}
         # Caches the results of the liveness check. The key is the combined state of the log, the queue, the database
@@ -61,12 +71,13 @@ class Explorer:
         while frontier:
             following: list[State] = []
             for state in frontier:
-                for step, following_state, fault in world.steps(state):
+                for step, following_state, found in world.steps(state):
+                    fault = self._if_wanted(found)
                     steps_taken += 1
                     after = self._reduction.reduced(following_state) if self._reduction else following_state
                     if fault is None and after in came_by:
                         continue
-                    broken = fault or world.check(after)
+                    broken = fault or self._if_wanted(world.check(after))
                     healed = self._never_completes(after) if broken is None and self._checks_liveness else None
                     if broken is not None or healed is not None:
                         trace = (*self._trace(state), world.describe(step, state, after))
@@ -86,6 +97,9 @@ class Explorer:
     def known(self) -> Iterable[State]:
         """The states that have been visited so far."""
         return self._came_by
+
+    def _if_wanted(self, fault: Fault | None) -> Fault | None:
+        return fault if fault is not None and self._only in ("", fault.guarantee) else None
 
     def _trace(self, state: State) -> list[str]:
         lines: list[str] = []

@@ -2,6 +2,7 @@
 
 from typing import Any, NamedTuple, TypeAlias
 
+from tests.model.customer import check_later_answer
 from tests.model.invariants import Fault, check_participant
 from tests.model.messages import (
     HEALED_EPOCH,
@@ -137,8 +138,8 @@ class Nodes:
         at = self._order_ids.index(message.order_id)
         if results[at] is None:
             results = (*results[:at], message, *results[at + 1 :])
-        elif results[at] != message:
-            return results, [], Fault("one result", f"the queue has {results[at]}, and is told {message}")
+        elif fault := check_later_answer(results[at], message):
+            return results, [], fault
         return results, [Completed(message.order_id)], None
 
     def at_leader(self, leader: Any, message: Any) -> Outcome:

@@ -3,6 +3,7 @@
 from dataclasses import dataclass, replace
 
 from tests.model.bully import BullyWorld
+from tests.model.customer import FIRST_ANSWER_STANDS, READ_YOUR_PURCHASE
 from tests.model.explorer import Explored, Explorer, Progress
 from tests.model.fenced_log import ModelFencedLog, RealFencedLog
 from tests.model.lockstep import Lockstep, lockstep_parts
@@ -51,11 +52,14 @@ class Violation:
     only_guarantees: bool = True
     # True if disabling the rule breaks liveness, which means that the order never completes.
     checks_liveness: bool = False
+    # True if other guarantees break sooner, and the search must continue past them.
+    ignores_others: bool = False
 
 
 VIOLATIONS: dict[Rule, Violation] = {
     Rule.RECORDED_BEFORE_TOLD: Violation(TWO_LEADERS, "atomic"),
-    Rule.COMPLETE_AFTER_ACKNOWLEDGED: Violation(ONE_LEADER, "truthful result"),
+    Rule.COMPLETE_AFTER_RECORDED: Violation(TWO_LEADERS, FIRST_ANSWER_STANDS, ignores_others=True),
+    Rule.COMPLETE_AFTER_ACKNOWLEDGED: Violation(ONE_LEADER, READ_YOUR_PURCHASE),
     Rule.LEADER_APPLIES_ITS_LOG: Violation(TWO_LEADERS, "atomic"),
     Rule.DECIDED_IS_NOT_TRIED_AGAIN: Violation(TWO_LEADERS, "atomic"),
     Rule.PROPOSAL_ENDS_WITH_ITS_TERM: Violation(TWO_LEADERS, "atomic"),
@@ -118,4 +122,5 @@ def explore_without(rule: Rule) -> Explored:
     violation = VIOLATIONS[rule]
     world = world_of(violation.scenario, without=violation.also | {rule}, only_guarantees=violation.only_guarantees)
     reduces = not violation.scenario.has_lost_disk
-    return Explorer(world, reduces=reduces, checks_liveness=violation.checks_liveness).run()
+    only = violation.guarantee if violation.ignores_others else ""
+    return Explorer(world, reduces=reduces, checks_liveness=violation.checks_liveness, only=only).run()

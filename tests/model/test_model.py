@@ -5,11 +5,14 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
+from tests.model.customer import FIRST_ANSWER_STANDS
 from tests.model.explorer import Explorer
 from tests.model.rules import RULES, Rule
 from tests.model.scenario import Scenario
 from tests.model.scenarios import (
     BULLY,
+    DECLINED,
+    LAST_COPY,
     LONG,
     ONE_LEADER,
     SHORT,
@@ -54,6 +57,20 @@ def test_disabling_a_rule_violates_a_guarantee(rule: Rule) -> None:
     example = explore_without(rule).counter_example
     assert example is not None, RULES[rule]
     assert example.fault.guarantee == VIOLATIONS[rule].guarantee, f"\n{example}"
+
+
+@pytest.mark.parametrize("scenario", [TWO_LEADERS, DECLINED, LAST_COPY], ids=lambda scenario: scenario.name)
+def test_an_answer_given_when_the_decision_is_durable_is_never_contradicted(scenario: Scenario) -> None:
+    world = world_of(scenario, without=frozenset({Rule.COMPLETE_AFTER_ACKNOWLEDGED}))
+    explored = Explorer(world, only=FIRST_ANSWER_STANDS).run()
+    assert explored.is_complete, f"\n{explored.counter_example}"
+
+
+def test_an_answer_given_when_the_decision_is_durable_can_precede_the_capture() -> None:
+    world = world_of(ONE_LEADER, without=frozenset({Rule.COMPLETE_AFTER_ACKNOWLEDGED}))
+    example = Explorer(world, only="truthful result").run().counter_example
+    assert example is not None
+    assert "payment has not committed" in example.fault.what
 
 
 @pytest.mark.parametrize("rule", [rule for rule in Rule if VIOLATIONS[rule].also])

@@ -15,6 +15,7 @@ import itertools
 from collections.abc import Hashable, Iterator
 from typing import Any
 
+from tests.model.customer import check_customers
 from tests.model.invariants import Fault, check_world
 from tests.model.messages import (
     DATABASE,
@@ -109,13 +110,19 @@ class World:
         key = (state.log, state.queue, state.database, state.payment)
         if key not in self._checked:
             log = self._states["log"].values[state.log]
-            self._checked[key] = check_world(
-                self.scenario.copies,
-                {order_id: self._parts.log.decision(log, order_id) for order_id in self._order_ids},
-                {order_id for order_id in self._order_ids if self._parts.log.is_finished(log, order_id)},
-                dict(zip(self._order_ids, self._states["queue"].values[state.queue], strict=True)),
-                {name: dict(zip(self._order_ids, self._standings(name, state), strict=True)) for name in PARTICIPANTS},
-                has_lost_disk=self.scenario.has_lost_disk,
+            copies, order_ids, has_lost_disk = self.scenario.copies, self._order_ids, self.scenario.has_lost_disk
+            decisions = {order_id: self._parts.log.decision(log, order_id) for order_id in order_ids}
+            results = dict(zip(order_ids, self._states["queue"].values[state.queue], strict=True))
+            standings = {name: dict(zip(order_ids, self._standings(name, state), strict=True)) for name in PARTICIPANTS}
+            # The customer's view comes first, so that no other violation can hide one of its own.
+            seen = None if has_lost_disk else check_customers(copies, decisions, results, standings)
+            self._checked[key] = seen or check_world(
+                copies,
+                decisions,
+                {order_id for order_id in order_ids if self._parts.log.is_finished(log, order_id)},
+                results,
+                standings,
+                has_lost_disk=has_lost_disk,
                 only_guarantees=self._only_guarantees,
             )
         return self._checked[key]
