@@ -25,12 +25,8 @@ class Pairing:
         self._in_flight: OrderedDict[Hashable, list[Event]] = OrderedDict()
         # A call to a cluster is repeated at the next node if the first one fails, so it may arrive more than once.
         self._delivered: OrderedDict[Hashable, Event] = OrderedDict()
-        # The participant whose Resolve a coordinator is answering. The coordinator itself does not know who asks.
-        self._askers: OrderedDict[Hashable, str] = OrderedDict()
 
     def sent(self, event: Event) -> None:
-        if event["message"] == "Resolution":
-            event["fields"]["participant"] = self._askers.pop(_inquiry(event), "")
         content = _content(event, event["node"], event.get("peer"))
         copies = self._in_flight.pop(content, [])
         _put(self._in_flight, content, [*copies[1 - COPIES_MAX :], event])
@@ -48,24 +44,12 @@ class Pairing:
             sent = self._delivered[content]
         else:
             return
-        event |= {"sent": sent["number"], "peer": sent["node"], "fields": sent["fields"]}
-        if event["message"] == "Resolve":
-            _put(self._askers, _inquiry(event), sent["fields"].get("participant", ""))
+        event["sent"], event["peer"] = sent["number"], sent["node"]
 
 
 def _content(event: Event, sender: str | None, recipient: str | None) -> Hashable:
-    if event["message"] == "Resolve":
-        return _attempt(event)
     link = (sender, recipient) if sender and recipient else None
     return link, event["message"], msgspec.json.encode(event["fields"], order="sorted")
-
-
-def _attempt(event: Event) -> Hashable:
-    return msgspec.json.encode([event["fields"].get(name) for name in ("order_id", "epoch", "attempt")])
-
-
-def _inquiry(event: Event) -> Hashable:
-    return event["node"], _attempt(event)
 
 
 def _put(table: OrderedDict[Hashable, Any], key: Hashable, value: object) -> None:

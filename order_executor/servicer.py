@@ -38,9 +38,9 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
             raise InvalidArgument(f"a request must have at most {ATTEMPTS_MAX} attempts")
         attempts = [attempt_from_proto(message) for message in request.attempts]
         self._check_leads()
-        record_received("", attempts)
+        record_received(request.participant, attempts)
         resolutions = [self._executor.resolve(attempt) for attempt in attempts]
-        record_sent("", resolutions)
+        record_sent(request.participant, resolutions)
         return two_phase_commit_pb2.ResolveResponse(resolutions=map(resolution_to_proto, resolutions))
 
     async def ListCommits(

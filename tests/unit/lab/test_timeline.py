@@ -133,18 +133,6 @@ def test_a_call_that_the_next_leader_receives_again_has_the_same_origin() -> Non
     assert [(event["sent"], event["peer"]) for event in list(timeline.events)[1:]] == [(1, "x"), (1, "x")]
 
 
-def test_a_resolution_goes_to_the_participant_that_asked() -> None:
-    unknown, payment = (ATTEMPT | {"participant": name} for name in ("", "payment"))
-    timeline = with_events(
-        Sent("Resolve", payment, node="p"),
-        Received("Resolve", unknown, node="x"),
-        Sent("Resolution", unknown | {"resolution": "aborted"}, node="x"),
-        Received("Resolution", payment | {"resolution": "aborted"}, node="p"),
-    )
-    assert [event.get("sent") for event in timeline.events] == [None, 1, None, 3]
-    assert {event["fields"]["participant"] for event in timeline.events} == {"payment"}
-
-
 def test_a_repeated_state_is_dropped_unless_its_timer_or_its_process_restarted() -> None:
     def states(**fields: Any) -> list[NodeState]:
         return [NodeState(node="a", term=1, at_ms=at_ms, **fields) for at_ms in (1, 2)]

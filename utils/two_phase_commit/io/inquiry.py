@@ -55,7 +55,7 @@ class InDoubtInquiry:
         if not due:
             return
         count("participant.inquiries")
-        request = two_phase_commit_pb2.ResolveRequest(attempts=[attempt_to_proto(attempt) for attempt in due])
+        request = two_phase_commit_pb2.ResolveRequest(attempts=map(attempt_to_proto, due), participant=self._name)
         record_sent(self._name, due)
         response = await self._stub.Resolve(request, timeout=RESOLVE_TIMEOUT_S)
         resolutions = [resolution_from_proto(message) for message in response.resolutions]

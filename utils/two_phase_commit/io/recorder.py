@@ -12,10 +12,7 @@ Message = Transaction | Vote | Decision | Acknowledgement | Attempt | Resolution
 
 
 def record_sent(participant: str, messages: Iterable[Message]) -> None:
-    """`participant` is the name of the participant that sends or receives the messages, such as "database".
-
-    It is empty on the coordinator's side of an inquiry, because the coordinator does not know who asks.
-    """
+    """`participant` is the name of the participant that sends or receives the messages, such as "database"."""
     if recording.is_on():
         recording.record(*(Sent(*_described(participant, message)) for message in messages))
 
