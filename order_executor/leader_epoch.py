@@ -56,6 +56,9 @@ HELD_FACTOR = 16
 # Old decisions are garbage-collected in batches that span at least this many queue positions. A position is an index in
 # the queue's log, and each order adds up to three entries to that log.
 PUBLISH_POSITIONS = 256
+# No customer waits for the record that an order is fully acknowledged, so it may wait this long to share the log entry
+# of the next decision. If the leader crashes meanwhile, its successor delivers the decision again, which is idempotent.
+FINISHED_DELAY_S = 0.05
 
 
 @dataclass(frozen=True)
@@ -324,7 +327,7 @@ class LeaderEpoch:
                 await self._results.submit(result)
                 return coordinator.completed()
             case RecordAsFinished(order_id):
-                await self._records.submit(RecordFinished(order_id))
+                await self._records.submit(RecordFinished(order_id), delay_s=FINISHED_DELAY_S)
                 count("executor.orders_finished")
                 return coordinator.finished()
             case ConfirmFinished():

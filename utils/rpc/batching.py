@@ -1,6 +1,7 @@
 """Batches items into RPCs: items submitted while one call is in flight are sent together in the next call."""
 
 import asyncio
+import math
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from typing import Any, Generic, TypeVar
@@ -48,6 +49,8 @@ class Batcher(Generic[_Item, _Result]):
         self._waiting: deque[tuple[_Item, asyncio.Future[_Result]]] = deque()
         self._calls: set[asyncio.Task[None]] = set()
         self._called_at = 0.0
+        # The time at which the most urgent waiting item needs a call.
+        self._due_at = math.inf
         self._timer: asyncio.Handle | None = None
         self._timer_at = 0.0
         # The trace context of each waiting item. Untraced items have no entry.
@@ -58,8 +61,12 @@ class Batcher(Generic[_Item, _Result]):
         """True if no item is waiting and no call is in flight."""
         return not self._waiting and not self._calls
 
-    def submit(self, item: _Item) -> asyncio.Future[_Result]:
-        """Returns a future for the item's result, or for the ServiceError that `send` raised."""
+    def submit(self, item: _Item, *, delay_s: float = 0.0) -> asyncio.Future[_Result]:
+        """Returns a future for the item's result, or for the ServiceError that `send` raised.
+
+        The item waits up to `delay_s` for a more urgent item, so that it needs no call of its own.
+        """
+        self._due_at = min(self._due_at, self._loop.time() + delay_s if delay_s else 0.0)
         future: asyncio.Future[_Result] = self._loop.create_future()
         self._waiting.append((item, future))
         if traceparents := tracing.here():
@@ -79,7 +86,7 @@ class Batcher(Generic[_Item, _Result]):
         """Schedules the next call for a later event loop iteration, so that more items can join its batch."""
         if not self._waiting or len(self._calls) >= self._calls_max:
             return
-        at = self._called_at + self._hold_s if self._calls else 0.0
+        at = max(self._due_at, self._called_at + self._hold_s if self._calls else 0.0)
         if self._timer is not None:
             if self._timer_at <= at:
                 return
@@ -89,6 +96,8 @@ class Batcher(Generic[_Item, _Result]):
     def _flush(self) -> None:
         self._timer = None
         batch = [self._waiting.popleft() for _ in range(min(self._items_max, len(self._waiting)))]
+        if not self._waiting:
+            self._due_at = math.inf
         traceparents: tracing.Traceparents = ()
         if self._traceparents:
             traceparents = tuple(parent for _, future in batch for parent in self._traceparents.pop(future, ()))
