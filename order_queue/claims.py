@@ -27,6 +27,7 @@ class Claims:
         self.executor_id = ""
         self._held: set[str] = set()
         self._poll = 0
+        self._confirmed_poll = 0
 
     @property
     def held(self) -> Collection[str]:
@@ -53,6 +54,17 @@ class Claims:
         self._held = set(held)
         self._poll += 1
         return self._poll
+
+    @property
+    def latest_poll(self) -> int:
+        return self._poll
+
+    def confirm(self, poll: int) -> None:
+        """Records that a majority has accepted this node as its leader since the poll arrived."""
+        self._confirmed_poll = max(self._confirmed_poll, poll)
+
+    def is_confirmed(self, poll: int) -> bool:
+        return poll == self._confirmed_poll
 
     def is_latest(self, poll: int) -> bool:
         return poll == self._poll

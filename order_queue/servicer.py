@@ -1,5 +1,6 @@
 """OrderQueueService: enqueues orders, dispatches them to the executors, and reports their outcomes."""
 
+import asyncio
 import contextlib
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
@@ -92,11 +93,14 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         self._wakeups.wake(WORK)
         while True:
             if self._next_orders(1):
-                await self._confirm_leadership(context)
+                if not self._claims.is_confirmed(poll):
+                    await self._confirm_leadership(context)
                 if self._is_current(poll, term) and (records := self._hand_out(poll, orders_max)):
                     return self._poll_response(records)
             elif (remaining := remaining_s(deadline)) > 0:
                 await self._wakeups.wait(WORK, remaining)
+                # Let the Enqueue that caused the wake-up resume first, because it may confirm the poll.
+                await asyncio.sleep(0)
             else:
                 return self._poll_response(())
             if not self._is_current(poll, term):
@@ -171,7 +175,10 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         # a follower's count of orders may be stale.
         full = self._machine.full(self._bounds) if self._node.status.ready else None
         if full is None or self._machine.record(order_id) is not None or self._machine.is_evicted(order_id):
+            poll = self._claims.latest_poll
             result = await self._propose(command, context)
+            # A majority stored this entry after the poll had arrived, which is all that a read barrier would prove.
+            self._claims.confirm(poll)
             if isinstance(result, commands.Registered):
                 record = result.record
                 if result.is_new:
