@@ -129,3 +129,14 @@ async def test_calls_are_cancelled_with_their_task_group() -> None:
     await asyncio.wait((task,))
     assert task.cancelled()
     assert asyncio.all_tasks() == {asyncio.current_task()}
+
+
+async def test_a_delayed_item_travels_with_the_next_urgent_one_or_alone_after_its_delay() -> None:
+    peer = Peer()
+    batcher = Batcher(peer.send)
+    delayed = batcher.submit(1, delay_s=3_600)
+    await asyncio.sleep(0.01)
+    assert peer.batches == []
+    assert await asyncio.gather(delayed, batcher.submit(2)) == [2, 4]
+    assert await batcher.submit(3, delay_s=0.001) == 6
+    assert peer.batches == [[1, 2], [3]]
