@@ -61,6 +61,15 @@ async def test_leadership_is_also_confirmed_for_an_order_that_arrives_during_the
     assert not queue.claims.held
 
 
+async def test_the_commit_of_an_order_confirms_leadership_only_for_a_poll_that_arrived_before_it() -> None:
+    queue = Harness()
+    poll = await started(queue.poll(wait_ms=WAIT_MS))
+    await queue.enqueue(1)
+    assert (await poll, queue.consensus.barriers) == ([1], 0)
+    await queue.enqueue(2)
+    assert (await queue.poll(1), queue.consensus.barriers) == ([2], 1)
+
+
 async def test_orders_are_chosen_after_leadership_was_confirmed() -> None:
     queue = Harness()
     queue.commit(words.enqueue(1, 1), words.enqueue(2, 1))
