@@ -1,7 +1,7 @@
 """A blocking client for the order queue cluster."""
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
@@ -13,6 +13,10 @@ from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import order_record_from_proto, queued_order_to_proto, reason_to_proto
 from utils.rpc.mirror import fields_of
+
+# Under load, orders leave for the queue in groups. A group stays together through the logs of all three clusters and
+# two-phase commit, so its orders share every message, fsync and wake-up. A lone order is sent immediately.
+LINGER_S: Final = 0.03
 
 
 class BlockingOrderQueue:
@@ -26,7 +30,7 @@ class BlockingOrderQueue:
         runtime.run(self._open(addresses))
 
     async def _open(self, addresses: Sequence[str]) -> None:
-        self._channel = ClusterChannel(addresses)
+        self._channel = ClusterChannel(addresses, linger_s=LINGER_S)
         self._stub: Any = order_queue_pb2_grpc.OrderQueueServiceStub(self._channel)  # type: ignore[arg-type]
         self._bills: Any = billing_pb2_grpc.BillServiceStub(self._channel)  # type: ignore[arg-type]
 

@@ -22,6 +22,8 @@ from utils.rpc.transport import Credentials, open_channel, own_credentials
 # Small writes to a paused (SIGSTOP) or partitioned peer keep succeeding, so only unanswered pings reveal the failure.
 PING_INTERVAL_S = 0.5
 SILENCE_S_MAX = 1.5
+# A channel lingers only while this many calls are in flight, like commit_siblings of PostgreSQL's group commit.
+LINGER_CALLS_MIN = 4
 
 
 class StubChannel:
@@ -43,11 +45,13 @@ class StubChannel:
 class Channel(StubChannel):
     """A channel to one peer at host:port, for use on a single event loop.
 
-    The channel connects lazily and reconnects.
+    The channel connects lazily and reconnects. While it is busy, it sends at most one message every `linger_s`, so that
+    more calls share a message.
     """
 
-    def __init__(self, address: str, credentials: Credentials | None = None) -> None:
+    def __init__(self, address: str, credentials: Credentials | None = None, *, linger_s: float = 0.0) -> None:
         self.address = address
+        self._linger_s = linger_s
         self._credentials = credentials or own_credentials()
         self._draining: set[asyncio.Task[None]] = set()
         self._stream: _Stream | None = None
@@ -70,7 +74,7 @@ class Channel(StubChannel):
         if expired := self._credentials.expiry_error():
             raise Unavailable(f"{method} was not called: {expired}")
         if self._stream is None or self._stream.closed:
-            self._stream = _Stream(self.address, self._exchange())
+            self._stream = _Stream(self.address, self._exchange(), self._linger_s)
         return await self._stream.call(method, request, timeout_s)
 
     async def close(self) -> None:
@@ -116,8 +120,9 @@ async def _drain_and_close(stream: "_Stream | None", grpc_channel: grpc.aio.Chan
 class _Stream:
     """A multiplexed stream to a peer. The first failure closes the stream permanently and fails all its calls."""
 
-    def __init__(self, address: str, exchange: Any) -> None:
+    def __init__(self, address: str, exchange: Any, linger_s: float) -> None:
         self._address = address
+        self._linger_s = linger_s
         self._exchange = exchange
         self._ids = itertools.count(1)
         self._pending: dict[int, asyncio.Future[bytes]] = {}
@@ -197,6 +202,8 @@ class _Stream:
             except asyncio.InvalidStateError:
                 # gRPC raises this error once the stream has closed. `_read` reports why the stream closed.
                 await asyncio.Event().wait()
+            if self._linger_s and len(self._pending) >= LINGER_CALLS_MIN:
+                await asyncio.sleep(self._linger_s)
 
     async def _read(self) -> None:
         loop = asyncio.get_running_loop()

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
+from functools import partial
 
 from utils.rpc.channel import Channel, StubChannel
 from utils.rpc.errors import DeadlineExceeded, NotLeader, ServiceError, Unauthenticated, Unavailable
@@ -15,11 +16,14 @@ class ClusterChannel(StubChannel):
     Unauthenticated is included because a node with a wrong clock rejects every certificate.
     """
 
-    def __init__(self, addresses: Sequence[str], credentials: Credentials | None = None) -> None:
+    def __init__(
+        self, addresses: Sequence[str], credentials: Credentials | None = None, *, linger_s: float = 0.0
+    ) -> None:
+        """See `Channel` for `linger_s`."""
         if not addresses:
             raise ValueError("a cluster has at least one address")
-        self._credentials = credentials
-        self._channels = {address: Channel(address, credentials) for address in addresses}
+        self._open = partial(Channel, credentials=credentials, linger_s=linger_s)
+        self._channels = {address: self._open(address) for address in addresses}
         self._target = addresses[0]
 
     async def call(self, method: str, request: bytes, *, timeout_s: float) -> bytes:
@@ -69,7 +73,7 @@ class ClusterChannel(StubChannel):
             return  # A concurrent call has already switched the target.
         if leader and leader != failed:
             if leader not in self._channels:
-                self._channels[leader] = Channel(leader, self._credentials)
+                self._channels[leader] = self._open(leader)
             self._target = leader
             return
         addresses = list(self._channels)

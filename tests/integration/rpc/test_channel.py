@@ -13,7 +13,7 @@ from tests.integration.rpc.payment_double import PaymentDouble
 from tests.support.waiting import eventually_async
 from utils.pb import payment_pb2, payment_pb2_grpc
 from utils.rpc import errors
-from utils.rpc.channel import Channel
+from utils.rpc.channel import LINGER_CALLS_MIN, Channel
 from utils.rpc.server import RpcServer
 
 Get = payment_pb2.GetPaymentRequest
@@ -266,3 +266,18 @@ async def test_an_unresponsive_connection_is_replaced(double: PaymentDouble, ser
         assert response.order_id == "after"
         await channel.close()
         await relay.close()
+
+
+async def test_a_channel_lingers_only_while_it_is_busy(server: RpcServer, double: PaymentDouble) -> None:
+    channel = Channel(f"127.0.0.1:{server.port}", linger_s=3_600)
+    stub = stub_of(channel)
+    double.block("slow")
+    slow = []
+    for count in range(1, LINGER_CALLS_MIN + 1):
+        slow.append(asyncio.ensure_future(stub.GetPayment(Get(order_id="slow"), timeout=30)))
+        await double.called(count)
+    with pytest.raises((errors.DeadlineExceeded, errors.Unavailable)):
+        await stub.GetPayment(Get(order_id="held back"), timeout=0.1)
+    assert double.calls == LINGER_CALLS_MIN
+    await channel.close()
+    await asyncio.gather(*slow, return_exceptions=True)
