@@ -41,7 +41,13 @@ ELECTION_TIMEOUT_MS = 400
 HEARTBEAT_INTERVAL_MS = 120
 # The limits are small, so that simulated runs reach every limit.
 LIMITS = CoreLimits(
-    entries_per_message=8, bytes_per_message=600, messages_in_flight=3, committed_per_ready=10, bytes_per_chunk=700
+    entries_per_message=8,
+    bytes_per_message=600,
+    messages_in_flight=3,
+    committed_per_ready=10,
+    bytes_per_chunk=700,
+    busy_entries=1,
+    busy_intervals=2,
 )
 _FILE_BYTES_MAX = 4_000
 _SPACE_BYTES = 1_000

@@ -120,7 +120,7 @@ class LeaderState:
     def persisted(self, index: int) -> None:
         """Records that the leader's log is durable up to `index`. That entry must be from the current term."""
         self.replication.persisted(index)
-        self._log.commit_to(self.replication.committed_index())
+        self.replication.advance_commit_index()
 
     def handle_response(self, peer: str, response: AppendEntriesResponse | InstallSnapshotResponse) -> bool:
         """Handles a response from the current term. Returns False if the peer has lost acknowledged entries."""
@@ -129,7 +129,7 @@ class LeaderState:
         is_intact = self.replication.handle_response(peer, response)
         if isinstance(response, AppendEntriesResponse):
             self.reads.acknowledged(peer, response.read_id)
-        self._log.commit_to(self.replication.committed_index())
+        self.replication.advance_commit_index()
         return is_intact
 
     def requests(self) -> list[tuple[str, AppendEntriesRequest | InstallSnapshotRequest | TimeoutNowRequest]]:
@@ -151,6 +151,7 @@ class LeaderState:
         elif target == self._node_id or target not in self._log.configuration.voters:
             raise TransferFailedError(f"{target} is not one of the other voters")
         self._transfer = Transfer(target, ticks)
+        self.replication.stop_batching()
         return target
 
     def _holds_whole_log(self, member: str) -> bool:

@@ -31,6 +31,10 @@ class Progress:
         self.is_active = True
         self._was_active = True
         self.newest_read_sent = 0
+        # True if the latest commit did not need this follower, because a majority had acknowledged before it did.
+        self.is_spare = False
+        # True if the leader could not send this follower all its entries when it last tried.
+        self.is_behind = False
         self._is_probe_sent = False
         # The id of the latest probe (an empty AppendEntries), and the value of `match_index` when it was sent.
         self._probe_id = 0

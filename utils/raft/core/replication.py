@@ -1,4 +1,9 @@
-"""Log replication on the leader: what to send each follower, and what is committed (paper, 5.3, 5.4.2 and 7)."""
+"""Log replication on the leader: what to send each follower, and what is committed (paper, 5.3, 5.4.2 and 7).
+
+The leader sends new entries to all followers immediately, except under sustained load. Then only the fastest majority
+gets them immediately, and each spare follower gets them in one batch in place of its next heartbeat. To Raft, a spare
+follower is just a follower with a slow network.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -27,6 +32,10 @@ class CoreLimits:
     committed_per_ready: int = 1024
     # The maximum size of the data in one InstallSnapshot.
     bytes_per_chunk: int = 256 * 1024
+    # A heartbeat interval is busy if the log grows by this many entries, which is more than a single order adds.
+    busy_entries: int = 4
+    # The load counts as sustained once there have been this many more busy intervals than quiet ones.
+    busy_intervals: int = 6
 
 
 class Replication:
@@ -40,6 +49,9 @@ class Replication:
         self._election_ticks = election_ticks
         self._own_match_index = 0
         self._heartbeat_due = True
+        # Counts up for each busy heartbeat interval, and down for each quiet one.
+        self._busy_intervals = 0
+        self._last_index_at_heartbeat = log.last_index
         self._peers: dict[str, Progress] = {}
         self._catch_ups: dict[str, CatchUp] = {}
         # Maps each removed node to the index of the entry that removes it. The leader keeps replicating to the node
@@ -58,6 +70,7 @@ class Replication:
         """Starts replicating to new members, and marks removed members as departing."""
         configuration = self._log.configuration
         members = configuration.members
+        self.stop_batching()
         for node_id in members:
             # A removed node that is added again may have lost its log, so its progress is reset.
             is_new = node_id not in self._peers or self._departing.pop(node_id, None) is not None
@@ -76,6 +89,26 @@ class Replication:
 
     def make_heartbeat_due(self) -> None:
         self._heartbeat_due = True
+        was_busy = self._log.last_index - self._last_index_at_heartbeat >= self._limits.busy_entries
+        counted = self._busy_intervals + (1 if was_busy else -1)
+        self._busy_intervals = max(0, min(counted, 2 * self._limits.busy_intervals))
+        self._last_index_at_heartbeat = self._log.last_index
+
+    def stop_batching(self) -> None:
+        """Sends entries to all followers immediately, until the load counts as sustained again."""
+        self._busy_intervals = 0
+
+    def advance_commit_index(self) -> None:
+        """Commits what a majority has stored, and notes which voters were not part of that majority.
+
+        A heartbeat sends every follower all its entries. If a member of the majority fails, a spare follower therefore
+        takes its place within one heartbeat interval.
+        """
+        index = self.committed_index()
+        if index > self._log.commit_index:
+            self._log.commit_to(index)
+            for peer, progress in self._peers.items():
+                progress.is_spare = progress.match_index < index and peer in self._voters
 
     def persisted(self, index: int) -> None:
         """Records that the leader's log is durable up to `index`. That entry must be from the current term."""
@@ -151,7 +184,12 @@ class Replication:
 
         While an active follower is receiving a snapshot, the entries after that snapshot are kept. Otherwise a slow
         follower might never catch up: by the time it had installed one snapshot, it would need the next.
+
+        The entries of a spare follower's next batch are kept too, so that batching never makes a snapshot necessary.
         """
+        for progress in self._peers.values():
+            if self._waits_for_batch(progress) and progress.was_recently_active:
+                index = min(index, progress.next_index - 1)
         is_needed = any(
             progress.state is ProgressState.SNAPSHOT and progress.was_recently_active
             for progress in self._peers.values()
@@ -179,12 +217,15 @@ class Replication:
         for peer, progress in self._peers.items():
             if progress.next_index <= base_index and progress.state is not ProgressState.SNAPSHOT:
                 progress.begin_snapshot()
+            if self._waits_for_batch(progress) and not self._heartbeat_due:
+                continue
             are_entries_sent = False
             while progress.wants_entries(last_index, self._limits.messages_in_flight):
                 entries = self._next_entries(progress.next_index)
                 yield peer, self._append_entries(progress, entries, read_id)
                 progress.sent_entries(entries[-1].index)
                 are_entries_sent = True
+            progress.is_behind = progress.next_index <= last_index
             if chunk := self._next_chunk(progress):
                 yield peer, chunk
             if are_entries_sent:
@@ -194,6 +235,14 @@ class Replication:
         self._heartbeat_due = False
         if not self._is_sending_snapshot():
             self._snapshot = None
+
+    def _waits_for_batch(self, progress: Progress) -> bool:
+        """Returns True if the follower gets entries and reads only with heartbeats.
+
+        A follower that has used up its flow control window is catching up, and is sent more as soon as it responds.
+        """
+        is_loaded = self._busy_intervals >= self._limits.busy_intervals
+        return is_loaded and progress.is_spare and progress.state is ProgressState.REPLICATE and not progress.is_behind
 
     def _is_sending_snapshot(self) -> bool:
         return any(progress.state is ProgressState.SNAPSHOT for progress in self._peers.values())
