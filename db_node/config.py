@@ -10,6 +10,8 @@ from utils.etcd.config import EtcdConfig
 # The node with DB_ROLE=primary has a shorter election timeout than the replicas, so it becomes a candidate first. The
 # node must still win the election. It cannot depose a primary whose heartbeats reach the other nodes.
 HINTED_ELECTION_TIMEOUT_MS = 225
+# Its timeout is at least this much shorter, unless that would leave less than two heartbeat intervals.
+HEAD_START_MS = 50
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -44,5 +46,6 @@ class DatabaseConfig(EtcdConfig):
         """The consensus settings, with a shorter election timeout if DB_ROLE is primary."""
         if self.role == "replica":
             return self
-        timeout_ms = max(3 * self.heartbeat_interval_ms, min(self.election_timeout_ms, HINTED_ELECTION_TIMEOUT_MS))
+        preferred_ms = max(3 * self.heartbeat_interval_ms, HINTED_ELECTION_TIMEOUT_MS)
+        timeout_ms = max(2 * self.heartbeat_interval_ms, min(preferred_ms, self.election_timeout_ms - HEAD_START_MS))
         return dataclasses.replace(self, election_timeout_ms=timeout_ms)

@@ -8,6 +8,9 @@ from utils.config import ConfigError, variable
 from utils.engines import ETCD, RAFT
 from utils.etcd.config import EtcdConfig
 
+# Bully measures all its timeouts in whole ping intervals, so it pings more often than Raft sends heartbeats.
+_BULLY_PING_INTERVAL_MS = 75
+
 
 @dataclass(frozen=True, kw_only=True)
 class ExecutorConfig(EtcdConfig):
@@ -31,6 +34,8 @@ class ExecutorConfig(EtcdConfig):
     )
 
     def __post_init__(self) -> None:
+        if self.election == "bully" and not self.heartbeat_interval_ms:
+            object.__setattr__(self, "heartbeat_interval_ms", _BULLY_PING_INTERVAL_MS)
         super().__post_init__()
         self.check_engine("EXECUTOR_ELECTION", self.election)
         needed = {"ORDER_QUEUE": self.order_queue, "DB_NODES": self.db_nodes, "PAYMENT_SERVICE": self.payment_service}

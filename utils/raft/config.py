@@ -5,6 +5,10 @@ from dataclasses import dataclass
 from utils.config import ConfigError, variable
 from utils.raft.core.configuration import is_address
 
+# Heartbeats are most of the work of an idle node. The election timeout is 200 ms longer, which allows for delays.
+HEARTBEAT_INTERVAL_MS = 150
+ELECTION_TIMEOUT_MS = 350
+
 
 @dataclass(frozen=True, kw_only=True)
 class RaftConfig:
@@ -27,8 +31,9 @@ class RaftConfig:
     cluster_id: str = variable("CLUSTER_ID", default="bookstore")
     data_dir: str = variable("DATA_DIR")
     # Each election timeout is random, between this value and twice this value.
-    election_timeout_ms: int = variable("ELECTION_TIMEOUT_MS", default=300, minimum=50, maximum=60_000)
-    heartbeat_interval_ms: int = variable("HEARTBEAT_INTERVAL_MS", default=75, minimum=10, maximum=10_000)
+    election_timeout_ms: int = variable("ELECTION_TIMEOUT_MS", default=ELECTION_TIMEOUT_MS, minimum=50, maximum=60_000)
+    # If this is not set, it is HEARTBEAT_INTERVAL_MS, or proportionally less if the election timeout is shortened.
+    heartbeat_interval_ms: int = variable("HEARTBEAT_INTERVAL_MS", default=0, minimum=10, maximum=10_000)
     # A snapshot is due after this many entries, or this many bytes of commands (io/snapshots.py).
     snapshot_entries: int = variable("SNAPSHOT_ENTRIES", default=10_000, minimum=10, maximum=1_000_000)
     snapshot_log_bytes: int = variable("SNAPSHOT_LOG_BYTES", default=16 * 1024 * 1024, minimum=1024, maximum=1024**3)
@@ -41,8 +46,11 @@ class RaftConfig:
                 raise ConfigError(f"the address of a peer must be host:port, not {address!r}")
         if len(set(self.peers.values())) < len(self.peers):
             raise ConfigError(f"two peers have the same address: {', '.join(self.peers.values())}")
-        if self.election_timeout_ms < 3 * self.heartbeat_interval_ms:
+        if not self.heartbeat_interval_ms:
+            scaled_ms = HEARTBEAT_INTERVAL_MS * self.election_timeout_ms // ELECTION_TIMEOUT_MS
+            object.__setattr__(self, "heartbeat_interval_ms", min(HEARTBEAT_INTERVAL_MS, scaled_ms))
+        if self.election_timeout_ms < 2 * self.heartbeat_interval_ms:
             raise ConfigError(
-                f"ELECTION_TIMEOUT_MS ({self.election_timeout_ms}) must be at least three times "
+                f"ELECTION_TIMEOUT_MS ({self.election_timeout_ms}) must be at least twice "
                 f"HEARTBEAT_INTERVAL_MS ({self.heartbeat_interval_ms})"
             )

@@ -46,7 +46,8 @@ from utils.raft.state_machine import StateMachine
 log = get_logger()
 
 # Election timeouts are whole numbers of ticks, so short ticks make simultaneous candidacies less likely.
-_TICKS_PER_HEARTBEAT = 3
+_TICK_MS = 25
+_HEARTBEAT_TICKS_MIN = 3
 # Incoming messages beyond this limit are dropped. Flow control keeps healthy peers far below the limit.
 _INBOX_MAX = 4_096
 
@@ -70,8 +71,13 @@ class Owner:
         self._addresses = addresses
         self._random_ticks = random_ticks
         self._limits = limits
-        tick_s = config.heartbeat_interval_ms / _TICKS_PER_HEARTBEAT / 1_000
+        self._heartbeat_ticks = max(_HEARTBEAT_TICKS_MIN, config.heartbeat_interval_ms // _TICK_MS)
+        tick_s = config.heartbeat_interval_ms / self._heartbeat_ticks / 1_000
         self._election_ticks = round(config.election_timeout_ms / 1_000 / tick_s)
+        # Sleep for less than an election timeout. If the process is paused while it sleeps, the whole planned sleep
+        # still counts as elapsed ticks, so a longer sleep could trigger a needless election. But sleep for longer than
+        # a heartbeat interval, so that only heartbeats wake a follower.
+        self._sleep_ticks_max = max(self._election_ticks // 2, self._heartbeat_ticks + 1)
         self._ticker = Ticker(tick_s, self.wake)
         self._recorder = RaftRecorder(config.node_id, tick_s)
         self._writer = LogWriter(storage, self._on_written, self._on_full)
@@ -105,7 +111,7 @@ class Owner:
             entries=stored.entries,
             random_ticks=self._random_ticks,
             election_ticks=self._election_ticks,
-            heartbeat_ticks=_TICKS_PER_HEARTBEAT,
+            heartbeat_ticks=self._heartbeat_ticks,
             limits=self._limits,
         )
         log.info("this node has read its log", term=stored.hard_state.current_term, last_log_index=self.core.last_index)
@@ -189,9 +195,7 @@ class Owner:
             if ready is not None:
                 self._handle(ready)
             self._publish()
-            # Sleep for less than an election timeout. If the process is paused while it sleeps, the whole planned sleep
-            # still counts as elapsed ticks, so a longer sleep could trigger a needless election.
-            self._ticker.wait(min(core.quiet_ticks, self._election_ticks // 2))
+            self._ticker.wait(min(core.quiet_ticks, self._sleep_ticks_max))
             if core.has_more_committed:
                 self.wake()
         except FormatTooNewError as error:

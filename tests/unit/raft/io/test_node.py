@@ -145,7 +145,7 @@ async def test_a_stopped_node_cannot_be_started_again() -> None:
     ("settings", "why"),
     [
         ({"node_id": "node_4"}, "not among its own peers"),
-        ({"election_timeout_ms": 200}, "three times"),
+        ({"election_timeout_ms": 200, "heartbeat_interval_ms": 101}, "at least twice"),
         ({"peers": _THREE | {"node_2": "host_2"}}, "must be host:port, not 'host_2'"),
         ({"peers": _THREE | {"node_2": "host_1:1"}}, "two peers have the same address"),
         ({"join": ("host_2",)}, "must be host:port, not 'host_2'"),
@@ -154,3 +154,18 @@ async def test_a_stopped_node_cannot_be_started_again() -> None:
 def test_settings_that_cannot_work_are_refused(settings: dict[str, Any], why: str) -> None:
     with pytest.raises(ConfigError, match=why):
         dataclasses.replace(RaftConfig(node_id="node_1", port=1, peers=_THREE, data_dir=""), **settings)
+
+
+@pytest.mark.parametrize(
+    ("settings", "interval_ms"),
+    [
+        ({}, 150),
+        ({"election_timeout_ms": 5_000}, 150),
+        ({"election_timeout_ms": 280}, 120),
+        ({"heartbeat_interval_ms": 75}, 75),
+    ],
+)
+def test_the_default_heartbeat_interval_fits_any_election_timeout(settings: dict[str, Any], interval_ms: int) -> None:
+    assert (
+        RaftConfig(node_id="node_1", port=1, peers=_THREE, data_dir="", **settings).heartbeat_interval_ms == interval_ms
+    )
