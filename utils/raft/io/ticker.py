@@ -16,7 +16,6 @@ class Ticker:
         self._counted_until = 0.0
         self._due_at = 0.0
         self._timer: asyncio.Handle | None = None
-        self._fires_at = 0.0
         self._is_stopped = False
 
     def start(self) -> None:
@@ -43,22 +42,15 @@ class Ticker:
 
     def wait(self, ticks: int) -> None:
         """Schedules the next call to `wake`. The delay, `ticks`, is measured from the last tick that was counted."""
-        self._due_at = self._counted_until + ticks * self._interval_s
-        if self._timer is None or self._fires_at > self._due_at:
-            self._set_timer()
-
-    def _set_timer(self) -> None:
+        due_at = self._counted_until + ticks * self._interval_s
+        # Deadlines are whole ticks, so a busy node resets its timer at most once per tick.
+        if self._is_stopped or (self._timer is not None and due_at == self._due_at):
+            return
         if self._timer is not None:
             self._timer.cancel()
-        if not self._is_stopped:
-            self._fires_at = self._due_at
-            self._timer = asyncio.get_running_loop().call_at(self._fires_at, self._fire)
+        self._due_at = due_at
+        self._timer = asyncio.get_running_loop().call_at(due_at, self._fire)
 
     def _fire(self) -> None:
         self._timer = None
-        # The timer can fire before the deadline, because `wait` postpones the deadline without resetting the timer.
-        # Letting the timer fire early now and then is cheaper than resetting it on every call.
-        if asyncio.get_running_loop().time() + self._interval_s / 2 < self._due_at:
-            self._set_timer()
-        else:
-            self._wake()
+        self._wake()
