@@ -128,6 +128,7 @@ class _Stream:
         self._pending: dict[int, asyncio.Future[bytes]] = {}
         self._outbox: Outbox[multiplex_pb2.CallBatch] = Outbox()
         self._last_response_at = asyncio.get_running_loop().time()
+        self._has_calls = asyncio.Event()
         # Set when the peer first responds and the stream is counted as an open connection. It stays True after the
         # stream closes.
         self._is_open = False
@@ -141,6 +142,7 @@ class _Stream:
         if not self._pending:
             # No pings are sent while the stream is idle, so restart the silence timer now.
             self._last_response_at = asyncio.get_running_loop().time()
+            self._has_calls.set()
         self._pending[call_id] = future
         call = multiplex_pb2.Call(
             id=call_id,
@@ -225,9 +227,11 @@ class _Stream:
     async def _watch(self) -> None:
         loop = asyncio.get_running_loop()
         for number in itertools.count(1):
+            await self._has_calls.wait()
             woken_at = loop.time()
             await asyncio.sleep(PING_INTERVAL_S)
             if not self._pending:
+                self._has_calls.clear()
                 continue
             # A late wake-up means that this process was stalled, so do not count that time as silence from the peer.
             if loop.time() - woken_at > 2 * PING_INTERVAL_S:
