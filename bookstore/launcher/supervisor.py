@@ -21,7 +21,8 @@ RESTART_DELAY_S_MAX = 10.0
 STEADY_AFTER_S = 20.0
 STOP_TIMEOUT_S = 10.0
 PROBE_INTERVAL_S_STARTING = 0.25
-PROBE_INTERVAL_S_STEADY = 2.0
+# An exit or a signal starts a round of probes immediately, so this interval only limits how long a hang goes unnoticed.
+PROBE_INTERVAL_S_STEADY = 10.0
 # This size must be a multiple of the file system's block size, as `cut_beginning` requires.
 LOG_BYTES_MAX = 10 * 1024 * 1024
 LOG_INTERVAL_S = 5.0
@@ -42,6 +43,7 @@ class Supervised:
     process: asyncio.subprocess.Process | None = field(default=None, repr=False)
     # While this event is cleared, the supervisor does not restart the process.
     may_run: asyncio.Event = field(default_factory=asyncio.Event, repr=False)
+    on_signal: Callable[[], None] = field(default=lambda: None, repr=False)
 
     @property
     def name(self) -> str:
@@ -56,6 +58,7 @@ class Supervised:
         if self.process is not None:
             with contextlib.suppress(ProcessLookupError):
                 self.process.send_signal(number)
+            self.on_signal()
 
     @contextlib.contextmanager
     def wrapped(self, module: str, environment: Mapping[str, str]) -> Iterator[None]:
@@ -83,12 +86,13 @@ class Supervisor:
         on_change: Callable[[], None],
         format_command: FormatCommand = plain_command,
     ) -> None:
-        self.processes = {spec.name: Supervised(spec) for spec in specs}
+        self.processes = {spec.name: Supervised(spec, on_signal=self._probe_now) for spec in specs}
         self._log_directory = log_directory
         self._prober = prober
         self._on_change = on_change
         self._format_command = format_command
         self._tasks: list[asyncio.Task[None]] = []
+        self._next_probes = asyncio.Event()
 
     @property
     def all_healthy(self) -> bool:
@@ -135,6 +139,7 @@ class Supervisor:
                 self._on_change()
                 supervised.exit_status = await process.wait()
             supervised.pid, supervised.healthy = None, False
+            self._probe_now()
             if supervised.exit_status > 0:
                 output = _written_after(began_at, self.log_of(supervised))
                 supervised.problem = problem_of(supervised.spec, output, self._format_command)
@@ -145,21 +150,37 @@ class Supervisor:
             await asyncio.sleep(min(RESTART_DELAY_S_MAX, RESTART_DELAY_S_FIRST * 2 ** max(0, quick_exits - 1)))
 
     async def _keep_probing(self, supervised: Supervised) -> None:
+        loop = asyncio.get_running_loop()
         while True:
+            next_probes = self._next_probes
             healthy = supervised.pid is not None and await self._prober.healthy(supervised.spec)
             if healthy != supervised.healthy:
                 supervised.healthy = healthy
                 supervised.problem = "" if healthy else supervised.problem
                 self._on_change()
-            await asyncio.sleep(PROBE_INTERVAL_S_STEADY if self.all_healthy else PROBE_INTERVAL_S_STARTING)
+                if not healthy:
+                    self._probe_now()
+            interval_s = PROBE_INTERVAL_S_STEADY if self.all_healthy else PROBE_INTERVAL_S_STARTING
+            with contextlib.suppress(TimeoutError):
+                # All probes are due at the same times, so that each process wakes only once for them.
+                async with asyncio.timeout(interval_s - loop.time() % interval_s):
+                    await next_probes.wait()
+
+    def _probe_now(self) -> None:
+        """Probes every process, because the failure of one may affect the others."""
+        due, self._next_probes = self._next_probes, asyncio.Event()
+        due.set()
 
     async def _keep_rotating_logs(self) -> None:
         while True:
-            for process in self.processes.values():
-                # If the disk is full, rotation is retried in the next round.
-                with contextlib.suppress(OSError):
-                    await asyncio.to_thread(_rotate, self.log_of(process))
+            await asyncio.to_thread(self._rotate_logs)
             await asyncio.sleep(LOG_INTERVAL_S)
+
+    def _rotate_logs(self) -> None:
+        for process in self.processes.values():
+            # If the disk is full, rotation is retried in the next round.
+            with contextlib.suppress(OSError):
+                _rotate(self.log_of(process))
 
     def log_of(self, supervised: Supervised) -> Path:
         return self._log_directory / f"{supervised.spec.name}.log"

@@ -26,9 +26,12 @@ sys.exit("last line")
 """
 
 
-class AlwaysHealthy:
+class FakeProber:
+    def __init__(self) -> None:
+        self.unhealthy: set[str] = set()
+
     async def healthy(self, spec: ProcessSpec) -> bool:
-        return True
+        return spec.name not in self.unhealthy
 
 
 class Watched:
@@ -40,7 +43,8 @@ class Watched:
             ProcessSpec(name, (sys.executable, "-c", program), dict(os.environ), 1, "grpc")
             for name, program in programs.items()
         ]
-        self.supervisor = Supervisor(specs, directory, AlwaysHealthy(), self._changed.set)
+        self.prober = FakeProber()
+        self.supervisor = Supervisor(specs, directory, self.prober, self._changed.set)
 
     def __getitem__(self, name: str) -> Supervised:
         return self.supervisor.processes[name]
@@ -69,6 +73,27 @@ async def test_a_killed_process_is_restarted_and_counted(watched: Watched) -> No
     assert watched["second"].restarts == 1
     assert watched["second"].exit_status == -signal.SIGKILL
     assert watched["first"].restarts == 0
+
+
+@pytest.mark.parametrize("cause", ["exit", "signal"])
+async def test_an_exit_or_a_signal_starts_a_round_of_probes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cause: str
+) -> None:
+    monkeypatch.setattr("bookstore.launcher.supervisor.PROBE_INTERVAL_S_STEADY", 1e9)
+    watched = Watched(tmp_path, only=SLEEPER)
+    watched.supervisor.start()
+    try:
+        await watched.until(lambda: watched.supervisor.all_healthy)
+        if cause == "exit":
+            psutil.Process(watched["only"].pid).kill()
+        else:
+            watched.prober.unhealthy.add("only")
+            watched["only"].send_signal(signal.SIGSTOP)
+        await watched.until(lambda: not watched.supervisor.all_healthy)
+        watched.prober.unhealthy.clear()
+        await watched.until(lambda: watched.supervisor.all_healthy)
+    finally:
+        await watched.supervisor.stop()
 
 
 async def test_stop_leaves_no_process(watched: Watched) -> None:
