@@ -17,6 +17,10 @@ MESSAGE_BYTES_MAX = 16 * 1024 * 1024
 _LIMITS = [
     ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
     ("grpc.max_send_message_length", MESSAGE_BYTES_MAX),
+    # Use a fixed flow control window. To size the window itself, gRPC pings every connection that carries data, and
+    # each ping wakes several threads on both sides.
+    ("grpc.http2.bdp_probe", 0),
+    ("grpc.http2.lookahead_bytes", 4 * 1024 * 1024),
 ]
 SERVER_OPTIONS = [
     *_LIMITS,
