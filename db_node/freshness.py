@@ -16,7 +16,9 @@ from utils.raft.errors import RaftError
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 
-INTERVAL_S = 0.5
+INTERVAL_S = 1.0
+# Readers wait for the first sample before they report that they are ready, so it is retried sooner.
+FIRST_INTERVAL_S = 0.25
 RPC_TIMEOUT_S = 1.0
 # At most this many staleness samples can wait for the replica to catch up. When the queue is full, the newest samples
 # are dropped, because they would be the last to become usable.
@@ -47,7 +49,7 @@ class Freshness:
                 # While no primary responds, the staleness bound keeps growing.
                 with contextlib.suppress(RaftError, ServiceError):
                     await self.measure()
-                await asyncio.sleep(INTERVAL_S)
+                await asyncio.sleep(FIRST_INTERVAL_S if self.stale_ms is None else INTERVAL_S)
         finally:
             await asyncio.gather(*(channel.close() for channel in self._channels.values()))
 

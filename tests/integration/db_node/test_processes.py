@@ -87,8 +87,8 @@ async def test_the_catalogue_is_seeded_and_stale_reads_report_their_staleness(tm
         for node_id in NODE_IDS:
             if node_id != survivor:
                 await processes.kill(node_id)
-        await processes.until(lambda status: status.stale_ms >= 2_000)
-        assert ((await client.read_stale("price:Book A", timeout_s=TIMEOUT_S)).stale_ms or 0) >= 2_000
+        await processes.until(lambda status: status.stale_ms >= 3_000)
+        assert ((await client.read_stale("price:Book A", timeout_s=TIMEOUT_S)).stale_ms or 0) >= 3_000
         # DeadlineExceeded is raised if the timeout expires in the middle of an attempt.
         with pytest.raises((Unavailable, DeadlineExceeded)):
             await client.read("price:Book A", timeout_s=1)
