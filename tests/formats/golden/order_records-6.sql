@@ -8,10 +8,12 @@ RETURN coalesce(
         AND (items->0) - 'title' - 'quantity' = '{"unit_price_cents": 1500}',
     false
 );
-CREATE INDEX order_records_by_lab ON order_records (is_lab_order(items, terms), position);
+CREATE INDEX order_records_from_lab ON order_records (position) WHERE is_lab_order(items, terms);
+CREATE INDEX order_records_not_from_lab ON order_records (position) WHERE NOT is_lab_order(items, terms);
 DROP INDEX order_records_to_be_sent;
 CREATE INDEX order_records_to_be_sent ON order_records (position)
     WHERE state = 'approved' AND refund IS NULL AND sent IS NULL AND delivery <> '' AND is_to_be_sent IS NOT FALSE
         AND NOT is_lab_order(items, terms);
 -- The planner needs to know the share of the lab's orders.
+CREATE STATISTICS order_records_lab_share ON (is_lab_order(items, terms)) FROM order_records;
 ANALYZE order_records
