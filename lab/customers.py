@@ -9,16 +9,20 @@ from typing import Any, Final
 import httpx
 import msgspec
 
+from lab.timeline import Timeline
 from lab.timing import now_ms
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import LAB_EDITION, price_key, stock_key
+from utils.domain.lab_orders import LAB_PRICE_CENTS
 from utils.sample_order import order_body
 
+# The name under which the timeline has the customers' events.
+CUSTOMERS: Final = "customers"
 STREAM_INTERVAL_S: Final = 0.2
 # The order stream pauses while this many orders are pending.
 WAITING_MAX: Final = 40
 COPIES: Final = 1_000_000
-PRICE_CENTS: Final = 1500
+PRICE_CENTS: Final = LAB_PRICE_CENTS
 LATEST_SHOWN: Final = 12
 _RETRY_S: Final = 0.3
 _RESPONSE_TIMEOUT_S: Final = 30.0
@@ -51,10 +55,12 @@ class Purchase(msgspec.Struct):
 class Customers:
     """Orders only titles that the lab creates, so that real orders do not affect the lab's checks.
 
-    Calls `on_change` when the summary changes.
+    Calls `on_change` when the summary changes. Notes each "response" to a checkout and each "outcome" on the timeline.
     """
 
-    def __init__(self, orchestrator_url: str, database: DatabaseClient, on_change: Callable[[], None]) -> None:
+    def __init__(
+        self, orchestrator_url: str, database: DatabaseClient, on_change: Callable[[], None], timeline: Timeline
+    ) -> None:
         # Purchases whose outcome is not known yet.
         self.open: list[Purchase] = []
         # Completed purchases whose charge has not been checked yet. `Promises` removes each purchase after checking it.
@@ -70,6 +76,7 @@ class Customers:
         self.edition = f"{LAB_EDITION} {secrets.token_hex(2)}"
         self._database = database
         self._on_change = on_change
+        self._timeline = timeline
         self._shop = httpx.AsyncClient(base_url=orchestrator_url, trust_env=False, timeout=_RESPONSE_TIMEOUT_S)
         self._tasks: set[asyncio.Task[None]] = set()
         self._stream: asyncio.Task[None] | None = None
@@ -151,24 +158,32 @@ class Customers:
         body["creditCard"]["number"] = card
         headers = {"Idempotency-Key": secrets.token_hex(16)}
         while purchase.state == "asking":
-            self._update(purchase, await self._request("POST", "/v2/checkout", headers=headers, json=body))
+            began_ms = now_ms()
+            reply = await self._request("POST", "/v2/checkout", headers=headers, json=body)
+            if reply:
+                fields = {"status": reply["httpStatus"], "order_id": reply.get("orderId", "")}
+                self._note("response", purchase, waited_ms=now_ms() - began_ms, **fields)
+            await self._update(purchase, reply)
         while not purchase.is_completed:
             reply = await self._request("GET", f"/v2/orders/{purchase.order_id}", headers={"Prefer": "wait=10"})
-            self._update(purchase, reply)
+            await self._update(purchase, reply)
+        self._note("outcome", purchase, order_id=purchase.order_id, state=purchase.state)
+
+    def _note(self, what: str, purchase: Purchase, **fields: object) -> None:
+        self._timeline.note(CUSTOMERS, what, purchase=purchase.key, **fields)
 
     async def _request(self, method: str, path: str, **request: Any) -> dict[str, Any]:
-        """Returns the JSON response, or {} after a pause if the request failed and should be retried."""
+        """Returns the JSON response, or {} if there was none."""
         try:
             response = await self._shop.request(method, path, **request)
-            if response.status_code < 500:
-                return dict(response.json(), httpStatus=response.status_code)
+            return dict(response.json(), httpStatus=response.status_code)
         except (httpx.HTTPError, ValueError):
-            pass
-        await asyncio.sleep(_RETRY_S)
-        return {}
+            return {}
 
-    def _update(self, purchase: Purchase, reply: dict[str, Any]) -> None:
-        if not reply:
+    async def _update(self, purchase: Purchase, reply: dict[str, Any]) -> None:
+        """Returns after a pause if the request failed and should be retried."""
+        if not reply or reply["httpStatus"] >= 500:
+            await asyncio.sleep(_RETRY_S)
             return
         error = reply.get("error", {})
         purchase.order_id = reply.get("orderId", purchase.order_id)

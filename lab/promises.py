@@ -9,6 +9,7 @@ import msgspec
 
 from lab.board import Board
 from lab.customers import Customers, Purchase
+from lab.timeline import LAB
 from lab.timing import now_ms
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import STOCK_PREFIX, stock_key
@@ -43,17 +44,34 @@ class Promises:
         self._customers = customers
         self._database = database
         self._payment_address = payment_address
+        self._is_note_wanted = False
         self._charged = self._uncharged = 0
         self._wrongly_charged: list[str] = []
+
+    def note_next_check(self) -> None:
+        """Makes the next check that covers every purchase note "promises checked" on the timeline."""
+        self._is_note_wanted = True
 
     async def run(self) -> None:
         async with contextlib.aclosing(Channel(self._payment_address)) as channel:
             payment = payment_pb2_grpc.PaymentServiceStub(channel)  # type: ignore[arg-type]
             while True:
-                self._board.put("promise lost", self._check_lost())
-                self._board.put("promise stock", await self._check_stock())
-                self._board.put("promise charges", await self._check_charges(payment))
+                await self._check(payment)
                 await asyncio.sleep(INTERVAL_S)
+
+    async def _check(self, payment: Any) -> None:
+        is_due = self._is_note_wanted and all(one.state == "lost" for one in self._customers.open)
+        promises = {
+            "lost": self._check_lost(),
+            "stock": await self._check_stock(),
+            "charges": await self._check_charges(payment),
+        }
+        for name, promise in promises.items():
+            self._board.put(f"promise {name}", promise)
+        if is_due and not any(promise.unknown for promise in promises.values()):
+            self._is_note_wanted = False
+            broken = [name for name, promise in promises.items() if promise.broken]
+            self._board.timeline.note(LAB, "promises checked", orders=self._customers.count, broken=broken)
 
     def _check_lost(self) -> Promise:
         customers = self._customers

@@ -55,8 +55,9 @@ async def run(
     board.put("clusters", {cluster: list(nodes) for cluster, nodes in addresses.nodes.items()})
     database = DatabaseClient(list(addresses.nodes["db_node"].values()))
     shop_url = f"http://{addresses.orchestrator}"
-    customers = Customers(shop_url, database, lambda: board.put("customers", customers.summary()))
+    customers = Customers(shop_url, database, lambda: board.put("customers", customers.summary()), board.timeline)
     board.put("customers", customers.summary())
+    promises = Promises(board, customers, database, addresses.payment)
     watches = [
         board.timeline.run,
         *(
@@ -65,11 +66,11 @@ async def run(
             for node in nodes.items()
         ),
         lambda: watch_queue(board, addresses.nodes["order_queue"].values()),
-        Promises(board, customers, database, addresses.payment).run,
+        promises.run,
         *watches,
     ]
     async with httpx.AsyncClient(base_url=shop_url, trust_env=False) as shop:
-        experiments = Experiments(board, faults, customers, addresses.nodes)
+        experiments = Experiments(board, faults, customers, addresses.nodes, promises)
 
         def leave() -> None:
             experiments.stop()

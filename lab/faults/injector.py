@@ -60,7 +60,7 @@ class Fault(msgspec.Struct, frozen=True):
     effect: str = ""
     # This Unix time is only for display.
     ends_at_ms: int = 0
-    # For DIE_AT and PAUSE_AT, the label of the crash point (see lab/faults/in_process.py).
+    # For DIE_AT and PAUSE_AT, the label of the crash point (see lab/faults/in_process.py). A PARTITION may have one.
     point: str = ""
 
 
@@ -77,7 +77,8 @@ def check(fault: Fault) -> None:
     points = [str(point) for point in in_process.points_of(cluster_of(fault.process))]
     if fault.kind is FaultKind.DISK and not points:
         raise ValueError(f"{fault.process} writes nothing that an order waits for")
-    if (fault.point in points) is not (fault.kind in _AT_POINTS):
+    needs_point = fault.kind in _AT_POINTS or (fault.kind is FaultKind.PARTITION and fault.point != "")
+    if (fault.point in points) is not needs_point:
         raise ValueError(f"{fault.process} has no crash point {fault.point!r}")
 
 
@@ -253,14 +254,29 @@ def _pid(process: Process) -> int:
 def _lose(share: float, *, both_ways: bool) -> _Injection:
     async def lose(process: Process, others: list[Process], run: _Run) -> None:
         pids = [other.pid for other in others if other.pid is not None]
-        with PacketLoss(_pid(process), pids if both_ways else (), share=share) as loss, run.in_effect():
+        is_at_point = bool(run.fault.point)
+        with (
+            PacketLoss(_pid(process), pids if both_ways else (), share=share) as loss,
+            run.in_effect(is_noted=is_at_point),
+        ):
+            if is_at_point:
+                process.send_signal(signal.SIGCONT)
             what = "packets" if share == 1 else f"{share:.0%} of the packets"
-            run.show(f"the kernel drops {what} on {loss.connections} sockets")
+            run.show(f"the kernel drops {what} on {loss.connections} sockets", for_s=run.fault.duration_s)
             while True:
                 await asyncio.sleep(_SPREAD_INTERVAL_S)
                 loss.spread()
 
     return lose
+
+
+async def _partition(process: Process, others: list[Process], run: _Run) -> None:
+    """With a crash point, the process pauses there until its packets are dropped, and then goes on with its order."""
+    async with contextlib.AsyncExitStack() as stack:
+        if run.fault.point:
+            folder = await stack.enter_async_context(_restarted_with_hooks(process, others, run, must_lead=True))
+            await _reach_point(process, folder, signal.SIGSTOP, run)
+        await _lose(1, both_ways=True)(process, others, run)
 
 
 async def _slow_disk(process: Process, others: list[Process], run: _Run) -> None:
@@ -374,7 +390,7 @@ _INJECTIONS: Final[Mapping[FaultKind, _Injection]] = {
     FaultKind.KILL: _kill,
     FaultKind.DOWN: _keep_down,
     FaultKind.PAUSE: _pause,
-    FaultKind.PARTITION: _lose(1, both_ways=True),
+    FaultKind.PARTITION: _partition,
     FaultKind.ONE_WAY_PARTITION: _lose(1, both_ways=False),
     FaultKind.SLOW: _lose(LOST_PACKETS_WHEN_SLOW, both_ways=True),
     FaultKind.DISK: _slow_disk,

@@ -1,49 +1,154 @@
-// The eight experiments, each with a title, a question and an explanation.
+// The experiments column. It shows one step of a run at a time, with the recording paused at the step's last event.
+//
+// Only the steps say what happened in a run (lab/scenarios). The texts below are true of every run.
 
-import { announce, byId, make, post, setText } from "./page.js";
 import { showOrderHistory } from "./order_history.js";
+import { announce, byId, make, post, setText } from "./page.js";
+import { recording } from "./recording.js";
 
+// Each experiment has a title, a question and the theory that answers it.
 const EXPERIMENTS = {
-  "queue-leader": ["Kill the queue's leader while orders flow", "Is an accepted order lost?",
-    "No. An order is accepted only when two of three disks have it, so one of the other two nodes has it, too. Only a node with everything that was accepted can win the election."],
-  "before-decision": ["Let the executor die between the votes and the decision", "Is the customer charged?",
-    "Not by this attempt. Both have voted yes and hold copies and money, but nobody may act without a decision. The next leader makes a new attempt, and there is one charge."],
-  "after-decision": ["Let the executor die just after the decision", "Who knows a decision that was never sent?",
-    "The other executors. The decision is in their logs before it is sent, so the next leader finds it there and sends it to the participants."],
-  "late-leader": ["Pause the executor in the middle of an order and resume it later", "Can two leaders both charge?",
-    "No. Every attempt carries its leader's term. It is a fencing token: payment and the database reject requests from an earlier term than they have seen."],
-  payment: ["Let payment die while it captures", "Does a lost response charge twice?",
-    "No. Payment writes the result to its journal first, so a retried request gets the same confirmation code."],
-  "last-copy": ["Offer the last copy to two customers while the database's primary dies", "Can a book be sold twice?",
-    "No. A reservation is an entry in the database's log. The second one finds the copy taken, whoever is primary."],
-  majority: ["Stop two of three queue nodes, then start one", "Why refuse an order instead of guessing?",
-    "One node alone cannot know whether the other two continue without it. It would accept orders that nobody else has. So it refuses, and accepted orders wait."],
-  "slow-verification": ["Pause fraud detection for three seconds", "How do services agree on an order without a common clock?",
-    "With vector clocks. A service knows what happened before an event from the clock that comes with it. So C waits for D, however long that takes."],
+  "queue-leader": ["Kill the queue's leader while it holds orders", "Is an accepted order lost?",
+    "An order is accepted only when it is on the disks of a majority. A node grants its vote only to a candidate whose log is at least as up to date as its own. Any two majorities overlap, so every later leader has every accepted order."],
+  "before-decision": ["Crash the executor between the votes and the decision", "Who may decide now?",
+    "A participant that has voted to commit may not decide on its own. An attempt without a recorded decision can never commit, so the next leader may safely replace it with a new attempt."],
+  "after-decision": ["Crash the executor just after the decision", "Who knows a decision that was never sent?",
+    "A decision is committed in the executors' log before it is sent, so every later leader has it. With a single coordinator, the participants would be blocked until it recovered."],
+  "late-leader": ["Pause the executor during an order, and resume it later", "Can two leaders both charge?",
+    "A leader may send Decide only after a majority has stored the decision, and a majority that knows a later term stores nothing from an earlier one. Each attempt also carries its term as a fencing token, in case a Prepare arrives late."],
+  payment: ["Crash payment just after it commits", "Does a lost acknowledgement charge twice?",
+    "A coordinator cannot tell a lost request from a lost response, so it repeats Decide. A participant makes its result durable before it responds, and answers a repeated Decide from that record."],
+  "last-copy": ["Kill the database's primary while two want the last copy", "Can a book be sold twice?",
+    "A reservation is an entry in the database's log, and the database votes only when that entry is committed. Every later primary therefore knows that the copy is taken."],
+  majority: ["Kill a majority of the queue, then restart one node", "Why does the remaining node not accept orders?",
+    "A minority cannot tell dead peers from a partition, behind which a majority may continue. So it commits nothing. The shop holds a request for up to 20 seconds in case a leader is elected, and then responds with an error that the customer may retry."],
+  "slow-verification": ["Pause fraud detection for a second", "How do services order events without a common clock?",
+    "Each event waits for a message from the event before it, and that message carries a vector clock. The order of events therefore depends on messages, and not on how long a service takes."],
+  "partitioned-leader": ["Partition the executors' leader during an order", "What becomes of a partitioned leader's entries?",
+    "A leader can append without a majority, but it cannot commit. When logs conflict, the current leader's log wins, and a follower deletes its conflicting entries. Only entries that were never committed can conflict."],
 };
-const STATES = { running: "Running…", done: "Done.", failed: "Not finished." };
-let shown = null;
+const NEEDS_PARTITIONS = "partitioned-leader";
+const prefersStillness = matchMedia("(prefers-reduced-motion: reduce)");
 
-byId("experiments").append(...Object.entries(EXPERIMENTS).map(([name, [what, question, answer]]) =>
-  make("li", {},
-    make("details", { id: `experiment-${name}` },
-      make("summary", {}, what),
-      make("p", {}, make("strong", {}, question)),
-      make("div", { class: "buttons breaks" }, make("button", { type: "button", class: "strong", click: () => post(`experiments/${name}`) }, "Run it")),
-      make("ol", { class: "steps" }),
-      make("p", { class: "answer", hidden: "" }, answer)))));
+// The experiment that the teacher has chosen, the latest run that the lab has reported, and the step that is shown.
+let chosen = "";
+let run = null;
+let place = -1;
 
-export function showExperiment(experiment) {
-  const part = byId(`experiment-${experiment.name}`);
-  if (!part) return;
-  if (shown !== experiment.started_ms) part.open = true;
-  shown = experiment.started_ms;
-  const link = make("button", { type: "button", class: "link", click: () => showOrderHistory(experiment.order_id) }, "Look at the order");
-  part.querySelector(".steps").replaceChildren(
-    ...experiment.steps.map((step) => make("li", {}, step)),
-    ...(experiment.order_id ? [make("li", {}, link)] : []));
-  part.querySelector(".answer").hidden = experiment.state === "running";
-  setText(byId("experiment-state"), STATES[experiment.state]);
-  setText(byId("step"), experiment.steps.at(-1) ?? "");
-  if (experiment.steps.length) announce(experiment.steps.at(-1));
+const button = (id, text, click, style = false) => make("button", { type: "button", id, class: style, click }, text);
+const view = {
+  list: make("ol", { id: "experiment-list" }, ...Object.entries(EXPERIMENTS).map(([name, [title]]) =>
+    make("li", {}, button(`experiment-${name}`, title, () => choose(name), "link")))),
+  limits: make("p", { class: "limits" }),
+  close: button("experiment-close", "‹ All experiments", () => choose(""), "link"),
+  title: make("h3", { tabindex: "-1" }),
+  question: make("p", { class: "question" }),
+  start: button("experiment-run", "Run it", () => post(`experiments/${chosen}`)),
+  state: make("span", { id: "experiment-state", class: "hint" }),
+  failure: make("p", { id: "experiment-failure", role: "alert" }),
+  back: button("experiment-back", "Back", () => move(-1)),
+  next: button("experiment-next", "Next", () => move(1), "strong"),
+  count: make("span", { id: "experiment-count", class: "hint" }),
+  step: make("p", { id: "experiment-step" }),
+  unrecorded: make("p", { class: "hint" }, "This page did not record the run, so it cannot show the step."),
+  order: button("experiment-order", "Show the order's diagram", () => showOrderHistory(run.order_id), "link"),
+  theory: make("p", {}),
+};
+view.steps = make("div", {}, make("div", { class: "controls" }, view.back, view.count, view.next), view.step, view.unrecorded);
+view.ending = make("div", { id: "experiment-theory" }, make("h4", {}, "In general"), view.theory);
+view.chosen = make("div", { class: "chosen" }, view.close, view.title, view.question,
+  make("div", { class: "controls breaks" }, view.start, view.state), view.failure, view.steps, view.order, view.ending);
+byId("experiments").append(make("h2", {}, "Experiments"), view.limits, view.list, view.chosen);
+render();
+recording.onFrame(() => {
+  // A new connection starts a new recording, in which the steps' numbers may mean other events.
+  if (run && !recording.entries.length) {
+    [run, place] = [null, -1];
+    render();
+  }
+  // A step can arrive before its events do.
+  showFirstStep();
+});
+
+export function showExperiment(progress) {
+  const isNew = progress.started_ms !== run?.started_ms;
+  // A page that opens after a run has ended does not have that run's events.
+  if (!run && progress.state !== "running" && !isRecorded(progress.first_event)) return;
+  run = progress;
+  if (isNew) {
+    chosen = run.name;
+    recording.hold(run.first_event);
+  }
+  if (isNew || (place >= 0 && !run.steps.length)) {
+    place = -1;
+    recording.goLive();
+  }
+  showFirstStep();
+  render();
+}
+
+/** `reasons` maps each fault that this operating system lacks to an explanation. */
+export function showUnavailableExperiments(reasons) {
+  const choice = byId(`experiment-${NEEDS_PARTITIONS}`);
+  choice.disabled = Boolean(reasons.cut);
+  setText(choice, EXPERIMENTS[NEEDS_PARTITIONS][0] + (reasons.cut ? ` (unavailable: ${reasons.cut})` : ""));
+}
+
+function choose(name) {
+  const previous = chosen;
+  chosen = name;
+  place = -1;
+  if (previous === run?.name) recording.goLive();
+  showFirstStep();
+  render();
+  (name ? view.title : byId(`experiment-${previous}`)).focus();
+}
+
+function showFirstStep() {
+  if (place < 0 && chosen === run?.name) move(1);
+}
+
+function isRecorded(number) {
+  return recording.entries[recording.placeOf(number)]?.event.number === number;
+}
+
+function move(direction) {
+  const step = run.steps[place + direction];
+  if (!step || !(step.events.at(-1) <= recording.newest?.event.number)) return;
+  place += direction;
+  render();
+  announce(step.text);
+  if (!view.unrecorded.hidden) return;
+  if (place === 0) recording.showAt(step.events[0]);
+  if (direction < 0 || prefersStillness.matches) recording.showAt(step.events.at(-1));
+  else recording.playTo(step.events.at(-1));
+}
+
+function render() {
+  view.list.hidden = Boolean(chosen);
+  view.chosen.hidden = !chosen;
+  if (!chosen) return;
+  const [title, question, theory] = EXPERIMENTS[chosen];
+  const { state = "", steps = [], failure = "", order_id = "" } = run?.name === chosen ? run : {};
+  const isRunning = state === "running";
+  const isAtEnd = !isRunning && place === steps.length - 1;
+  setText(view.title, `${Object.keys(EXPERIMENTS).indexOf(chosen) + 1}. ${title}`);
+  setText(view.question, question);
+  setText(view.theory, theory);
+  setText(view.start, state ? "Run it again" : "Run it");
+  view.start.className = state ? "" : "strong";
+  setText(view.state, { running: steps.length ? "Running…" : "Preparing…", done: "Done.", failed: "Failed." }[state] ?? "");
+  setText(view.failure, failure && isRunning ? `${failure} The experiment starts again.` : failure);
+  view.failure.hidden = !failure;
+  view.steps.hidden = !steps[place];
+  view.order.hidden = !isAtEnd || !order_id;
+  // A lab that may not inject faults can only explain its experiments.
+  view.ending.hidden = !(isAtEnd && state === "done") && !view.limits.textContent;
+  if (!steps[place]) return;
+  setText(view.step, steps[place].text);
+  setText(view.count, `Step ${place + 1}${isRunning ? "" : ` of ${steps.length}`}`);
+  view.unrecorded.hidden = isRecorded(run.first_event) && isRecorded(steps[place].events.at(-1));
+  // Unlike `disabled`, this keeps the keyboard focus on the button.
+  view.back.ariaDisabled = place === 0;
+  view.next.ariaDisabled = place === steps.length - 1;
 }

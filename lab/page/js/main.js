@@ -3,7 +3,7 @@
 import { drawClusters, showClusters } from "./clusters.js";
 import { drawOrders, showCustomers } from "./customers.js";
 import { drawEvents } from "./event_list.js";
-import { showExperiment } from "./experiments.js";
+import { showExperiment, showUnavailableExperiments } from "./experiments.js";
 import { drawMessages } from "./messages.js";
 import { byId, post, setText } from "./page.js";
 import { drawPlayback } from "./playback.js";
@@ -13,7 +13,10 @@ import { recording } from "./recording.js";
 
 const VIEWS = {
   limits: showLimits,
-  unavailable: showUnavailable,
+  unavailable(reasons) {
+    showUnavailable(reasons);
+    showUnavailableExperiments(reasons);
+  },
   processes: showProcesses,
   faults: showFaults,
   customers: showCustomers,

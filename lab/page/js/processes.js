@@ -44,8 +44,6 @@ export function showLimits(value) {
   limits = value;
   for (const part of document.querySelectorAll(".breaks")) part.hidden = Boolean(limits);
   for (const part of document.querySelectorAll(".limits")) setText(part, limits);
-  // The experiments cannot be run, so show their explanations right away.
-  if (limits) for (const answer of document.querySelectorAll(".answer")) answer.hidden = false;
 }
 
 /** Disables the faults that the bookstore's operating system cannot cause. `reasons` has one reason for each fault. */

@@ -1,0 +1,207 @@
+"""The experiments that interrupt two-phase commit at a crash point."""
+
+from dataclasses import dataclass
+from typing import Final
+
+from lab.customers import Purchase
+from lab.faults.injector import FaultKind
+from lab.scenarios.events import Event, happened, received, sent, state
+from lab.scenarios.run import Run, short
+from utils.topology import PAYMENT
+
+EXECUTORS: Final = "order_executor"
+_PARTICIPANTS: Final = ("database", "payment")
+
+
+@dataclass(frozen=True)
+class _Interrupted:
+    """An order whose coordinator `leader` had both votes in `term` when the fault began."""
+
+    purchase: Purchase
+    leader: str
+    term: int
+    fault: Event
+
+
+async def before_decision(run: Run) -> None:
+    order = await _interrupt(run, FaultKind.DIE_AT, "before")
+    exited = await run.expect("the crash", happened("exited", order.leader), after=order.fault)
+    run.tell(
+        f"{order.leader} crashes before it has recorded a decision. Both participants are in doubt.",
+        order.fault,
+        exited,
+    )
+    await _new_attempt(run, order)
+
+
+async def after_decision(run: Run) -> None:
+    order = await _interrupt(run, FaultKind.DIE_AT, "after")
+    exited = await run.expect("the crash", happened("exited", order.leader), after=order.fault)
+    outcome = await run.outcome(order.purchase)
+    decision = {"order_id": run.order_id, "epoch": order.term, "commit": True}
+    found = run.last("the next leader to find the decision", happened("decision found", **decision))
+    run.require("no Decide before the crash", not run.seen(sent("Decide", **decision), before=exited))
+    run.tell(
+        f"{order.leader} records the decision to commit in the executors' log, and crashes before it sends Decide.",
+        order.fault,
+        exited,
+    )
+    successor = found["node"]
+    leads = run.last(f"{successor} to lead", state(successor, role="leader"), before=found)
+    run.tell_election(EXECUTORS, successor, leads["term"], after=order.fault)
+    run.require("no second attempt", not run.seen(sent("Prepare", order_id=run.order_id), after=exited))
+    run.tell(
+        f"{successor} finds the decision of term {order.term} in its log. It sends Decide, and asks for no new votes.",
+        found,
+        *(
+            run.last(f"Decide to {name}", sent("Decide", successor, participant=name, **decision))
+            for name in _PARTICIPANTS
+        ),
+    )
+    _tell_commit(run, order.term, outcome)
+
+
+async def late_leader(run: Run) -> None:
+    order = await _interrupt(run, FaultKind.PAUSE_AT, "before")
+    run.tell(f"{order.leader} is paused before it has recorded a decision. It still believes it leads.", order.fault)
+    decided = await _new_attempt(run, order)
+    committed = run.state_of(decided["node"])["commit_index"]
+    resumed = await run.heal(order.leader)
+    follows = await run.expect(
+        f"{order.leader} to learn of the new term",
+        state(order.leader, role="follower", term_above=order.term),
+        after=resumed,
+    )
+    run.tell(f"{order.leader} resumes, learns of term {follows['term']}, and is a follower.", resumed, follows)
+    await _tell_stale_attempt(run, order, committed, resumed)
+
+
+async def partitioned_leader(run: Run) -> None:
+    order = await _interrupt(run, FaultKind.PARTITION, "before")
+    leader, term = order.leader, order.term
+    run.tell(f"{leader} is partitioned from all other processes, before it has recorded a decision.", order.fault)
+    steps_down = await run.expect(f"{leader} to step down", state(leader, role="follower"), after=order.fault)
+    what = f"{leader} to append an entry that cannot commit"
+    appended = run.last(what, state(leader, role="leader", term=term), after=order.fault, before=steps_down)
+    index = appended["last_index"]
+    run.require(what, steps_down["term"] == term and appended["commit_index"] < index)
+    run.tell(
+        f"{leader} appends entry {index} in term {term}. No follower receives it, so it cannot be committed.", appended
+    )
+    run.tell(f"{leader} hears from no majority, and steps down in term {term}.", steps_down)
+    decided = await _new_attempt(run, order)
+    successor = run.state_of(decided["node"])
+    healed = await run.heal(leader)
+    truncated = await run.expect(f"the repair of {leader}'s log", happened("log truncated", leader), after=healed)
+    run.require(what, truncated["fields"]["first_index"] <= index <= truncated["fields"]["last_index"])
+    repaired = await run.expect(f"{leader} to follow", state(leader, term_above=term), after=truncated)
+    run.tell(
+        f"The partition ends. Entry {index} of {leader} conflicts with the new leader's log, and is replaced.",
+        healed,
+        truncated,
+        repaired,
+    )
+    await _tell_stale_attempt(run, order, successor["commit_index"], healed)
+
+
+async def payment(run: Run) -> None:
+    await run.arm(FaultKind.DIE_AT, PAYMENT, "payment-decide-after-service")
+    purchase, crash = await run.order_until_fault(PAYMENT)
+    exited = await run.expect("the crash", happened("exited", PAYMENT), after=crash)
+    of_order = {"order_id": run.order_id, "participant": "payment"}
+    decide = run.last("payment to get Decide", received("Decide", commit=True, **of_order), before=crash)
+    term = decide["fields"]["epoch"]
+    run.tell(
+        f"{decide['peer']} has decided to commit order {short(run.order_id)} in term {term}. Payment receives Decide.",
+        decide,
+    )
+    committed = run.last("payment to commit", sent("Acknowledgement", epoch=term, done=True, **of_order), before=crash)
+    again = await run.expect("a repeated Decide", sent("Decide", **of_order), after=exited)
+    is_lost = not run.seen(received("Acknowledgement", epoch=term, **of_order), after=decide, before=again)
+    run.require("the acknowledgement to be lost", is_lost)
+    run.tell("Payment commits, and crashes before its acknowledgement leaves.", committed, crash, exited)
+    run.tell(f"{again['node']} has no acknowledgement from payment, and repeats Decide.", again)
+    await run.heal(PAYMENT)
+    outcome = await run.outcome(purchase)
+    run.tell(
+        "Payment has restarted. It receives the same Decide a second time, and acknowledges it.",
+        run.last("the second Decide", received("Decide", epoch=term, **of_order), after=exited),
+        run.last("its acknowledgement", sent("Acknowledgement", done=True, **of_order), after=exited),
+    )
+    _tell_commit(run, term, outcome)
+
+
+async def _interrupt(run: Run, kind: FaultKind, moment: str) -> _Interrupted:
+    """Injects the fault into the executors' leader, "before" or "after" it records an order's decision."""
+    leader = (await run.leader(EXECUTORS))["node"]
+    await run.arm(kind, leader, f"log-record-{moment}-executor")
+    purchase, fault = await run.order_until_fault(leader)
+    prepare = run.last(f"{leader} to send Prepare", sent("Prepare", leader, order_id=run.order_id), before=fault)
+    term = prepare["fields"]["epoch"]
+    prepares, votes = _voting(run, prepare, before=fault)
+    run.tell(
+        f"{leader} leads the executors in term {term}. It sends Prepare for order {short(run.order_id)} to the "
+        "database and to payment.",
+        *prepares,
+    )
+    run.tell(f"The database and payment both vote to commit the attempt of term {term}.", *votes)
+    return _Interrupted(purchase, leader, term, fault)
+
+
+def _voting(run: Run, attempt: Event, *, before: Event) -> tuple[list[Event], list[Event]]:
+    """Returns the Prepares and the votes to commit of the attempt that a coordinator's event names."""
+    node, fields = attempt["node"], {name: attempt["fields"][name] for name in ("order_id", "epoch", "attempt")}
+    prepares, votes = [], []
+    for name in _PARTICIPANTS:
+        what = f"{name} to vote to commit"
+        votes.append(run.last(what, received("Vote", node, participant=name, vote="commit", **fields), before=before))
+        prepares.append(run.last(what, sent("Prepare", node, participant=name, **fields), before=votes[-1]))
+    return prepares, votes
+
+
+async def _new_attempt(run: Run, order: _Interrupted) -> Event:
+    """Tells how a successor completes the undecided order. Returns the event of its decision."""
+    outcome = await run.outcome(order.purchase)
+    decided = run.last("a new leader to decide", happened("decided", order_id=run.order_id, commit=True))
+    successor, term = decided["node"], decided["fields"]["epoch"]
+    run.require("a decision in a later term", term > order.term)
+    run.tell_election(EXECUTORS, successor, term, after=order.fault)
+    prepares, votes = _voting(run, decided, before=decided)
+    run.tell(
+        f"{successor} has no decision for the order in its log. It makes a new attempt in term {term}, and both "
+        "participants vote to commit again.",
+        *prepares,
+        *votes,
+    )
+    run.tell(f"{successor} records the decision to commit the attempt of term {term}.", decided)
+    _tell_commit(run, term, outcome)
+    return decided
+
+
+def _tell_commit(run: Run, term: int, outcome: Event) -> None:
+    commits = run.seen(received("Decide", order_id=run.order_id, commit=True))
+    run.require("a commit of one attempt only", {commit["fields"]["epoch"] for commit in commits} == {term})
+    run.require("the order to be approved", outcome["fields"]["state"] == "approved")
+    done = {"order_id": run.order_id, "epoch": term, "done": True}
+    run.tell(
+        f"Both participants have committed the attempt of term {term}, and no other. The order is approved.",
+        *(run.last(f"{name} to commit", sent("Acknowledgement", participant=name, **done)) for name in _PARTICIPANTS),
+        outcome,
+    )
+
+
+async def _tell_stale_attempt(run: Run, order: _Interrupted, committed: int, healed: Event) -> None:
+    """Waits until the old leader has committed up to index `committed`, which includes its successor's decision."""
+    is_its_state = state(order.leader)
+    caught_up = await run.expect(
+        f"{order.leader} to catch up",
+        lambda event: is_its_state(event) and event.get("commit_index", 0) >= committed,
+        after=healed,
+    )
+    stale = {"order_id": run.order_id, "epoch": order.term}
+    is_decided = run.seen(happened("decided", **stale)) or run.seen(sent("Decide", order.leader, **stale))
+    run.require(f"no decision in term {order.term}", not is_decided)
+    run.tell(
+        f"{order.leader} has caught up. It could not record a decision in term {order.term}, so it never sent Decide.",
+        caught_up,
+    )

@@ -1,0 +1,194 @@
+"""One run of an experiment: it injects faults, waits for recorded events, and tells only what those events show."""
+
+import asyncio
+from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import Final
+
+import msgspec
+
+from lab.customers import CUSTOMERS, Customers, Purchase
+from lab.faults.injector import DURATION_S_MAX, Fault, FaultKind, Faults
+from lab.scenarios.events import Condition, Event, either, happened, received, sent, state
+from lab.timeline import Timeline
+
+# A restart on a busy machine is the slowest thing that a run waits for.
+WAIT_S_MAX: Final = 50.0
+_FAULT_IS_OVER: Final = either(happened("fault ended"), happened("fault failed"))
+
+
+class Step(msgspec.Struct, frozen=True):
+    """`events` are the numbers of the events that prove `text`, in ascending order."""
+
+    text: str
+    events: tuple[int, ...]
+
+
+class NotObserved(Exception):
+    """The run did not go as the experiment expects. The message says what it expected."""
+
+
+class Disturbed(NotObserved):
+    """The run took another course, for example because of an election on a busy machine. A new run may succeed."""
+
+
+class Run:
+    """Calls `on_change` when `steps` or `order_id` changes. A `what` argument completes the sentence "Expected …"."""
+
+    def __init__(
+        self,
+        timeline: Timeline,
+        faults: Faults,
+        customers: Customers,
+        clusters: Mapping[str, Collection[str]],
+        on_change: Callable[["Run"], None],
+    ) -> None:
+        self.customers = customers
+        self.clusters = clusters
+        self.steps: list[Step] = []
+        # The order whose event history illustrates the experiment.
+        self.order_id = ""
+        self.began_after = timeline.number
+        self._timeline = timeline
+        self._faults = faults
+        self._on_change = on_change
+        # For each process whose fault must last: the number of the last event before the fault.
+        self._faulty: dict[str, int] = {}
+
+    def tell(self, text: str, first: Event, *others: Event) -> None:
+        self.steps.append(Step(text, tuple(sorted({event["number"] for event in (first, *others)}))))
+        self._on_change(self)
+
+    async def expect(self, what: str, condition: Condition, *, after: Event | None = None) -> Event:
+        """Waits for the first matching event of this run, or the first one past `after`. Raises NotObserved."""
+
+        def ends_a_fault(event: Event) -> bool:
+            return _FAULT_IS_OVER(event) and event["number"] > self._faulty.get(event["node"], event["number"])
+
+        try:
+            async with asyncio.timeout(WAIT_S_MAX):
+                event = await self._timeline.first(either(condition, ends_a_fault), after=self._number(after))
+        except TimeoutError:
+            raise NotObserved(f"Expected {what}, but it did not happen within {WAIT_S_MAX:.0f} s.") from None
+        if not condition(event):
+            why = f": {why}" if (why := event["fields"].get("why")) else ""
+            raise Disturbed(f"Expected {what}, but the fault of {event['node']} ended first{why}.")
+        return event
+
+    def seen(self, condition: Condition, *, after: Event | None = None, before: Event | None = None) -> list[Event]:
+        """Returns the matching events that this run has recorded so far."""
+        low, high = self._number(after), before["number"] if before else self._timeline.number + 1
+        # An empty result must mean that nothing happened, and not that the timeline has dropped the events.
+        self.require("the recording to hold the whole run", self._timeline.events[0]["number"] <= low + 1)
+        return [event for event in self._timeline.events if low < event["number"] < high and condition(event)]
+
+    def last(
+        self, what: str, condition: Condition, *, after: Event | None = None, before: Event | None = None
+    ) -> Event:
+        """Returns the last of the events that `seen` returns. Raises Disturbed if there is none."""
+        events = self.seen(condition, after=after, before=before)
+        self.require(what, events)
+        return events[-1]
+
+    def require(self, what: str, is_so: object) -> None:
+        if not is_so:
+            raise Disturbed(f"Expected {what}, but the recording shows otherwise.")
+
+    def state_of(self, node: str) -> Event:
+        return self._timeline.states[node]
+
+    async def leader(self, cluster: str) -> Event:
+        """Returns the state of the cluster's leader. If two nodes claim to lead, the one with the higher term does."""
+        leads = state(self.clusters[cluster], role="leader")
+        if leaders := [event for event in self._timeline.states.values() if leads(event)]:
+            return max(leaders, key=lambda event: event["term"])
+        return await self.expect(f"a leader of {cluster}", leads, after={"number": self._timeline.number})
+
+    async def inject(self, kind: FaultKind, process: str, duration_s: float = DURATION_S_MAX) -> Event:
+        """Returns when the fault has taken effect. It must last until `heal` or `let_expire` is called."""
+        what = "exited" if kind is FaultKind.DOWN else "fault began"
+        return await self._begin(Fault(kind, process, duration_s), f"the fault of {process} to take effect", what)
+
+    async def arm(self, kind: FaultKind, process: str, point: str) -> Event:
+        """Returns when the process has been restarted with the crash point, and leads its cluster if it has one."""
+        fault = Fault(kind, process, DURATION_S_MAX, point=point)
+        return await self._begin(fault, f"{process} to restart with a crash point", "fault armed")
+
+    async def heal(self, process: str) -> Event:
+        self._faults.heal(process)
+        return await self.let_expire(process)
+
+    async def heal_all(self) -> None:
+        for process in list(self._faulty):
+            await self.heal(process)
+
+    async def let_expire(self, process: str) -> Event:
+        after = {"number": self._faulty.pop(process)}
+        return await self.expect(f"the fault of {process} to end", happened("fault ended", process), after=after)
+
+    async def accepted(self, purchase: Purchase) -> Event:
+        """Returns the response that told the customer the order's id."""
+        accepts = happened("response", CUSTOMERS, purchase=purchase.key, status=200)
+        return await self.expect("the shop to accept the order", either(accepts, _outcome(purchase)))
+
+    async def outcome(self, purchase: Purchase) -> Event:
+        return await self.expect("the order to complete", _outcome(purchase))
+
+    async def order_until_fault(self, process: str) -> tuple[Purchase, Event]:
+        """Places an order, and returns it with the event at which it has triggered the armed fault."""
+        purchase = await self.customers.order()
+        await self.accepted(purchase)
+        self.order_id = purchase.order_id
+        what, begins = f"the order to reach the crash point of {process}", happened("fault began", process)
+        event = await self.expect(what, either(begins, _outcome(purchase)))
+        self.require(what, begins(event))
+        return purchase, event
+
+    def tell_election(self, cluster: str, winner: str, term: int, *, after: Event) -> None:
+        nodes = self.clusters[cluster]
+        what = f"{winner} to win the election of term {term} after the fault"
+        leads = self.seen(state(winner, role="leader", term=term), after=after)
+        self.require(what, leads)
+        won = leads[0]
+        if not won.get("voted_for"):
+            # Bully and etcd report no votes.
+            self.tell(f"{winner} is the new leader.", won)
+            return
+        request = self.last(what, sent("RequestVote", winner, term=term), after=after, before=won)
+        pre_vote = self.last(what, sent("PreVote", winner, term=term), after=after, before=request)
+        self.tell(
+            f"The election timer of {winner} runs out. After a pre-vote, it is a candidate in term {term} and sends "
+            "RequestVote.",
+            pre_vote,
+            request,
+        )
+        grants = self.seen(received("RequestVoteResponse", winner, term=term, granted=True), after=request, before=won)
+        voters = sorted({grant["peer"] for grant in grants})
+        self.require(what, voters)
+        self.tell(
+            f"{winner} has its own vote and that of {listed(voters)}. With {len(voters) + 1} of {len(nodes)} votes, it "
+            f"is the leader of term {term}.",
+            *grants,
+            won,
+        )
+
+    async def _begin(self, fault: Fault, what: str, event: str) -> Event:
+        after = self._faulty[fault.process] = self._timeline.number
+        self._faults.begin(fault)
+        return await self.expect(what, happened(event, fault.process), after={"number": after})
+
+    def _number(self, after: Event | None) -> int:
+        return self.began_after if after is None else int(after["number"])
+
+
+def listed(names: Iterable[str]) -> str:
+    *others, last = names
+    return f"{', '.join(others)} and {last}" if others else last
+
+
+def short(order_id: str) -> str:
+    """Returns the start of an order's id, as the page shows it."""
+    return order_id[:8]
+
+
+def _outcome(purchase: Purchase) -> Condition:
+    return happened("outcome", CUSTOMERS, purchase=purchase.key)

@@ -1,0 +1,82 @@
+"""Tests how an experiment fails or starts again when it does not observe what it expects."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from lab.board import Board
+from lab.experiments import RUNS_MAX, Experiments
+from lab.faults.injector import Faults
+from lab.scenarios import run as run_module
+from lab.scenarios.events import happened
+from lab.scenarios.run import Run
+
+
+class Lab:
+    """Has a real timeline, but no processes and no orders."""
+
+    def __init__(self) -> None:
+        self.board = Board()
+        self.note = self.board.timeline.note
+        self.runs = 0
+
+    async def run(self, scenario: Callable[[Run], Awaitable[None]], *, broken: tuple[str, ...] = ()) -> dict[str, Any]:
+        """Returns the experiment's last report."""
+
+        async def counted(run: Run) -> None:
+            self.runs += 1
+            self.note("node", "started")
+            await scenario(run)
+
+        timeline = self.board.timeline
+        customers: Any = SimpleNamespace(open=[], stop_stream=lambda: None, order=lambda: asyncio.sleep(0))
+        promises: Any = SimpleNamespace(note_next_check=lambda: self.note("lab", "promises checked", broken=broken))
+        experiments = Experiments(self.board, Faults({}, lambda: None, timeline), customers, {}, promises)
+        experiments.actions["test"] = counted
+        experiments.start("test")
+        return await anext(
+            parts["experiment"]
+            async for parts in self.board.changes()
+            if parts.get("experiment", {}).get("state") in ("done", "failed")
+        )
+
+
+async def tell_the_start(run: Run) -> None:
+    run.tell("It starts.", await run.expect("a start", happened("started")))
+
+
+async def test_an_event_that_never_comes_fails_the_experiment_and_is_not_told(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def scenario(run: Run) -> None:
+        await tell_the_start(run)
+        monkeypatch.setattr(run_module, "WAIT_S_MAX", 0)
+        run.tell("It exits.", await run.expect("an exit", happened("exited")))
+
+    lab = Lab()
+    lab.note("node", "exited")
+    report = await lab.run(scenario)
+    assert (report["state"], lab.runs) == ("failed", 1)
+    assert report["failure"].startswith("Expected an exit")
+    assert report["steps"] == ({"text": "It starts.", "events": (2,)},)
+
+
+@pytest.mark.parametrize(("disturbed", "state"), [(RUNS_MAX - 1, "done"), (RUNS_MAX, "failed")])
+async def test_a_disturbed_run_is_repeated_a_few_times_and_only_the_last_is_told(disturbed: int, state: str) -> None:
+    async def scenario(run: Run) -> None:
+        await tell_the_start(run)
+        run.require("a calm run", lab.runs > disturbed)
+
+    lab = Lab()
+    report = await lab.run(scenario)
+    assert (report["state"], lab.runs) == (state, RUNS_MAX)
+    assert [step["events"] for step in report["steps"] if step["text"] == "It starts."] == [(RUNS_MAX,)]
+    assert ("a calm run" in report["failure"]) is (state == "failed")
+
+
+async def test_a_broken_promise_fails_the_experiment_without_another_run() -> None:
+    lab = Lab()
+    report = await lab.run(tell_the_start, broken=("charges",))
+    assert (report["state"], lab.runs, len(report["steps"])) == ("failed", 1, 1)
+    assert "charges" in report["failure"]
