@@ -11,7 +11,7 @@ from lab.customers import Customers
 from lab.faults.injector import FaultKind, Faults, unavailable_faults
 from lab.promises import Promises
 from lab.scenarios import commit, services
-from lab.scenarios.events import happened
+from lab.scenarios.events import either, happened, state
 from lab.scenarios.run import Disturbed, NotObserved, Run, Step, listed
 from lab.timing import now_ms
 from utils.rpc.errors import ServiceError
@@ -113,6 +113,11 @@ class Experiments:
         self._customers.stop_stream()
         await self._faults.end()
         run = self._new_run()
+        is_restart = either(happened("exited"), happened("started"))
+        for event in filter(is_restart, self._timeline.present()):
+            node = event["node"]
+            if node in self._timeline.states and self._timeline.states[node]["number"] < event["number"]:
+                await run.expect(f"{node} to recover", state(node), after=event)
         # This order shows that the shop works. It also stocks the lab's title, which is a write to the database.
         await self._customers.order()
         for purchase in list(self._customers.open):
