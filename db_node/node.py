@@ -21,7 +21,6 @@ from utils.observe.logging import get_logger
 from utils.pb.database_pb2_grpc import add_DatabaseServiceServicer_to_server
 from utils.pb.decision_log_pb2_grpc import add_DecisionLogServiceServicer_to_server
 from utils.raft.consensus import Consensus
-from utils.raft.core.ready import RaftRole
 from utils.raft.errors import RaftError
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.server import RpcServer
@@ -51,7 +50,7 @@ class DatabaseNode:
         decisions = DecisionLogServicer(self.consensus, self.machine)
         add_DecisionLogServiceServicer_to_server(decisions, self._server)  # type: ignore[arg-type]
         participant = ReplicatedParticipant(self.consensus, self.machine)
-        ParticipantServicer(participant, DATABASE, lambda: self.consensus.status.role is RaftRole.LEADER).add_to(
+        ParticipantServicer(participant, DATABASE, lambda: self.consensus.status.leader_id == config.node_id).add_to(
             self._server
         )
         BackupServicer(partial(capture_machine, self.consensus, self.machine)).add_to(self._server)
