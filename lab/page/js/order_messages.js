@@ -22,11 +22,14 @@ export function reports(recorded, { host, event, attempt }) {
 
 /**
  * `events` are the rows with clocks. A returned row may have:
- * `causes`, the row at which its message arrives; `follows`, the row at which its message was sent;
+ * `causes`, the row at which its message arrives; `follows`, the row at which its message was first sent (and `via`);
  * `lostTo`, the host at which its message did not arrive; and `repeats`, the event that it reports again.
  */
 export function messageRows(recorded, events, isCompleted) {
-  const receipts = new Map(recorded.filter((event) => event.kind === "received").map((event) => [event.sent, event]));
+  const receiptsOf = (sent) => recorded.filter((event) => event.sent === sent.number);
+  // A follower receives a request too, but only redirects it.
+  const isAnswered = (receipt) =>
+    recorded.some((event) => event.number > receipt.number && event.node === receipt.node && isMessage(event, "sent", RESPONSES[receipt.message]) && isSameExchange(event, receipt));
   const lost = isCompleted ? "does not arrive" : "has not arrived";
   const effectOf = (message, request) =>
     events.find((event) => event.host === message.fields.participant && EFFECTS[request].includes(event.event) && isSameAttempt(event.attempt, attemptOf(message)));
@@ -42,25 +45,27 @@ export function messageRows(recorded, events, isCompleted) {
 
   function request(sent) {
     const { message, node, fields: { participant } } = sent;
-    const receipt = receipts.get(sent.number);
     const isRepeat = recorded.some((other) => other.number < sent.number && isMessage(other, "sent", message) && isSameExchange(other, sent));
     const isInherited = message === "Decide" && recorded.some((other) => other.what === "decision found" && other.node === node && other.number < sent.number);
     const text = `${node} ${isRepeat ? "repeats" : "sends"} ${message} to ${participant}`;
-    if (!receipt) return addOrCount(sent, `${text}; it ${lost}`, { lostTo: participant });
-    if (!isRepeat && !isInherited) return;
+    if (!receiptsOf(sent).length) return addOrCount(sent, `${text}; it ${lost}`, { lostTo: participant });
+    const row = isRepeat || isInherited ? rowAt(sent, text, { participant }) : undefined;
+    if (row) rows.push(row);
     const effect = effectOf(sent, message);
-    const row = rowAt(sent, text, { participant });
-    rows.push(row);
-    if (effect && effect.place > receipt.number) row.causes = effect;
-    else {
-      row.causes = rowAt(receipt, `${receipt.node} receives it${effect ? `, and has already ${effect.event === "busy" ? "been busy" : effect.event}` : ""}`, { participant, repeats: effect });
-      rows.push(row.causes);
+    // The channel repeats a call whose connection breaks, so one recorded request can arrive several times.
+    for (const receipt of receiptsOf(sent).filter(isAnswered)) {
+      if (effect?.place < receipt.number) {
+        const origin = row ?? (message === "Decide" ? decided : events.find((event) => event.event === "prepare" && isSameAttempt(event.attempt, attemptOf(sent))));
+        const already = effect.event === "busy" ? "was busy before" : `has already ${effect.event}`;
+        rows.push(rowAt(receipt, `${receipt.node} receives ${message} again, and ${already}`, { participant, follows: origin, via: EXECUTOR, repeats: effect }));
+      } else if (row && effect) row.causes = effect;
+      else if (row) rows.push(rowAt(receipt, `${receipt.node} receives ${message}`, { participant, follows: row }));
     }
   }
 
   function response(sent, toRequest) {
     const { message, node, fields: { participant } } = sent;
-    const receipt = receipts.get(sent.number);
+    const [receipt] = receiptsOf(sent);
     const effect = effectOf(sent, toRequest);
     if (!receipt) addOrCount(sent, `The ${message} from ${node} ${lost}`, { lostTo: EXECUTOR });
     // The votes of the decided attempt already have their arrows to the decision.

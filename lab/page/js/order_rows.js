@@ -5,7 +5,7 @@
 
 import { faultRows } from "./order_faults.js";
 import { isMessage, messageRows, reports } from "./order_messages.js";
-import { EXECUTOR, HOSTS, QUEUE, STEPS, VERIFIERS, attemptNamer, attemptOf, eventText, isSameAttempt } from "./order_words.js";
+import { EXECUTOR, HOSTS, QUEUE, VERIFICATION, VERIFIERS, attemptNamer, attemptOf, eventText, hostOf, isSameAttempt } from "./order_words.js";
 import { seconds } from "./page.js";
 import { causalPairs, inCausalOrder, relation } from "./vector_clocks.js";
 
@@ -25,7 +25,7 @@ export function orderDiagram(trace, recorded) {
   for (const attempt of attempts) attempt.leader = events.find((event) => isPrepareOf(event, attempt))?.node;
 
   const messages = messageRows(recorded, events, trace.queue.ended);
-  const sorted = [...events, ...messages, ...faultRows(recorded)].sort((a, b) => a.place - b.place);
+  const sorted = [...events, ...abandonedRows(recorded, events), ...messages, ...faultRows(recorded)].sort((a, b) => a.place - b.place);
   const rows = withWaits(withGaps(sorted, nameOf));
   const hosts = [...new Set([...HOSTS, ...sorted.flatMap((row) => [row.host, row.lostTo ?? row.host])])].filter((host) => rows.some((row) => row.host === host || row.lostTo === host));
   return { hosts, rows, arrows: arrowsOf(events, messages, rows), attempts, nameOf };
@@ -52,12 +52,25 @@ function attemptsOf(trace, events) {
   return attempts.sort((a, b) => a.epoch - b.epoch || a.number - b.number);
 }
 
+const stepOf = ({ what, fields }) => (what === "verified" ? fields.event : what === "received" ? what : undefined);
+
+/** If verification fails for lack of a service, the customer retries. Only the last run is stored, with its clocks. */
+function abandonedRows(recorded, events) {
+  return recorded
+    .filter((each) => stepOf(each) && !events.some((event) => event.witness === each))
+    .map((each) => {
+      const row = { place: each.number, atMs: each.at_ms, host: hostOf(each.node), event: stepOf(each), mark: "message" };
+      return { ...row, text: `${eventText(row)} (abandoned run)` };
+    });
+}
+
 /** Returns the recorded event that first shows that `event` has happened. */
 function witnessOf(event, recorded) {
   const { event: name, attempt } = event;
-  // If the customer retries a checkout, verification runs again, and the history keeps the last run.
-  if (name in STEPS) return recorded.findLast((each) => each.what === "verified" && each.fields.event === name);
-  if (name === "received") return recorded.findLast((each) => each.what === "received");
+  if (VERIFICATION.includes(name)) {
+    const end = recorded.find((each) => each.what === "accepted")?.number ?? Infinity;
+    return recorded.findLast((each) => stepOf(each) === name && each.number < end);
+  }
   if (name === "enqueued") return recorded.find((each) => each.what === "accepted");
   if (name === "completed" || name === "rejection recorded") return recorded.find((each) => each.what === "completed");
   if (!attempt) return undefined;
@@ -72,7 +85,7 @@ function witnessOf(event, recorded) {
 function place(events, recorded) {
   for (const event of events) {
     const witness = witnessOf(event, recorded);
-    if (witness) Object.assign(event, { place: witness.number, atMs: witness.at_ms, node: witness.node });
+    if (witness) Object.assign(event, { witness, place: witness.number, atMs: witness.at_ms, node: witness.node });
   }
   const places = (event, side) => events.filter((other) => other.place !== undefined && relation(other.clock, event.clock) === side).map((other) => other.place);
   // A process may record an event after its effects, so no event is placed below one that it happened before.
@@ -96,22 +109,22 @@ function withGaps(rows, nameOf) {
 
 /** Adds a row wherever the order stands still, because the rows are not drawn to scale. */
 function withWaits(rows) {
-  const end = rows.findLastIndex((row) => row.clock);
   let sinceMs;
   return rows.flatMap((row, index) => {
     // Time counts from the order's first recorded event, and not from a fault that began earlier.
-    if (row.atMs === undefined || (sinceMs === undefined && !row.clock)) return [row];
+    if (row.atMs === undefined || (sinceMs === undefined && !row.event)) return [row];
     const waitedMs = row.atMs - (sinceMs ?? row.atMs);
     sinceMs = Math.max(row.atMs, sinceMs ?? 0);
     if (waitedMs < WAIT_MS_MIN) return [row];
-    const next = rows.slice(index, end + 1).find((each) => each.clock)?.event;
-    return [{ mark: "wait", text: next in STEPS ? `The order waits ${seconds(waitedMs)} for ${next}` : `${seconds(waitedMs)} pass` }, row];
+    const done = VERIFICATION.indexOf(rows.slice(0, index).findLast((each) => each.event)?.event);
+    const next = done < 0 ? undefined : rows.slice(index).find((each) => each.event && each.event === VERIFICATION[done + 1]);
+    return [{ mark: "wait", text: next ? `The order waits ${seconds(waitedMs)} for ${next.event}` : `${seconds(waitedMs)} pass` }, row];
   });
 }
 
 /** An arrow goes `from` one row `to` another, and `via` the host that passes the clock on without an event. */
 function arrowsOf(events, messages, rows) {
-  const arrows = messages.flatMap((row) => [...(row.causes ? [{ from: row, to: row.causes }] : []), ...(row.follows ? [{ from: row.follows, to: row }] : [])]);
+  const arrows = messages.flatMap((row) => [...(row.causes ? [{ from: row, to: row.causes }] : []), ...(row.follows ? [{ from: row.follows, to: row, via: row.via }] : [])]);
   const explained = new Set(arrows.map((arrow) => arrow.to));
   for (const [cause, to] of causalPairs(events)) {
     if (explained.has(to)) continue;

@@ -20,6 +20,8 @@ export const STEPS = {
   E: "the means of payment is checked for fraud",
   F: "books are suggested",
 };
+/** The events of a verification, in causal order. */
+export const VERIFICATION = ["received", "A", "B", "D", "C", "E", "F"];
 
 const EVENTS = {
   received: "receives the checkout",

@@ -84,7 +84,7 @@ export function spaceTimeDiagram(diagram, selection) {
       ...hosts.map((host) => make("span", { class: "order-host" }, host.replaceAll("_", " "))),
       make("span", { class: "order-clock" }, "vector clock")),
     make("div", { class: "order-rows" }, make("div", { role: "radiogroup", "aria-label": "Events" }, ...lines), picture));
-  for (const [name, pixels] of Object.entries({ lane: LANE, row: ROW, left: LEFT, lanes: widthOf(hosts) })) sheet.style.setProperty(`--order-${name}`, `${pixels}px`);
+  for (const [name, pixels] of Object.entries({ lane: LANE, row: ROW, left: LEFT, lanes: widthOf(diagram) })) sheet.style.setProperty(`--order-${name}`, `${pixels}px`);
   return [
     make("p", { class: "order-selection" }, summary, " ", clear),
     make("div", { class: "order-scroll", id: "order-scroll", role: "region", tabindex: 0, "aria-label": "Space-time diagram" }, sheet),
@@ -106,11 +106,15 @@ function line(row, clockText, onSelect) {
   return make("label", { class: "order-row" }, radio, text, make("code", { class: "order-clock" }, clockText(row)), make("span", { class: "order-relation" }));
 }
 
-const widthOf = (hosts) => LEFT + hosts.length * LANE;
+/** Leaves room for the labels of the last lane. */
+function widthOf({ hosts, rows }) {
+  const labels = rows.filter((row) => row.event && row.host === hosts.at(-1)).map((row) => 20 + row.event.length * 6.5);
+  return LEFT + (hosts.length - 1) * LANE + Math.max(LANE, ...labels);
+}
 
 /** Returns the picture, and each row's mark in it. */
 function lanes({ hosts, rows, arrows }) {
-  const [width, height] = [widthOf(hosts), rows.length * ROW];
+  const [width, height] = [widthOf({ hosts, rows }), rows.length * ROW];
   const laneX = (host) => LEFT + hosts.indexOf(host) * LANE;
   // The fault of one node is drawn beside its cluster's lane, because the other nodes keep running.
   const x = (row) => laneX(row.host) - (row.isOutage || row.mark === "recovery" ? nodeOffset(row.node) : 0);
@@ -146,7 +150,7 @@ function lanes({ hosts, rows, arrows }) {
     ...arrows.map((arrow) => draw("path", { class: "order-arrow", d: path(arrow), "marker-end": "url(#order-arrowhead)" })),
     ...rows.filter((row) => row.lostTo).map(lost),
     ...marks.filter(Boolean),
-    ...rows.filter((row) => row.clock).map(label));
+    ...rows.filter((row) => row.event).map(label));
   return { picture, marks };
 }
 

@@ -41,8 +41,11 @@ class Scene:
         body: Json = msgspec.to_builtins(trace_response(history))
         return body
 
-    def happen(self, node: str, what: str, *, after_ms: int = 1, **fields: object) -> None:
-        self._record("happened", node, after_ms, what=what, fields=fields)
+    def wait(self, duration_ms: int) -> None:
+        self._now_ms += duration_ms
+
+    def happen(self, node: str, what: str, **fields: object) -> None:
+        self._record("happened", node, what=what, fields=fields)
 
     def verify(self, steps: str) -> None:
         if not self._stored:
@@ -51,6 +54,10 @@ class Scene:
         for step in (step for step in CAUSAL_ORDER if step in steps):
             self._tick(OWNER[step], step.value, self._stored[-1].host)
             self.happen(OWNER[step], "verified", event=step.value)
+
+    def abandon_verification(self) -> None:
+        self._stored.clear()
+        self._clocks.clear()
 
     def enqueue(self) -> None:
         self._tick(ORDER_QUEUE, "enqueued", "suggestions")
@@ -85,6 +92,14 @@ class Scene:
                 self._tick(participant, "committed", ORDER_EXECUTOR, in_attempt=True)
             self._send("Acknowledgement", participant, node, self._leader if is_acknowledged else "", done=True)
 
+    def redeliver(self, participant: str) -> None:
+        """The channel repeats a broken call by itself, so the request arrives again without a new sent event."""
+        sent = next(
+            event for event in reversed(self.recorded) if event.get("message") == "Decide" and "sent" not in event
+        )
+        self._record("received", NODES[participant], message="Decide", fields=sent["fields"], sent=sent["number"])
+        self._send("Acknowledgement", participant, NODES[participant], self._leader, done=True)
+
     def complete(self) -> None:
         self._tick(ORDER_QUEUE, "completed", *NODES)
         self.happen("order_queue_1", "completed", approved=True)
@@ -95,7 +110,8 @@ class Scene:
 
     def elect(self) -> None:
         self._leader, self._term = NEW_LEADER, 5
-        self._record("state", NEW_LEADER, 700, role="leader", term=5)
+        self.wait(700)
+        self._record("state", NEW_LEADER, role="leader", term=5)
 
     def _tick(self, host: str, name: str, *heard: str, in_attempt: bool = False) -> VectorClock:
         clock = self._clocks.get(host, VectorClock())
@@ -108,12 +124,12 @@ class Scene:
     def _send(self, message: str, participant: str, sender: str, receiver: str, **more: object) -> None:
         """Without a receiver, the message is lost."""
         fields = {"participant": participant, "epoch": self._attempt_term, "attempt": 1, **more}
-        self._record("sent", sender, 1, message=message, fields=fields)
+        self._record("sent", sender, message=message, fields=fields)
         if receiver:
-            self._record("received", receiver, 1, message=message, fields=fields, sent=len(self.recorded))
+            self._record("received", receiver, message=message, fields=fields, sent=len(self.recorded))
 
-    def _record(self, kind: str, node: str, after_ms: int, **more: object) -> None:
-        self._now_ms += after_ms
+    def _record(self, kind: str, node: str, **more: object) -> None:
+        self._now_ms += 1
         self.recorded.append(
             {"number": len(self.recorded) + 1, "kind": kind, "node": node, "at_ms": self._now_ms, **more}
         )
@@ -156,18 +172,22 @@ def leader_dies_after_deciding() -> Scene:
     return scene
 
 
-def payment_dies_after_charging() -> Scene:
+def payment_dies_after_charging(*, retries: int) -> Scene:
+    """Without `retries`, payment recovers before the executor's first call times out."""
     scene = enqueued()
     scene.prepare()
     scene.decide()
     scene.deliver(DATABASE)
     scene.deliver(PAYMENT, is_acknowledged=False)
     scene.crash(NODES[PAYMENT], "payment-decide-after-service")
-    for _ in range(3):
+    for _ in range(retries):
         scene.deliver(PAYMENT, arrives=False)
     scene.happen(NODES[PAYMENT], "fault ended", fault="die-at")
     scene.happen(NODES[PAYMENT], "started")
-    scene.deliver(PAYMENT)
+    if retries:
+        scene.deliver(PAYMENT)
+    else:
+        scene.redeliver(PAYMENT)
     scene.complete()
     return scene
 
@@ -176,7 +196,11 @@ def fraud_detection_is_paused() -> Scene:
     scene = Scene()
     scene.happen("fraud_detection", "fault began", fault="pause")
     scene.verify("AB")
-    scene.happen("fraud_detection", "fault ended", fault="pause", after_ms=2_900)
+    scene.wait(2_300)
+    scene.abandon_verification()
+    scene.verify("AB")
+    scene.wait(600)
+    scene.happen("fraud_detection", "fault ended", fault="pause")
     scene.verify("DCEF")
     scene.enqueue()
     return finish(scene)

@@ -14,6 +14,7 @@ from tests.unit.lab.order_scenes import ORDER_ID, Scene
 pytestmark = [pytest.mark.slow, needs_chromium]
 
 FIRST, SECOND = "first attempt (term 4)", "second attempt (term 5)"
+AGAIN = "payment-service receives Decide again, and has already committed"
 
 # Reads each arrow from the picture: its first row's text, the lanes at which it bends, and its last row's text.
 ARROWS = """() => {
@@ -121,7 +122,7 @@ def test_a_new_leader_delivers_the_decision_that_it_finds(page: Page) -> None:
 
 
 def test_a_repeated_decide_causes_no_second_commit(page: Page) -> None:
-    show(page, order_scenes.payment_dies_after_charging())
+    show(page, order_scenes.payment_dies_after_charging(retries=3))
     assert rows(page)[13:] == [
         f"payment-service commits, {FIRST} [1 3 2 1 1 2 1 2]",
         "The Acknowledgement from payment-service does not arrive",
@@ -129,23 +130,37 @@ def test_a_repeated_decide_causes_no_second_commit(page: Page) -> None:
         "order_executor_1 repeats Decide to payment; it does not arrive (3 times)",
         "payment-service restarts",
         "order_executor_1 repeats Decide to payment",
-        "payment-service receives it, and has already committed",
+        AGAIN,
         "order_queue_1 records the result [1 3 2 1 2 2 2 2]",
     ]
     assert arrows_to(page, "order_queue_1 records the result") == [
         [f"db-node1 commits, {FIRST}", "order executor"],
-        ["payment-service receives it, and has already committed", "order executor"],
+        [AGAIN, "order executor"],
     ]
+
+
+def test_a_call_that_the_channel_repeats_arrives_again(page: Page) -> None:
+    show(page, order_scenes.payment_dies_after_charging(retries=0))
+    assert rows(page)[15:18] == [
+        "payment-service crashes after it charges the customer",
+        "payment-service restarts",
+        AGAIN,
+    ]
+    assert arrows_to(page, AGAIN) == [[f"order_executor_1 decides to commit, {FIRST}", "order executor"]]
 
 
 def test_a_pause_shows_the_wait_for_event_d(page: Page) -> None:
     show(page, order_scenes.fraud_detection_is_paused())
-    assert rows(page)[:10] == [
+    assert rows(page)[:14] == [
         "fraud_detection is paused",
+        "orchestrator receives the checkout (abandoned run)",
+        "A: the items are checked (abandoned run)",
+        "B: the user data is checked (abandoned run)",
+        "The order waits 2.3 s for D",
         "orchestrator receives the checkout [1 0 0 0 0 0 0 0]",
         "A: the items are checked [1 1 0 0 0 0 0 0]",
         "B: the user data is checked [1 2 0 0 0 0 0 0]",
-        "The order waits 2.9 s for D",
+        "The order waits 0.6 s for D",
         "fraud_detection resumes",
         "D: the user is checked for fraud [1 2 1 0 0 0 0 0]",
         "C: the means of payment is checked [1 3 1 0 0 0 0 0]",
@@ -155,7 +170,7 @@ def test_a_pause_shows_the_wait_for_event_d(page: Page) -> None:
     band, lane = page.locator(".order-outage"), page.locator(".order-lane").nth(2)
     assert band.get_attribute("x1") == lane.get_attribute("x1")
     row_height = page.locator(".order-row").first.evaluate("(row) => row.offsetHeight")
-    assert [float(band.get_attribute(end) or "") // row_height for end in ("y1", "y2")] == [0, 5]
+    assert [float(band.get_attribute(end) or "") // row_height for end in ("y1", "y2")] == [0, 9]
 
 
 def test_a_rejected_order_has_only_its_own_lanes_and_its_reason_stays_text(page: Page) -> None:
