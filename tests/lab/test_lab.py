@@ -12,11 +12,6 @@ from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, needs_chromium]
 
-EXPERIMENTS = (
-    "queue-leader", "before-decision", "after-decision", "late-leader", "payment", "last-copy", "majority",
-    "slow-verification",
-)  # fmt: skip
-
 
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
@@ -26,7 +21,7 @@ def browser() -> Iterator[Browser]:
 
 @pytest.fixture
 def page(browser: Browser, system: RunningSystem) -> Iterator[Page]:
-    page = new_page(browser, viewport={"width": 1440, "height": 1000})
+    page = new_page(browser, viewport={"width": 1440, "height": 900})
     page.goto(system.state.lab)
     for cluster in ("order_queue", "order_executor", "db_node"):
         expect(page.locator(f"#{cluster} [data-role=leader]")).to_have_count(1)
@@ -37,7 +32,7 @@ def page(browser: Browser, system: RunningSystem) -> Iterator[Page]:
 def leader(page: Page, cluster: str) -> tuple[str, int]:
     """Returns the leader that the page shows, and its term."""
     button = page.locator(f"#{cluster} [data-role=leader]")
-    return button.get_attribute("id") or "", int(button.locator(".disc").inner_text())
+    return button.get_attribute("id") or "", int(button.locator(".term").inner_text())
 
 
 def expect_promises(page: Page) -> None:
@@ -55,7 +50,9 @@ def test_a_killed_leader_is_replaced_and_an_order_is_approved_meanwhile(page: Pa
     assert leader(page, "order_queue")[1] > term
     expect(page.locator("#latest .state").first).to_contain_text("approved")
     page.get_by_role("button", name="End all faults").click()
-    expect(page.locator(f"#{killed} .role")).to_have_text("follower")
+    expect(page.locator(f"#{killed} .role")).to_contain_text("follower, term")
+    expect(page.locator("#order_queue-elections li").first).to_contain_text("won with 2 of 3 votes")
+    expect(page.locator("#events")).to_contain_text(f"{killed} is killed and kept down")
     expect_promises(page)
     page.locator("#latest button").first.click()
     expect(page.locator(".space-time circle")).not_to_have_count(0)
@@ -63,17 +60,21 @@ def test_a_killed_leader_is_replaced_and_an_order_is_approved_meanwhile(page: Pa
     page.screenshot(path=SCREENSHOTS / "lab-live.png", full_page=True)
 
 
-@pytest.mark.parametrize("name", EXPERIMENTS)
-def test_an_experiment_ends_with_all_promises_kept(page: Page, name: str) -> None:
-    experiment = page.locator(f"#experiment-{name}")
-    experiment.locator("summary").click()
-    experiment.get_by_role("button", name="Run it").click()
-    expect(page.locator("#experiment-state")).to_have_text("Running…")
-    expect(page.locator("#experiment-state")).not_to_have_text("Running…")
-    page.screenshot(path=SCREENSHOTS / f"lab-experiment-{name}.png", full_page=True)
-    assert experiment.locator(".steps li", has_text="All promises are kept.").count() == 1
-    expect(page.locator("#step")).to_have_text("All promises are kept.")
-    expect_promises(page)
+def test_a_real_commit_is_stepped_through(page: Page) -> None:
+    page.get_by_role("button", name="One order").click()
+    expect(page.locator("#latest .state").first).to_contain_text("approved")
+    page.get_by_label("Position in the recording").press("Home")
+    page.get_by_label("Step through").select_option("Votes and decisions")
+    steps = [""]
+    while "as approved" not in steps[-1] and len(steps) < 500:
+        page.keyboard.press("ArrowRight")
+        steps.append(page.locator("#sentence").inner_text())
+    expected = (
+        "accepts order", "payment-service receives Prepare", "payment-service sends Vote (commit)",
+        "has durably decided to commit", "payment-service receives Decide (commit)",
+    )  # fmt: skip
+    remaining = iter(steps)
+    assert all(any(words in step for step in remaining) for words in expected), steps
 
 
 def test_a_fault_ends_when_the_page_is_gone(page: Page, system: RunningSystem) -> None:

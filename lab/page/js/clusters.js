@@ -12,7 +12,7 @@ const TITLES = {
 };
 const ELECTIONS_SHOWN = 2;
 // The live view shows a timer with this much left as full. Otherwise each heartbeat would make it flicker.
-const LIVE_FULL = 0.7;
+const LIVE_FULL = 0.5;
 let clusters = {};
 
 export function showClusters(value) {
@@ -36,7 +36,7 @@ function nodeButton(name, place, names) {
   // The first node is at the top. `--x` runs from -1 to 1, and `--y` from 0 to 1.
   const angle = (2 * Math.PI * place) / names.length;
   const depth = 1 - Math.cos((2 * Math.PI * Math.floor(names.length / 2)) / names.length);
-  button.style.setProperty("--x", Math.sin(angle).toFixed(3));
+  button.style.setProperty("--x", (-Math.sin(angle)).toFixed(3));
   button.style.setProperty("--y", (depth ? (1 - Math.cos(angle)) / depth : 0.5).toFixed(3));
   return button;
 }

@@ -43,8 +43,8 @@ export function drawLogs(cluster, names, nodes, frame) {
     setData(row, { condition: node?.condition ?? "silent" });
     indices.forEach((index, place) => drawEntry(row.cells[place + 1], node, index, best, frame));
     setText(row.cells[COLUMNS + 1], node?.role ? number(node.commit_index) : "");
-    // The lag is what the current leader knows: the entries of its log that the follower has not acknowledged.
-    const lag = leader && node?.role !== "leader" && name in leader.match_index ? leader.last_index - leader.match_index[name] : 0;
+    // The lag counts the current leader's entries that a follower lacks.
+    const lag = leader && node?.role && node.role !== "leader" ? leader.last_index + 1 - firstDifference(node, leader) : 0;
     setText(row.cells[COLUMNS + 2], lag > 0 ? number(lag) : "");
   }
 }

@@ -17,7 +17,7 @@ const LOOKS = {
 };
 const SAMPLE_TRAVEL_MS = 550;
 // A paused view keeps a lost message on the screen for this much of the recording.
-const LOST_SHOWN_MS = 100;
+const LOST_SHOWN_MS = 200;
 // How far along its way a paused message is drawn. A lost one gets no further than the middle.
 const [SENT, MIDDLE, ARRIVED] = [0.15, 0.5, 0.92];
 const layer = byId("messages");

@@ -4,7 +4,7 @@ import { levelOf, MILESTONE, REPLICATION } from "./events.js";
 import { apply, clusterOf, emptyFrame } from "./frames.js";
 import { hurry, schedule } from "./slow_motion.js";
 
-// An idle bookstore records this many events in about three minutes.
+// An idle bookstore records this many events in about five minutes.
 export const EVENTS_MAX = 80_000;
 const DROPPED_AT_ONCE = 4_000;
 // However long the teacher talks, this many events stay after the held event, and on each side of the shown one.

@@ -2,7 +2,7 @@
 
 import asyncio
 import socket
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any, cast
 
 import httpx
@@ -13,6 +13,7 @@ from lab.app import Views, lab_app
 from lab.board import Board
 from lab.faults.injector import Fault
 from lab.process import ProcessView
+from utils.observe.recording import Event
 from utils.rpc.blocking import BlockingRuntime
 
 TOKEN = "secret"
@@ -59,6 +60,15 @@ class FakeLab:
                 self.board.put(name, value)
 
         self._runtime.run(put())
+
+    def record(self, events: Iterable[Event]) -> None:
+        """Adds `events` to the lab's timeline, as if the processes had recorded them."""
+
+        async def record() -> None:
+            for event in events:
+                self.board.timeline.add(event)
+
+        self._runtime.run(record())
 
     def begin(self, fault: Fault) -> None:
         self.requests.append(fault)

@@ -1,34 +1,89 @@
-"""Sample data for the lab's page: a bookstore in the middle of an election."""
+"""Sample data for the lab's page: a bookstore whose queue leader is partitioned and replaced."""
 
 import time
 from typing import Any, Final
 
 from tests.unit.lab.conftest import CLUSTERS
+from utils.observe.recording import Event, Happened, NodeState, Received, Sent
 
 NOW_MS: Final = time.time_ns() // 1_000_000
 ORDER_ID: Final = "4f1d2c3b-4a59-4877-8695-a4b3c2d1e0f1"
+SHOP_ORDER_ID: Final = "77aa0c1e-4a59-4877-8695-a4b3c2d1e0f1"
+OLD, NEW, VOTER = CLUSTERS["order_queue"]
+TERMS: Final = ((1, 4), (1_201, 5))
 
 
-def node(role: str, term: int, leader: str, last_index: int, **more: Any) -> dict[str, Any]:
-    terms = (term - 1, *[term] * 9)
-    return {
-        "role": role,
-        "term": term,
-        "leader": leader,
-        "voted_for": leader,
-        "commit_index": last_index - 1,
-        "last_index": last_index,
-        "latest_terms": terms,
-        "match_index": {},
-        "silent_since_ms": 0,
-        **more,
-    }
+def state(at_ms: float, node: str, role: str, term: int = 4, **more: Any) -> NodeState:
+    fields: dict[str, Any] = {"last_index": 1_200, "commit_index": 1_200, "terms": TERMS[:1]}
+    if role != "leader":
+        fields |= {"timeout_ms": 400, "timer_ms": 400}
+    return NodeState(role, term, node=node, at_ms=NOW_MS + at_ms, **fields | more)
+
+
+def happened(at_ms: float, node: str, what: str, **fields: Any) -> Happened:
+    return Happened(what, fields, node=node, at_ms=NOW_MS + at_ms)
+
+
+def message(at_ms: float, sender: str, recipient: str, name: str, **fields: Any) -> tuple[Sent, Received]:
+    return (
+        Sent(name, fields, recipient, node=sender, at_ms=NOW_MS + at_ms),
+        Received(name, fields, sender, node=recipient, at_ms=NOW_MS + at_ms + 1.5),
+    )
+
+
+def beginning() -> list[Event]:
+    """The first node of each cluster leads."""
+    return [
+        state(0, name, "follower" if place else "leader")
+        for names in CLUSTERS.values()
+        for place, name in enumerate(names)
+    ]
+
+
+def election() -> list[Event]:
+    """The queue's leader is partitioned, and appends three entries. Its successor commits sixty."""
+    ballot = {"term": 5, "last_log_index": 1_200, "last_log_term": 4}
+    grown: dict[str, Any] = {"last_index": 1_260, "commit_index": 1_260, "terms": TERMS}
+    return [
+        happened(100, OLD, "fault began", fault="cut"),
+        state(110, OLD, "leader", last_index=1_203, match_index={OLD: 1_200, NEW: 1_200, VOTER: 1_200}),
+        message(110, OLD, NEW, "AppendEntries", term=4, entries=[[1_201, 4], [1_202, 4], [1_203, 4]])[0],
+        *message(200, "db-node1", "db-node2", "AppendEntries", term=4, entries=[]),
+        state(201.5, "db-node2", "follower"),
+        *message(202, "db-node2", "db-node1", "AppendEntriesResponse", term=4, success=True, match_index=1_200),
+        happened(300, "db-node3", "fault began", fault="down"),
+        happened(300, "order_executor_3", "fault began", fault="pause"),
+        state(400, NEW, "candidate", 5, voted_for=NEW),
+        message(401, NEW, OLD, "RequestVote", **ballot)[0],
+        *message(401, NEW, VOTER, "RequestVote", **ballot),
+        state(403, VOTER, "follower", 5, voted_for=NEW),
+        *message(404, VOTER, NEW, "RequestVoteResponse", term=5, granted=True),
+        state(406, NEW, "leader", 5, voted_for=NEW),
+        happened(2_000, NEW, "accepted", order_id=SHOP_ORDER_ID, books=2),
+        *message(2_010, "order_executor_1", "payment-service", "Prepare", order_id=SHOP_ORDER_ID, epoch=4, attempt=1),
+        state(3_200, VOTER, "follower", 5, voted_for=NEW, **grown),
+        state(3_201, NEW, "leader", 5, match_index={OLD: 1_200, NEW: 1_260, VOTER: 1_260}, **grown),
+    ]
+
+
+def repair() -> list[Event]:
+    """The partition ends. The old leader gets the RequestVote at last, and replaces its entries."""
+    grown: dict[str, Any] = {"last_index": 1_260, "commit_index": 1_260, "terms": TERMS}
+    return [
+        happened(4_000, OLD, "fault ended", fault="cut"),
+        message(4_001, NEW, OLD, "RequestVote", term=5, last_log_index=1_200, last_log_term=4)[1],
+        *message(4_003, OLD, NEW, "RequestVoteResponse", term=5, granted=True),
+        happened(4_010, OLD, "log truncated", first_index=1_201, last_index=1_203),
+        state(4_010, OLD, "follower", 5, voted_for=NEW, **grown),
+        happened(4_020, NEW, "completed", order_id=SHOP_ORDER_ID, approved=True),
+    ]
 
 
 def purchase(key: int, state: str, reason: str = "") -> dict[str, Any]:
     return {
         "key": key, "title": "Lab Edition", "copies": key % 3 + 1, "began_ms": NOW_MS, "state": state, "reason": reason,
-        "order_id": ORDER_ID, "ended_ms": NOW_MS + 90 if state in {"approved", "rejected"} else 0,
+        "order_id": f"{key}{ORDER_ID[1:]}",
+        "ended_ms": NOW_MS + 90 if state in {"approved", "rejected"} else 0,
     }  # fmt: skip
 
 
@@ -55,28 +110,10 @@ def scene() -> dict[str, Any]:
             {"id": "a", "books": 3, "position": 8, "claimed": True},
             {"id": "b", "books": 1, "position": 7, "claimed": False},
         ]},
-        "experiment": {
-            "name": "majority", "state": "running", "started_ms": NOW_MS, "steps": ["Two nodes stop."],
-            "order_id": ORDER_ID,
-        },
         "promise lost": {"figures": "1,223 accepted = 1,221 completed + 2 waiting", "broken": "", "unknown": ""},
         "promise stock": {"figures": "", "broken": "", "unknown": "the database is unavailable"},
         "promise charges": {"figures": "1,204 approved", "broken": ORDER_ID, "unknown": ""},
     }  # fmt: skip
-    for cluster, nodes in CLUSTERS.items():
-        leader = nodes[1]
-        parts |= {f"node {name}": node("follower", 5, leader, 1_200) for name in nodes}
-        parts[f"node {leader}"] = node("leader", 5, leader, 1_203, match_index=dict.fromkeys(nodes, 1_203))
-        parts[f"news {cluster}"] = [
-            {"at_ms": NOW_MS + n, "node": name, "text": "becomes a candidate", "term": 5}
-            for n, name in enumerate(nodes)
-        ]
-        parts[f"elections {cluster}"] = [
-            {"term": 4, "votes": {nodes[0]: nodes[0], nodes[2]: nodes[2]}, "leader": ""},
-            {"term": 5, "votes": {nodes[0]: leader, leader: leader}, "leader": leader},
-        ]
-    parts["node order_queue_1"] = node("leader", 4, "order_queue_1", 1_190, silent_since_ms=NOW_MS)
-    parts["node order_queue_3"] = node("candidate", 6, "", 1_200, voted_for="order_queue_3")
     return parts
 
 

@@ -1,6 +1,5 @@
 """Tests the lab's page in a real browser, with sample data."""
 
-import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -13,12 +12,14 @@ from tests.inside.macos import DARWIN
 from tests.support.chromium import SCREENSHOTS, launched_chromium, needs_chromium, new_page
 from tests.support.waiting import eventually
 from tests.unit.lab import scenes
-from tests.unit.lab.conftest import FakeLab
+from tests.unit.lab.conftest import CLUSTERS, FakeLab
+from tests.unit.lab.scenes import NEW, OLD, VOTER
 from utils import portability
+from utils.observe.recording import NodeState
 
 pytestmark = [pytest.mark.slow, needs_chromium]
 
-SCREENS = {"desktop": (1440, 1000), "phone": (390, 844)}
+SCREENS = {"desktop": (1440, 900), "phone": (390, 844)}
 
 
 @pytest.fixture
@@ -32,28 +33,50 @@ def browser() -> Iterator[Browser]:
         yield browser
 
 
-@pytest.fixture(params=SCREENS)
+@pytest.fixture
 def page(browser: Browser, lab: FakeLab, request: pytest.FixtureRequest) -> Iterator[Page]:
-    width, height = SCREENS[request.param]
+    width, height = SCREENS[getattr(request, "param", "desktop")]
     page = new_page(browser, viewport={"width": width, "height": height})
     defects: list[str] = []
     page.on("pageerror", lambda error: defects.append(str(error)))
     page.on("console", lambda message: defects.append(message.text) if message.type == "error" else None)
     lab.processes |= {process["name"]: lab.processes["order_queue_1"] for process in scenes.scene()["processes"]}
     lab.put(scenes.scene())
+    lab.record(scenes.beginning())
     page.goto(lab.url)
-    expect(page.locator("#connection")).to_have_text("Live.")
+    expect(page.locator(f"#{OLD} .role")).to_have_text("leader, term 4")
+    lab.record(scenes.election())
+    expect(page.locator(f"#{NEW}-log .commit")).to_have_text("1,260")
     yield page
     page.context.close()
     assert defects == []
 
 
+def go_to(page: Page, event: str) -> None:
+    page.locator("#events").get_by_role("button", name=event).click()
+
+
+def log_of(page: Page, node: str) -> list[str]:
+    """Returns each drawn entry as its term and the first letters of its look."""
+    looks = "(cells) => cells.map((cell) => `${cell.textContent} ${cell.dataset.entry.slice(0, 3)}`.trim())"
+    return list(page.locator(f"#{node}-log [data-entry]").evaluate_all(looks))
+
+
+def timer_of(page: Page, node: str) -> int:
+    """Returns the percentage of the election timer that is left."""
+    return int((page.locator(f"#{node} .timer").get_attribute("stroke-dasharray") or "").split()[0])
+
+
 def everything(page: Page) -> None:
-    expect(page.locator("#order_queue_2 .role")).to_have_text("leader")
-    expect(page.locator("#order_queue_1 .role")).to_contain_text("silent for")
-    expect(page.locator("#order_queue_1 .fault")).to_contain_text("partitioned")
     expect(page.locator("#promise-charges")).to_contain_text("broken")
     expect(page.locator("#counts")).to_contain_text("1,204")
+
+
+def a_step(page: Page) -> None:
+    go_to(page, "becomes a candidate")
+    for _ in range(3):
+        page.get_by_role("button", name="Step forward").click()
+    expect(page.locator("#messages button")).to_have_count(2)
 
 
 def a_process(page: Page) -> None:
@@ -61,18 +84,11 @@ def a_process(page: Page) -> None:
     expect(page.get_by_role("dialog")).to_contain_text("Now partitioned: no packets.")
 
 
-def an_order(page: Page) -> None:
-    page.locator("#latest button").first.click()
-    expect(page.get_by_role("dialog")).to_contain_text("Order Approved, confirmed as PAY-7K2Q9XMD")
-    # The diagram shows six messages: one to each verification step except B (the user data check), and one to the
-    # queue. It omits a message if a chain of other messages already implies the same ordering.
-    expect(page.locator(".space-time .message")).to_have_count(6)
-
-
+@pytest.mark.parametrize("page", SCREENS, indirect=True)
 def test_every_state_fits_the_screen_and_is_accessible(page: Page, request: pytest.FixtureRequest) -> None:
     SCREENSHOTS.mkdir(parents=True, exist_ok=True)
     screen = request.node.callspec.params["page"]
-    for reach in (everything, a_process, an_order):
+    for reach in (everything, a_step, a_process):
         reach(page)
         assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
         for scheme in ("light", "dark"):
@@ -82,7 +98,6 @@ def test_every_state_fits_the_screen_and_is_accessible(page: Page, request: pyte
         page.keyboard.press("Escape")
 
 
-@pytest.mark.parametrize("page", ["desktop"], indirect=True)
 def test_a_process_is_offered_its_own_crash_points(page: Page) -> None:
     for name in ("order_queue_1", "order_executor_1", "db-node1", "payment-service"):
         page.locator(f"#{name}").click()
@@ -95,7 +110,6 @@ def test_a_process_is_offered_its_own_crash_points(page: Page) -> None:
     expect(page.get_by_role("button", name="Let it die there")).to_have_count(0)
 
 
-@pytest.mark.parametrize("page", ["desktop"], indirect=True)
 def test_faults_that_need_linux_are_shown_as_unavailable(
     page: Page, lab: FakeLab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -110,7 +124,6 @@ def test_faults_that_need_linux_are_shown_as_unavailable(
     assert [violation["id"] for violation in Axe().run(page).response["violations"]] == []
 
 
-@pytest.mark.parametrize("page", ["desktop"], indirect=True)
 def test_everything_works_by_keyboard_and_only_changes_are_drawn(page: Page, lab: FakeLab) -> None:
     page.locator("#db-node1").press("Enter")
     page.get_by_label("The fault lasts").select_option("30 s")
@@ -121,10 +134,7 @@ def test_everything_works_by_keyboard_and_only_changes_are_drawn(page: Page, lab
     eventually(lambda: len(lab.requests) >= 3, "the lab has received three requests")
     assert lab.requests == [Fault(FaultKind.PAUSE, "db-node1", 30), "order", "heal"]
 
-    # Remove the fault and the unresponsive node, whose timers would keep changing the page.
-    lab.put({"faults": [], "node order_queue_1": scenes.scene()["node order_queue_2"]})
-    expect(page.locator("#order_queue_1 .role")).to_have_text("leader")
-    expect(page.locator("#order_queue_1 .fault")).to_be_empty()
+    page.get_by_role("button", name="Pause", exact=True).press("Enter")
     page.evaluate("""() => {
         window.changed = 0;
         new MutationObserver((changes) => (window.changed += changes.length))
@@ -132,39 +142,144 @@ def test_everything_works_by_keyboard_and_only_changes_are_drawn(page: Page, lab
     }""")
     lab.put({"queue": scenes.scene()["queue"] | {"ended": 1_222}})
     expect(page.locator("#queue-summary")).to_contain_text("1,222 completed")
+    page.get_by_role("button", name="Pause", exact=True).press("Enter")
     assert page.evaluate("window.changed") == 1
 
 
-@pytest.mark.parametrize("page", ["desktop"], indirect=True)
-def test_the_view_can_be_rewound_and_replayed(page: Page, lab: FakeLab) -> None:
-    role = page.locator("#order_queue_2 .role")
-    expect(role).to_have_text("leader")
-    lab.put({"node order_queue_2": scenes.scene()["node order_queue_3"]})
-    lab.put({"queue": scenes.scene()["queue"] | {"ended": 1_222}})
-    expect(role).to_have_text("candidate")
-    expect(page.locator("#queue-summary")).to_contain_text("1,222 completed")
-    page.get_by_label("Go back").press("Home")
-    expect(role).to_have_text("leader")
-    expect(page.locator("#queue-summary")).to_contain_text("1,221 completed")
-    expect(page.locator("#connection")).to_contain_text("Paused")
-    page.get_by_role("button", name="Replay slowly").press("Enter")
-    expect(page.locator("#connection")).to_contain_text("Slow motion")
-    expect(role).to_have_text("candidate")
-    expect(page.locator("#connection")).to_have_text("Live.")
+def test_a_lecture_needs_no_scrolling(page: Page) -> None:
+    logs = (f"#{cluster}-logs" for cluster in CLUSTERS)
+    for part in ("header", "#experiments", "#payment-service", *logs, ".legend", "#events", "#details", "#latest"):
+        box = page.locator(part).bounding_box()
+        assert box
+        assert box["y"] + box["height"] <= SCREENS["desktop"][1], part
 
 
-@pytest.mark.parametrize("page", ["desktop"], indirect=True)
-def test_the_recording_is_kept_while_the_view_is_paused(page: Page, lab: FakeLab) -> None:
-    role = page.locator("#order_queue_2 .role")
-    expect(role).to_have_text("leader")
-    page.clock.install()
+def test_a_partitioned_leaders_log_diverges_and_is_repaired(page: Page, lab: FakeLab) -> None:
+    faulty = page.locator(f"#{OLD}, #order_executor_3, #db-node3")
+    expect(faulty.locator(".note")).to_have_text(["partitioned for 3 s", "paused for 2 s", "down for 2 s"])
+    expect(faulty.locator(".role")).to_have_text(["leader, term 4", "follower, term 4", "was follower"])
+    expect(page.locator("#order_queue caption")).to_have_text(
+        "Log indices 1,199\N{EN DASH}1,203 and 1,257\N{EN DASH}1,260"
+    )
+    assert log_of(page, OLD) == ["4 com"] * 2 + ["4 con"] * 3 + [""] * 5
+    assert log_of(page, NEW) == ["4 com"] * 2 + ["5 com"] * 3 + [""] + ["5 com"] * 4
+    expect(page.locator("#order_queue td.commit")).to_have_text(["1,200", "1,260", "1,260"])
+    # Neither leader lags, although the old one's log is shorter.
+    expect(page.locator("#order_queue td.lag")).to_have_text(["", "", ""])
+    expect(page.locator("#order_queue-elections")).to_have_text("term 5 2 won with 2 of 3 votes (from 2, 3)")
+
+    lab.record([scenes.state(3_300, OLD, "follower", last_index=1_203)])
+    expect(page.locator("#order_queue td.lag")).to_have_text(["60", "", ""])
+    lab.record(scenes.repair())
+    expect(page.locator(f"#{OLD} .role")).to_have_text("follower, term 5")
+    assert log_of(page, OLD) == log_of(page, NEW)
+    expect(page.locator(f"#{OLD}-log [data-repaired=true]")).to_have_text(["5", "5", "5"])
+    expect(page.locator("#order_queue-elections")).to_have_text("term 5 2 won with 2 of 3 votes (from 2, 3)")
+    expect(page.locator("#events")).to_contain_text(f"{OLD} deletes its conflicting entries 1,201\N{EN DASH}1,203")
+
+
+def test_an_election_is_stepped_through_message_by_message(page: Page) -> None:
+    sentence = page.locator("#sentence")
+    go_to(page, f"{OLD} is partitioned")
+    assert timer_of(page, NEW) == 75
+    page.keyboard.press("ArrowRight")
+    assert log_of(page, OLD)[-4:] == ["4 com", "4 unc", "4 unc", "4 unc"]
+    page.keyboard.press("ArrowRight")
+    expect(page.locator("#fate")).to_have_text("Lost: it has not arrived.")
+    expect(page.locator("#messages [data-lost=true]")).to_have_count(1)
+
+    # The database's heartbeat and its response are steps only on request.
+    page.keyboard.press("ArrowRight")
+    expect(sentence).to_have_text("db-node3 is killed and kept down")
+    assert timer_of(page, NEW) == 25
+    page.get_by_label("Step through").select_option("Every message")
+    page.keyboard.press("ArrowLeft")
+    expect(sentence).to_have_text("db-node1 receives AppendEntriesResponse (success) from db-node2")
+
+    page.get_by_label("Follow").select_option("Queue")
+    for text, votes in (
+        (f"{NEW} becomes a candidate in term 5", "1 of 3 votes"),
+        (f"{NEW} sends RequestVote to {OLD}", "1 of 3 votes"),
+        (f"{NEW} sends RequestVote to {VOTER}", "1 of 3 votes"),
+        (f"{VOTER} receives RequestVote from {NEW}", "1 of 3 votes"),
+        (f"{VOTER} moves to term 5, votes for {NEW}", "1 of 3 votes"),
+        (f"{VOTER} sends RequestVoteResponse (granted) to {NEW}", "1 of 3 votes"),
+        (f"{NEW} receives RequestVoteResponse (granted) from {VOTER}", "2 of 3 votes"),
+        (f"{NEW} becomes leader in term 5", ""),
+    ):
+        page.keyboard.press("ArrowRight")
+        assert (sentence.inner_text(), page.locator(f"#{NEW} .note").inner_text()) == (text, votes)
+    expect(page.locator(f"#{OLD} .note")).to_have_text("partitioned for 0 s")
+    page.locator("#messages").get_by_role("button", name="sends RequestVote to").press("Enter")
+    expect(page.locator("#fields div")).to_have_text(["term5", "last_log_index1200", "last_log_term4"])
+
+
+def test_slow_motion_runs_on_the_recordings_clock_and_waits_for_messages(page: Page) -> None:
+    page.clock.install(time=0)
+    page.clock.pause_at(3_600)
+    go_to(page, f"{OLD} is partitioned")
+    page.get_by_role("button", name="Replay slowly").click()
+    page.clock.run_for(2_100)
+    # A tenth of that time has passed: 90 ms are left of the timer's 400, give or take one picture.
+    assert timer_of(page, NEW) in (22, 23)
+    expect(page.locator("#db-node3 .note")).to_have_text("down for 0 s")
+    # The RequestVote took 1.5 ms, but is on its way for much longer than 15 ms.
+    page.clock.run_for(1_400)
+    expect(page.locator("#sentence")).to_have_text(f"{NEW} sends RequestVote to {VOTER}")
+    page.clock.run_for(400)
+    expect(page.locator(f"#{VOTER} .note")).to_have_text("voted for 2")
     page.clock.fast_forward(60_000)
-    page.get_by_role("button", name="Pause the picture").press("Enter")
-    page.clock.fast_forward(300_000)
-    lab.put({"node order_queue_2": scenes.scene()["node order_queue_3"]})
-    lab.put({"queue": scenes.scene()["queue"] | {"ended": 1_222}})
-    page.get_by_label("Go back").press("Home")
-    expect(page.locator("#connection")).to_have_text(re.compile(r"Paused, 6\d s back"))
-    expect(role).to_have_text("leader")
-    page.get_by_role("button", name="Pause the picture").press("Enter")
-    expect(role).to_have_text("candidate")
+    expect(page.locator("#mode")).to_have_text("Live.")
+
+
+def test_an_order_from_the_shop_can_be_followed(page: Page, lab: FakeLab) -> None:
+    row = page.locator("#latest li", has_text=scenes.SHOP_ORDER_ID[:8])
+    expect(row.locator("span")).to_have_text(["2 books", "in the queue"])
+    lab.record(scenes.repair())
+    expect(row.locator(".state")).to_have_text("approved in 2.0 s")
+    expect(page.locator("#latest [data-state=rejected]")).to_have_text("rejected: The payment was declined.")
+    row.get_by_role("button").click()
+    expect(page.get_by_role("dialog")).to_contain_text(f"Order {scenes.SHOP_ORDER_ID[:8]}")
+    page.keyboard.press("Escape")
+    page.get_by_label("Position in the recording").press("Home")
+    expect(row).to_have_count(0)
+
+
+def test_the_recording_is_bounded_but_keeps_what_is_shown_and_held(page: Page) -> None:
+    kept = page.evaluate("""async () => {
+        const { Recording, EVENTS_MAX } = await import("./js/recording.js");
+        const recording = new Recording();
+        let number = 0;
+        const add = (length) => recording.add(Array.from({ length }, () => ({
+            kind: "state", node: "db-node1", role: "leader", number: ++number, at_ms: number, last_index: number })));
+        add(60_000);
+        recording.hold(5_000);
+        recording.showAt(59_000);
+        add(EVENTS_MAX);
+        const shown = [1, 5_000, 20_000, 58_000, 60_000, number].map((each) => {
+            recording.showAt(each);
+            return recording.shown.frame.nodes["db-node1"].last_index;
+        });
+        return { shown, isBounded: recording.entries.length <= EVENTS_MAX };
+    }""")
+    assert kept == {"shown": [5_000, 5_000, 20_000, 58_000, 60_000, 140_000], "isBounded": True}
+
+
+def test_other_sizes_and_engines_are_drawn_without_faults(page: Page, lab: FakeLab) -> None:
+    five = [f"db-node{number}" for number in range(1, 6)]
+    lab.put({"clusters": CLUSTERS | {"order_queue": [NEW], "db_node": five}, "limits": "No faults in containers."})
+    lab.record([NodeState("follower", 9, node=name) for name in CLUSTERS["order_executor"]])
+    lab.record([scenes.state(5_000, name, "follower") for name in five[3:]])
+    lab.record([scenes.happened(5_000, "db-node4", "silent")])
+    page.reload()
+    expect(page.locator("#db-node4 .note")).to_contain_text("silent for")
+    expect(page.locator("#order_executor_1 .role")).to_have_text("follower, term 9")
+    expect(page.locator("#order_executor-logs")).to_be_hidden()
+    expect(page.get_by_role("button", name="End all faults")).to_be_hidden()
+    overlaps = page.locator(".ring .node").evaluate_all("""(nodes) => {
+        const boxes = nodes.map((node) => node.getBoundingClientRect());
+        const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+        return boxes.map((a) => boxes.some((b) => a !== b && overlap(a, b)));
+    }""")
+    page.screenshot(path=SCREENSHOTS / "lab-other-clusters.png")
+    assert overlaps == [False] * 9
