@@ -47,7 +47,7 @@ function updateOrder(row, { purchase, ...order }) {
   setText(row.children[1], purchase?.title.includes("last copy") ? "the last copy" : books ? count(books, "book") : "");
   const state = purchase?.ended_ms || purchase?.state === "lost" ? purchase.state : order.outcome;
   const took = order.ended_ms && order.began_ms ? ` in ${seconds(order.ended_ms - order.began_ms)}` : "";
-  const progress = order.isAccepted ? "in the queue" : `verified up to ${order.verified}`;
+  const progress = order.isAccepted ? "in the queue" : order.verified ? `verified up to ${order.verified}` : "received";
   setText(row.lastChild, state ? `${state}${purchase?.reason ? `: ${purchase.reason}` : took}` : progress);
   setData(row.lastChild, { state: state ?? "waiting" });
 }

@@ -1,5 +1,7 @@
 // Says how important a recorded event is, and puts it into words. This module does not touch the DOM.
 
+import { pointsOf } from "./points.js";
+
 /** Levels of detail. Each includes the ones before it. SILENT events, such as a timer's restart, are never a step. */
 export const [MILESTONE, PROTOCOL, REPLICATION, HEARTBEAT, SILENT] = [0, 1, 2, 3, 4];
 
@@ -11,12 +13,16 @@ const ORDER_EVENTS = ["received", "verified", "accepted", "completed", "decided"
 const ROLES = { leader: "becomes leader", candidate: "becomes a candidate", "pre-candidate": "starts a pre-vote", follower: "becomes a follower" };
 const FAULTS = {
   kill: "is killed", down: "is killed and kept down", pause: "is paused", cut: "is partitioned", deafen: "is partitioned one way",
-  slow: "has a slow network", disk: "has a slow disk", "die-at": "dies at its crash point", "pause-at": "is paused at its crash point",
+  slow: "has a slow network", disk: "has a slow disk", "die-at": "dies", "pause-at": "is paused",
+};
+const ENDS = {
+  pause: "resumes", "pause-at": "resumes", cut: "is no longer partitioned", deafen: "is no longer partitioned",
+  slow: "has a normal network again", disk: "has a normal disk again",
 };
 const HAPPENINGS = {
-  "fault armed": ({ point }) => `has a crash point set: ${point}`,
-  "fault began": ({ fault, point }) => `${FAULTS[fault]}${point ? ` ${point}` : ""}`,
-  "fault ended": ({ fault }) => (fault === "cut" || fault === "deafen" ? "is no longer partitioned" : "is at the end of its fault"),
+  "fault armed": ({ point }, node) => `has a crash point set${where(node, point)}`,
+  "fault began": ({ fault, point }, node) => `${FAULTS[fault]}${where(node, point)}`,
+  "fault ended": ({ fault }) => ENDS[fault] ?? "is no longer kept down",
   "fault failed": ({ why }) => `did not get its fault: ${why}`,
   exited: ({ preparing }) => (preparing ? "exits, to restart with fault hooks" : "has exited"),
   started: () => "has restarted",
@@ -42,6 +48,7 @@ const HAPPENINGS = {
 export const number = (value) => value.toLocaleString("en");
 const entries = (first, last) => (first === last ? `entry ${number(first)}` : `entries ${number(first)}–${number(last)}`);
 const order = (fields) => `order ${fields.order_id.slice(0, 8)}`;
+const where = (node, point) => (point ? ` ${new Map(pointsOf(node)).get(point) ?? point}` : "");
 const decision = (fields) => (fields.commit ? "commit" : "abort");
 
 /** `before` and `after` are the event's node in the frames around it. A received message has the level of its sending. */
@@ -99,7 +106,7 @@ export function describe(entry) {
   const { node, fields = {} } = event;
   if (event.kind === "sent") return `${node} sends ${titleOf(event)} to ${recipientOf(entry)}`;
   if (event.kind === "received") return `${node} receives ${titleOf(event)}${event.peer ? ` from ${event.peer}` : ""}`;
-  if (event.kind === "happened") return `${node} ${HAPPENINGS[event.what]?.(fields) ?? event.what}`;
+  if (event.kind === "happened") return `${node} ${HAPPENINGS[event.what]?.(fields, node) ?? event.what}`;
   if (!before?.role) return `${node} is ${event.role} in term ${event.term}`;
   return `${node} ${stateChanges(before, frame.nodes[node]).join(", ") || `is ${event.role} in term ${event.term}`}`;
 }

@@ -81,7 +81,8 @@ function withCondition(node, at_ms) {
 
 function ordersAfter(orders, { what, fields, at_ms }) {
   const change =
-    what === "verified" ? { verified: fields.event }
+    what === "received" ? {}
+    : what === "verified" ? { verified: fields.event }
     : what === "accepted" ? { isAccepted: true, books: fields.books }
     : what === "completed" ? { outcome: fields.approved ? "approved" : "rejected", ended_ms: at_ms }
     : null;

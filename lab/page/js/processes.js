@@ -1,6 +1,6 @@
 // Shows each process as a button with its condition. The button opens a dialog for injecting faults.
 
-import { byId, count, make, post, setData, setText } from "./page.js";
+import { byId, clockTime, count, make, post, setData, setText } from "./page.js";
 import { pointsOf } from "./points.js";
 import { recording } from "./recording.js";
 
@@ -16,7 +16,9 @@ const FAULTS = {
 const FAULTS_AT_POINT = {
   "die-at": ["Let it die there", "It is restarted and made leader. It dies when an order reaches this point."],
   "pause-at": ["Freeze it there", "The same, but it is only paused, and resumes when the fault ends."],
+  cut: ["Partition it there", "The same, but it is partitioned and goes on. A leader may append an entry that nobody else gets."],
 };
+const LISTS = { faults: FAULTS, "faults-at-point": FAULTS_AT_POINT };
 const WORDS = {
   kill: "killed", down: "kept down", pause: "paused", cut: "partitioned", deafen: "partitioned one way",
   slow: "slow network", disk: "slow disk", "die-at": "dies at a point", "pause-at": "freezes at a point",
@@ -48,10 +50,12 @@ export function showLimits(value) {
 
 /** Disables the faults that the bookstore's operating system cannot cause. `reasons` has one reason for each fault. */
 export function showUnavailable(reasons) {
-  for (const [kind, [, effect]] of Object.entries(FAULTS)) {
-    const description = byId(`fault-${kind}`);
-    description.previousElementSibling.disabled = kind in reasons;
-    setText(description, kind in reasons ? `Unavailable: ${reasons[kind]}.` : effect);
+  for (const [list, kinds] of Object.entries(LISTS)) {
+    for (const [kind, [, effect]] of Object.entries(kinds)) {
+      const description = byId(`${list}-${kind}`);
+      description.previousElementSibling.disabled = kind in reasons;
+      setText(description, kind in reasons ? `Unavailable: ${reasons[kind]}.` : effect);
+    }
   }
 }
 
@@ -98,19 +102,19 @@ function showChosen() {
   const { pid, restarts, problem } = processes[chosen];
   const fault = faults[chosen];
   const life = pid === null ? "It is not running." : `Process ${pid}, restarted ${count(restarts, "time")}.`;
-  const state = fault ? `${life} Now ${WORDS[fault.kind]}: ${fault.effect || "beginning"}. The fault ends at ${new Date(fault.ends_at_ms).toTimeString().slice(0, 8)}.` : life;
+  const end = fault?.ends_at_ms ? ` The fault ends by ${clockTime(fault.ends_at_ms).slice(0, 8)}.` : "";
+  const state = fault ? `${life} Now ${WORDS[fault.kind]}: ${fault.effect || "beginning"}.${end}` : life;
   setText(byId("process-state"), problem ? `${state} ${problem}` : state);
 }
 
-const faultRows = (kinds) => Object.entries(kinds).map(([kind, [name, effect]]) =>
-  make("li", { class: kind === "disk" && "inner" },
-    make("button", { type: "button", "aria-describedby": `fault-${kind}`, click: () => inject(kind) }, name),
-    make("span", { id: `fault-${kind}` }, effect)));
-byId("faults").append(...faultRows(FAULTS));
-byId("faults-at-point").append(...faultRows(FAULTS_AT_POINT));
+for (const [list, kinds] of Object.entries(LISTS)) {
+  byId(list).append(...Object.entries(kinds).map(([kind, [name, effect]]) =>
+    make("li", { class: kind === "disk" && "inner" },
+      make("button", { type: "button", "aria-describedby": `${list}-${kind}`, click: () => inject(kind, kinds === FAULTS_AT_POINT) }, name),
+      make("span", { id: `${list}-${kind}` }, effect))));
+}
 
-function inject(kind) {
-  const point = kind in FAULTS_AT_POINT ? byId("point").value : "";
-  post("faults", { kind, process: chosen, duration_s: Number(byId("duration").value), point });
+function inject(kind, isAtPoint) {
+  post("faults", { kind, process: chosen, duration_s: Number(byId("duration").value), point: isAtPoint ? byId("point").value : "" });
   byId("process").close();
 }

@@ -117,7 +117,7 @@ def test_faults_that_need_linux_are_shown_as_unavailable(
     lab.put({"unavailable": unavailable_faults()})
     page.locator("#order_queue_2").click()
     disabled = page.get_by_role("dialog").get_by_role("button", disabled=True)
-    expect(disabled).to_have_text(["Partition it", "One-way partition", "Slow network"])
+    expect(disabled).to_have_text(["Partition it", "One-way partition", "Slow network", "Partition it there"])
     expect(disabled.first).to_have_accessible_description("Unavailable: only Linux can drop the packets of a process.")
     SCREENSHOTS.mkdir(parents=True, exist_ok=True)
     page.screenshot(path=SCREENSHOTS / "lab-unavailable-faults.png")
@@ -129,10 +129,13 @@ def test_everything_works_by_keyboard_and_only_changes_are_drawn(page: Page, lab
     page.get_by_label("The fault lasts").select_option("30 s")
     page.get_by_role("button", name="Pause it").press("Enter")
     expect(page.get_by_role("dialog")).to_have_count(0)
+    page.locator("#db-node1").press("Enter")
+    page.get_by_role("button", name="Partition it there").press("Enter")
     page.get_by_role("button", name="One order").press("Enter")
     page.get_by_role("button", name="End all faults").press("Enter")
-    eventually(lambda: len(lab.requests) >= 3, "the lab has received three requests")
-    assert lab.requests == [Fault(FaultKind.PAUSE, "db-node1", 30), "order", "heal"]
+    eventually(lambda: len(lab.requests) >= 4, "the lab has received four requests")
+    partition = Fault(FaultKind.PARTITION, "db-node1", 30, point="database-prepare-before-service")
+    assert lab.requests == [Fault(FaultKind.PAUSE, "db-node1", 30), partition, "order", "heal"]
 
     page.get_by_role("button", name="Pause", exact=True).press("Enter")
     page.evaluate("""() => {
