@@ -46,9 +46,9 @@ byId("choices").addEventListener("change", readChoices);
 addEventListener("pageshow", readChoices);
 
 addEventListener("keydown", (event) => {
-  if (event.altKey || event.ctrlKey || event.metaKey || document.querySelector("dialog[open]") || event.target.matches("select")) return;
+  if (event.altKey || event.ctrlKey || event.metaKey || document.querySelector("dialog[open]")) return;
   if (event.key in STEP_KEYS) recording.step(STEP_KEYS[event.key]);
-  else if (event.key === " " && !event.target.matches("button, summary")) (recording.mode === "paused" ? replay : pause)();
+  else if (event.key === " " && !event.target.matches("button, summary, select")) (recording.mode === "paused" ? replay : pause)();
   else return;
   event.preventDefault();
 });

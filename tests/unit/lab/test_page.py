@@ -199,7 +199,7 @@ def test_an_election_is_stepped_through_message_by_message(page: Page) -> None:
     page.keyboard.press("ArrowLeft")
     expect(sentence).to_have_text("db-node1 receives AppendEntriesResponse (success) from db-node2")
 
-    page.get_by_label("Follow").select_option("Queue")
+    page.get_by_role("combobox", name="Follow").select_option("Queue")
     for text, votes in (
         (f"{NEW} becomes a candidate in term 5", "1 of 3 votes"),
         (f"{NEW} sends RequestVote to {OLD}", "1 of 3 votes"),
