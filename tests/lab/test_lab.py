@@ -55,7 +55,7 @@ def test_a_killed_leader_is_replaced_and_an_order_is_approved_meanwhile(page: Pa
     expect(page.locator("#events")).to_contain_text(f"{killed} is killed and kept down")
     expect_promises(page)
     page.locator("#latest button").first.click()
-    expect(page.locator(".space-time circle")).not_to_have_count(0)
+    expect(page.locator(".space-time").get_by_role("radio")).not_to_have_count(0)
     SCREENSHOTS.mkdir(parents=True, exist_ok=True)
     page.screenshot(path=SCREENSHOTS / "lab-live.png", full_page=True)
 
