@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 
 from order_queue.order_filter import needs_review
 from utils.domain.bill import REVIEW, Bill, BillState
-from utils.domain.lab_orders import is_lab_order
+from utils.domain.lab_orders import is_lab_key, is_lab_order
 from utils.domain.mail import Mail, MailState
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import PricedItem
@@ -36,7 +36,9 @@ def items_of(order: QueuedOrder) -> list[PricedItem]:
 
 
 def is_from_lab(record: OrderRecord) -> bool:
-    return record.HasField("order") and is_lab_order(queued_order_from_proto(record.order))
+    # Lists call this for every order, so only the likely ones are converted.
+    has_lab_book = any(is_lab_key(item.title) for item in record.order.items)
+    return has_lab_book and is_lab_order(queued_order_from_proto(record.order))
 
 
 def bill_of(record: OrderRecord) -> Bill | None:
