@@ -134,6 +134,8 @@ def test_payment_rebuilds_its_journal_while_orders_and_audits_run(owner: Owner) 
 
 def test_an_order_completes_although_payments_vote_was_lost(owner: Owner) -> None:
     log = owner.system.data_directory / "logs" / f"{PAYMENT}.log"
+    previous = owner.sell()
+    eventually(lambda: previous in log.read_text(), "the log has all earlier votes")
     votes = log.read_text().count("answered a prepare")
     database = [owner.system.pid(node) for node in DB_NODES]
     with ThreadPoolExecutor() as threads:

@@ -2,7 +2,7 @@
 
 The lines of a traced request have the ids of its trace and span.
 
-Routine lines about orders are written in batches (log_buffer.py), with the time at which they were logged. Any other
+Routine lines about one order are written in batches (log_buffer.py), with the time at which they were logged. Any other
 line is written immediately, after the lines that are waiting. SIGKILL therefore loses only the newest routine lines.
 With LOG_LEVEL=DEBUG, no line waits.
 
@@ -100,7 +100,7 @@ def _collect(_logger: Any, level: str, fields: Any, *, is_from_library: bool = F
         if str(fields["event"]).startswith("alarm"):
             metrics.record("bookstore.alarms")
     _buffer.add(_Line(fields, level, time.time(), tracing.here(), is_from_library))
-    if _is_debugging or level not in _ROUTINE_LEVELS or not ("order_id" in fields or "order_ids" in fields):
+    if _is_debugging or level not in _ROUTINE_LEVELS or "order_id" not in fields:
         _buffer.flush()
     return ""
 

@@ -59,6 +59,8 @@ def test_card_data_reaches_only_the_services_that_check_it(
     cluster.wait_for("Forget", 3)
     others = {"VerifyTransaction", "DetectFraud"}
     forwarded = repr([request for method, sent in cluster.requests.items() if method not in others for request in sent])
+    # Lines are written in order, so once a later order is in the log, the lines of those requests are too.
+    assert orchestrator.logs(http.post("/checkout", json=body()).json()["orderId"])
     log = orchestrator.log.read_text()
     assert "request received" in log
     for secret in (CARD_NUMBER, CVV, IBAN):
