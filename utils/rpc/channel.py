@@ -24,6 +24,8 @@ PING_INTERVAL_S = 0.5
 SILENCE_S_MAX = 1.5
 # A channel lingers only while this many calls are in flight, like commit_siblings of PostgreSQL's group commit.
 LINGER_CALLS_MIN = 4
+# An older call is a long poll, or waits for a failed peer. It does not show that the caller is busy.
+LINGER_CALL_AGE_S_MAX = 0.5
 
 
 class StubChannel:
@@ -126,6 +128,7 @@ class _Stream:
         self._exchange = exchange
         self._ids = itertools.count(1)
         self._pending: dict[int, asyncio.Future[bytes]] = {}
+        self._began_at: dict[int, float] = {}
         self._outbox: Outbox[multiplex_pb2.CallBatch] = Outbox()
         self._last_response_at = asyncio.get_running_loop().time()
         self._has_calls = asyncio.Event()
@@ -143,7 +146,7 @@ class _Stream:
             # No pings are sent while the stream is idle, so restart the silence timer now.
             self._last_response_at = asyncio.get_running_loop().time()
             self._has_calls.set()
-        self._pending[call_id] = future
+        self._pending[call_id], self._began_at[call_id] = future, asyncio.get_running_loop().time()
         call = multiplex_pb2.Call(
             id=call_id,
             method=method,
@@ -159,6 +162,7 @@ class _Stream:
         except TimeoutError:
             raise DeadlineExceeded(f"{method} at {self._address} did not respond within {timeout_s:.3f} s") from None
         finally:
+            del self._began_at[call_id]
             # If the call is still pending, it timed out or was cancelled: tell the peer to cancel it too.
             if self._pending.pop(call_id, None) is not None:
                 self._outbox.put(multiplex_pb2.CallBatch(cancelled=[call_id]))
@@ -204,8 +208,13 @@ class _Stream:
             except asyncio.InvalidStateError:
                 # gRPC raises this error once the stream has closed. `_read` reports why the stream closed.
                 await asyncio.Event().wait()
-            if self._linger_s and len(self._pending) >= LINGER_CALLS_MIN:
+            if self._linger_s and self._is_busy():
                 await asyncio.sleep(self._linger_s)
+
+    def _is_busy(self) -> bool:
+        newest = list(itertools.islice(reversed(self._began_at.values()), LINGER_CALLS_MIN))
+        now = asyncio.get_running_loop().time()
+        return len(newest) == LINGER_CALLS_MIN and now - newest[-1] < LINGER_CALL_AGE_S_MAX
 
     async def _read(self) -> None:
         loop = asyncio.get_running_loop()

@@ -268,7 +268,11 @@ async def test_an_unresponsive_connection_is_replaced(double: PaymentDouble, ser
         await relay.close()
 
 
-async def test_a_channel_lingers_only_while_it_is_busy(server: RpcServer, double: PaymentDouble) -> None:
+@pytest.mark.parametrize("are_calls_recent", [True, False])
+async def test_a_channel_lingers_only_while_several_recent_calls_are_in_flight(
+    server: RpcServer, double: PaymentDouble, monkeypatch: pytest.MonkeyPatch, are_calls_recent: bool
+) -> None:
+    monkeypatch.setattr("utils.rpc.channel.LINGER_CALL_AGE_S_MAX", 3_600 if are_calls_recent else 0)
     channel = Channel(f"127.0.0.1:{server.port}", linger_s=3_600)
     stub = stub_of(channel)
     double.block("slow")
@@ -276,8 +280,11 @@ async def test_a_channel_lingers_only_while_it_is_busy(server: RpcServer, double
     for count in range(1, LINGER_CALLS_MIN + 1):
         slow.append(asyncio.ensure_future(stub.GetPayment(Get(order_id="slow"), timeout=30)))
         await double.called(count)
-    with pytest.raises((errors.DeadlineExceeded, errors.Unavailable)):
-        await stub.GetPayment(Get(order_id="held back"), timeout=0.1)
-    assert double.calls == LINGER_CALLS_MIN
+    if are_calls_recent:
+        with pytest.raises((errors.DeadlineExceeded, errors.Unavailable)):
+            await stub.GetPayment(Get(order_id="next"), timeout=0.1)
+        assert double.calls == LINGER_CALLS_MIN
+    else:
+        assert (await stub.GetPayment(Get(order_id="next"), timeout=30)).order_id == "next"
     await channel.close()
     await asyncio.gather(*slow, return_exceptions=True)
