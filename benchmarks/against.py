@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Final
 
 from benchmarks.comparison import WARM_UP_S
-from benchmarks.figures import CLIENTS, LABELS, Meter
+from benchmarks.figures import CLIENTS, IDLE_S, LABELS, Meter
 from benchmarks.processes import paused
 from benchmarks.shops import running_ours
 
@@ -111,7 +111,7 @@ def main() -> None:
     parser.add_argument("--shops", type=int, default=2, help="the number of bookstores of each version")
     parser.add_argument("--seconds", type=float, default=3.0, help="the duration of each load phase; 0 skips it")
     parser.add_argument("--alone-seconds", type=float, default=1.0, help="the same for the phase with one client")
-    parser.add_argument("--idle-seconds", type=float, default=2.0, help="the same for the phase without clients")
+    parser.add_argument("--idle-seconds", type=float, default=0.0, help=f"the same without clients; try {IDLE_S:g}")
     arguments = parser.parse_args()
     versions = arguments.commits if arguments.only_commits else [*arguments.commits, CHECKOUT]
     seconds = (arguments.seconds, arguments.alone_seconds, arguments.idle_seconds)

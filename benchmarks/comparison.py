@@ -12,7 +12,7 @@ from functools import partial
 from importlib.util import find_spec
 from typing import Any, Final
 
-from benchmarks.figures import CLIENTS, LABELS, Figures, Meter
+from benchmarks.figures import CLIENTS, IDLE_S, LABELS, Figures, Meter
 from benchmarks.shops import Shop, running_flask_shop, running_ours, running_plain_shop, running_temporal_shop
 
 OURS: Final = "ours"
@@ -71,7 +71,7 @@ _ALL_RIVALS: Final = (
 
 
 def compare(rivals: Sequence[str], runs: int, seconds: float) -> dict[str, Any]:
-    """Prints the comparison and returns its figures. Raises RuntimeError if a shop did not store what it sold."""
+    """Prints the comparison and returns its figures. Raises RuntimeError if a shop failed or lost an order."""
     names = [OURS]
     for name in dict.fromkeys(rivals):
         if why := SIDES[name].why_skipped():
@@ -85,15 +85,19 @@ def compare(rivals: Sequence[str], runs: int, seconds: float) -> dict[str, Any]:
             with SIDES[name].start() as shop:
                 meter = Meter(shop)
                 meter.order(CLIENTS, WARM_UP_S)
-                found[name].append(meter.measure(seconds, seconds / 2, seconds / 2))
+                found[name].append(meter.measure(seconds, seconds / 2, 0 if run else IDLE_S))
                 meter.check()
+            if meter.errors:
+                raise RuntimeError(f"{meter.errors} requests to {name} failed")
             shown = "  ".join(f"{figure} {value:.1f}" for figure, value in found[name][-1].totals.items())
-            print(f"run {run + 1}, {name:<11} {shown}  errors {meter.errors}", flush=True)
+            print(f"run {run + 1}, {name:<11} {shown}", flush=True)
     medians = {name: _medians([one.totals for one in figures]) for name, figures in found.items()}
     services = {
-        figure: _medians([one.by_service[figure] for one in found[OURS]]) for figure in found[OURS][0].by_service
+        figure: _medians([one.by_service.get(figure, {}) for one in found[OURS]])
+        for figure in found[OURS][0].by_service
     }
-    print(f"\nMedians of {runs} runs. Every shop stored the orders that it approved, and reduced its stock by them.")
+    print(f"\nMedians of {runs} runs, and the idle CPU of the first.")
+    print("Every shop stored the orders that it approved, and reduced its stock by them.")
     _print_table(medians, services)
     for name in names:
         print(f"{name}: {SIDES[name].description}")
@@ -103,7 +107,7 @@ def compare(rivals: Sequence[str], runs: int, seconds: float) -> dict[str, Any]:
 
 
 def _medians(runs: Sequence[Mapping[str, float]]) -> dict[str, float]:
-    return {key: round(statistics.median(run[key] for run in runs), 2) for key in runs[0]}
+    return {key: round(statistics.median(run[key] for run in runs if key in run), 2) for key in runs[0]}
 
 
 def _print_table(medians: Mapping[str, Mapping[str, float]], services: Mapping[str, Mapping[str, float]]) -> None:

@@ -23,8 +23,11 @@ LABELS: Final = {
 # A shop may still write logs and records for this long after its last response.
 _AFTERMATH_S: Final = 0.5
 _STORED_TIMEOUT_S: Final = 30.0
-# Every shop's simulated bank approves 95 % of payments.
-_APPROVED_SHARE_MIN: Final = 0.7
+# Every shop's simulated bank approves this share of payments. A shop that rejects more would save work.
+_APPROVED_SHARE: Final = 0.95
+_DEVIATIONS_MAX: Final = 5
+# This is the longest interval of the bookstore's periodic work, its health probes. A shorter phase could miss them.
+IDLE_S: Final = 10.0
 
 
 @dataclass
@@ -89,7 +92,8 @@ class Meter:
         """Raises RuntimeError unless the shop approved most orders, stored those, and sold one copy for each."""
         approved = {order_id for phase in self._phases for order_id in phase.approved_ids}
         completed = sum(len(phase.latencies_ms) for phase in self._phases)
-        if len(approved) < _APPROVED_SHARE_MIN * completed:
+        deviation = math.sqrt(completed * _APPROVED_SHARE * (1 - _APPROVED_SHARE))
+        if len(approved) < _APPROVED_SHARE * completed - _DEVIATIONS_MAX * deviation:
             raise RuntimeError(f"the shop approved only {len(approved)} of {completed} orders")
         # The bookstore copies completed orders from its replicated log to PostgreSQL in the background.
         deadline = time.monotonic() + timeout_s
