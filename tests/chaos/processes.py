@@ -1,5 +1,6 @@
 """Injects faults into local processes, with signals and with proxies that silently drop traffic."""
 
+import asyncio
 import itertools
 import signal
 import time
@@ -11,9 +12,11 @@ from pathlib import Path
 import psutil
 
 from bookstore.launcher import state
+from bookstore.launcher.health import Prober
 from bookstore.launcher.postgres import database_url
-from bookstore.launcher.system import HOST, ORCHESTRATOR, PORTS, POSTGRES
+from bookstore.launcher.system import BACK_OFFICE, HOST, ORCHESTRATOR, PAGE, PORTS, POSTGRES, ProcessSpec
 from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import runtime
 from lab.faults import in_process
 from tests.chaos.cuts import CLIENTS, CUTS, EVERYBODY, blocked_links
 from tests.chaos.machines import Harm
@@ -71,7 +74,18 @@ class Processes(RunningSystem):
         return [process.name for process in self.state.processes if process.pid is None]
 
     def unhealthy(self) -> list[str]:
-        return [process.name for process in self.state.processes if not process.healthy]
+        """Probes the processes now. The supervisor probes too rarely to notice a short pause or partition."""
+        return runtime().run(self._probe())
+
+    async def _probe(self) -> list[str]:
+        kinds = {POSTGRES: "postgres", **dict.fromkeys((ORCHESTRATOR, PAGE, BACK_OFFICE), "http")}
+        specs = [ProcessSpec(one.name, (), {}, one.port, kinds.get(one.name, "grpc")) for one in self.state.processes]
+        prober = Prober(self.database_url)
+        try:
+            results = await asyncio.gather(*map(prober.healthy, specs))
+        finally:
+            await prober.close()
+        return [spec.name for spec, is_healthy in zip(specs, results, strict=True) if not is_healthy]
 
     def _addresses(self) -> dict[str, str]:
         system = state.read_state(self.data_directory)
