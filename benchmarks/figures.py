@@ -25,7 +25,7 @@ _AFTERMATH_S: Final = 0.5
 _STORED_TIMEOUT_S: Final = 30.0
 # Every shop's simulated bank approves this share of payments. A shop that rejects more would save work.
 _APPROVED_SHARE: Final = 0.95
-_DEVIATIONS_MAX: Final = 5
+_DEVIATIONS_MAX: Final = 4.5
 # This is the longest interval of the bookstore's periodic work, its health probes. A shorter phase could miss them.
 IDLE_S: Final = 10.0
 
