@@ -62,6 +62,6 @@ function valueText(value) {
   if (typeof value !== "object") return value === "" ? "none" : String(value);
   const items = Array.isArray(value)
     ? value.map((item) => (Array.isArray(item) ? `${item[0]} (term ${item[1]})` : item))
-    : Object.entries(value).map(([name, index]) => `${name.at(-1)}: ${index}`);
+    : Object.entries(value).map(([name, figure]) => `${name} ${figure}`);
   return items.join(", ") || "none";
 }

@@ -69,10 +69,11 @@ function stateChanges(before, after) {
   if (!before.isRunning) return [`recovers as a ${after.role} in term ${after.term}`];
   const isNewTerm = before.term !== after.term;
   const hasVoted = after.voted_for && (isNewTerm || before.voted_for !== after.voted_for);
+  const firstNew = before.truncated?.number > before.number ? before.truncated.first_index : before.last_index + 1;
   return [
     before.role !== after.role ? `${ROLES[after.role]} in term ${after.term}` : isNewTerm && `moves to term ${after.term}`,
     hasVoted && after.role === "follower" && `votes for ${after.voted_for}`,
-    after.last_index > before.last_index && `appends ${entries(before.last_index + 1, after.last_index)}`,
+    after.last_index >= firstNew && `appends ${entries(firstNew, after.last_index)}`,
     after.commit_index > before.commit_index && `advances its commit index to ${number(after.commit_index)}`,
   ].filter(Boolean);
 }

@@ -14,7 +14,7 @@ const NEW_NODE = { ...DEFAULTS, role: "", term: 0, condition: "up", since_ms: 0,
  * - `fault` and `armed`: the kind of its active fault, and of the fault that waits at a crash point;
  * - `elections`: its latest candidacies, as { term, votes, isWon };
  * - `acknowledged`: the highest index that it has confirmed to this term's leader;
- * - `truncated`: the entries that it deleted last, as { first_index, last_index, at_ms }.
+ * - `truncated`: the entries that it deleted last, as { first_index, last_index, at_ms, number }.
  */
 export const emptyFrame = () => ({ number: 0, at_ms: 0, nodes: {}, orders: [] });
 
@@ -53,7 +53,7 @@ const CHANGES = {
       { votes: { [peer]: !fields.granted ? "refused" : isWon ? "late" : "granted", ...votes } }));
   },
 
-  happened(node, { what, fields = {}, at_ms }) {
+  happened(node, { what, fields = {}, at_ms, number }) {
     switch (what) {
       case "fault armed": return { ...node, armed: fields.fault };
       case "fault began": return { ...node, armed: "", fault: fields.fault, isRunning: node.isRunning && !FATAL_FAULTS.includes(fields.fault) };
@@ -63,7 +63,7 @@ const CHANGES = {
       case "started": return node.role ? node : { ...node, isRunning: true };
       case "silent": case "heard again": return { ...node, isSilent: what === "silent" };
       case "disk full": case "disk has space": return { ...node, isDiskFull: what === "disk full" };
-      case "log truncated": return { ...node, truncated: { ...fields, at_ms } };
+      case "log truncated": return { ...node, truncated: { ...fields, at_ms, number } };
       default: return node;
     }
   },

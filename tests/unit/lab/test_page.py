@@ -179,6 +179,9 @@ def test_a_partitioned_leaders_log_diverges_and_is_repaired(page: Page, lab: Fak
     expect(page.locator(f"#{OLD}-log [data-repaired=true]")).to_have_text(["5", "5", "5"])
     expect(page.locator("#order_queue-elections")).to_have_text("term 5 2 won with 2 of 3 votes (from 2, 3)")
     expect(page.locator("#events")).to_contain_text(f"{OLD} deletes its conflicting entries 1,201\N{EN DASH}1,203")
+    go_to(page, "deletes its conflicting entries")
+    page.keyboard.press("ArrowRight")
+    expect(page.locator("#sentence")).to_contain_text("appends entries 1,201\N{EN DASH}1,260")
 
 
 def test_an_election_is_stepped_through_message_by_message(page: Page) -> None:
