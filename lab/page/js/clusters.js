@@ -90,6 +90,6 @@ function drawElections(cluster, size, nodes) {
       const [granted, refused] = [voters(election, "granted"), voters(election, "refused")];
       const result = election.isWon ? "won with" : election.isOpen ? "has" : "failed with";
       const refusals = refused.length ? `; ${refused.join(", ")} refused` : "";
-      setText(row.lastChild, `${election.name.at(-1)} ${result} ${granted.length} of ${size} votes (from ${granted.join(", ")}${refusals})`);
+      setText(row.lastChild, `node ${election.name.at(-1)} ${result} ${granted.length} of ${size} votes (from ${granted.join(", ")}${refusals})`);
     });
 }

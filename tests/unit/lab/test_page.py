@@ -169,7 +169,7 @@ def test_a_partitioned_leaders_log_diverges_and_is_repaired(page: Page, lab: Fak
     expect(page.locator("#order_queue td.commit")).to_have_text(["1,200", "1,260", "1,260"])
     # Neither leader lags, although the old one's log is shorter.
     expect(page.locator("#order_queue td.lag")).to_have_text(["", "", ""])
-    expect(page.locator("#order_queue-elections")).to_have_text("term 5 2 won with 2 of 3 votes (from 2, 3)")
+    expect(page.locator("#order_queue-elections")).to_have_text("term 5 node 2 won with 2 of 3 votes (from 2, 3)")
 
     lab.record([scenes.state(3_300, OLD, "follower", last_index=1_203)])
     expect(page.locator("#order_queue td.lag")).to_have_text(["60", "", ""])
@@ -177,7 +177,7 @@ def test_a_partitioned_leaders_log_diverges_and_is_repaired(page: Page, lab: Fak
     expect(page.locator(f"#{OLD} .role")).to_have_text("follower, term 5")
     assert log_of(page, OLD) == log_of(page, NEW)
     expect(page.locator(f"#{OLD}-log [data-repaired=true]")).to_have_text(["5", "5", "5"])
-    expect(page.locator("#order_queue-elections")).to_have_text("term 5 2 won with 2 of 3 votes (from 2, 3)")
+    expect(page.locator("#order_queue-elections")).to_have_text("term 5 node 2 won with 2 of 3 votes (from 2, 3)")
     expect(page.locator("#events")).to_contain_text(f"{OLD} deletes its conflicting entries 1,201\N{EN DASH}1,203")
     go_to(page, "deletes its conflicting entries")
     page.keyboard.press("ArrowRight")
