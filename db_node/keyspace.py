@@ -103,9 +103,9 @@ class Keyspace:
         for quantities in held:
             self._reserved.update(_by_key(quantities))
 
-    @property
-    def reserved_copies(self) -> int:
-        return self._reserved.total()
+    def reservations(self) -> dict[str, int]:
+        """Returns the reserved copies by the book's key. Called from the metrics exporter's thread."""
+        return {key.removeprefix(STOCK_PREFIX): copies for key, copies in dict(self._reserved).items()}
 
     def free_copies(self) -> Iterator[tuple[int, str]]:
         """Yields (number of unreserved copies, key) for each book. Called from the metrics exporter's thread."""

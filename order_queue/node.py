@@ -23,8 +23,10 @@ from order_queue.record_store import RecordStore
 from order_queue.recorder import OrderRecorder
 from order_queue.refund_servicer import RefundServicer
 from order_queue.servicer import OrderQueueServicer
+from order_queue.totals import CountingMachine
 from order_queue.wakeups import Wakeups, WakingMachine
 from utils.engines import claim, consensus_node
+from utils.observe import metrics
 from utils.observe.logging import get_logger
 from utils.pb.archive_pb2_grpc import add_ArchiveServiceServicer_to_server
 from utils.pb.billing_pb2_grpc import add_BillServiceServicer_to_server
@@ -33,6 +35,7 @@ from utils.pb.order_queue_pb2_grpc import add_OrderQueueServiceServicer_to_serve
 from utils.pb.outbox_pb2_grpc import add_OutboxServiceServicer_to_server
 from utils.pb.refund_pb2_grpc import add_RefundServiceServicer_to_server
 from utils.pb.story_pb2_grpc import add_StoryServiceServicer_to_server
+from utils.raft.consensus import ConsensusNode
 from utils.rpc.server import RpcServer
 
 log = get_logger()
@@ -51,8 +54,9 @@ class QueueNode:
         self.claims = Claims()
         self.wakeups = Wakeups()
         claim(Path(config.data_dir), "engine", "QUEUE", config.engine, _ENGINE_CHANGE_ADVICE)
-        self.consensus = consensus_node(config.engine, config, WakingMachine(self.machine, self.wakeups))
-        measures.watch(self.machine)
+        self.counting = CountingMachine(WakingMachine(self.machine, self.wakeups), lambda: self.consensus.status.ready)
+        self.consensus: ConsensusNode = consensus_node(config.engine, config, self.counting)
+        measures.watch(self.consensus, self.machine, self.counting)
         self._config = config
         self._server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
         self.consensus.add_to(self._server)
@@ -84,6 +88,9 @@ class QueueNode:
         await self.consensus.start()
         await self._server.start()
         self._run_in_background(self._follow_leadership())
+        if metrics.is_on():
+            store = RecordStore(self._config.database_url) if self._config.database_url else None
+            self._run_in_background(self.counting.keep_complete(self.consensus, self.machine, store))
         if self._archive is not None and self._keeper is not None:
             self._run_in_background(self._keeper.run())
             self._run_in_background(

@@ -28,6 +28,8 @@ CONNECT_TIMEOUT_S: Final = 5
 TIMEOUT_S: Final = 10.0
 # A migration builds indexes over all orders. If it timed out, it would start again from the beginning.
 _MIGRATION_TIMEOUT_S: Final = 120.0
+# Counting reads every order.
+_COUNT_TIMEOUT_S: Final = 120.0
 # Deriving a batch blocks the event loop, and other calls wait for the connection.
 _DERIVE_BATCH: Final = 200
 
@@ -82,6 +84,11 @@ ORDER BY recorded_at LIMIT %(count)s
 _RECORDED_BEFORE: Final = """
 SELECT ended_index FROM order_records WHERE recorded_at < now() - make_interval(secs => %s)
 ORDER BY recorded_at DESC, ended_index DESC LIMIT 1
+"""
+
+_OUTCOMES: Final = """
+SELECT state, coalesce(reasons->0->>'code', '') AS reason, count(*) AS orders FROM order_records
+WHERE ended_index <= %s AND order_id <> ALL(%s) GROUP BY 1, 2
 """
 
 
@@ -146,6 +153,12 @@ class RecordStore:
             row = await (await cursor.execute(_RECORDED_BEFORE, (age_s,))).fetchone()
         return 0 if row is None else int(row["ended_index"])
 
+    async def outcomes(self, up_to_index: int, excluding: Sequence[str]) -> dict[tuple[str, str], int]:
+        """Counts the orders that were completed up to a log index, by state and by the code of their first reason."""
+        async with self._cursor(_COUNT_TIMEOUT_S) as cursor:
+            rows = await (await cursor.execute(_OUTCOMES, (up_to_index, list(excluding)))).fetchall()
+        return {(row["state"], row["reason"]): row["orders"] for row in rows}
+
     async def close(self) -> None:
         if self._deriving is not None:
             self._deriving.cancel()
@@ -184,9 +197,10 @@ class RecordStore:
             await connection.close()
 
     @contextlib.asynccontextmanager
-    async def _cursor(self) -> AsyncIterator[psycopg.AsyncCursor[dict[str, Any]]]:
+    async def _cursor(self, timeout_s: float | None = None) -> AsyncIterator[psycopg.AsyncCursor[dict[str, Any]]]:
+        timeout_s = timeout_s or TIMEOUT_S
         # If a call times out while waiting for the lock, it must not close the connection that another call is using.
-        async with asyncio.timeout(TIMEOUT_S) as timeout, self._lock:
+        async with asyncio.timeout(timeout_s) as timeout, self._lock:
             try:
                 if self._connection is None:
                     self._connection = await psycopg.AsyncConnection.connect(
@@ -194,7 +208,7 @@ class RecordStore:
                     )
                     timeout.reschedule(asyncio.get_running_loop().time() + _MIGRATION_TIMEOUT_S)
                     await migrate(self._connection, COMPONENT, STEPS)
-                    timeout.reschedule(asyncio.get_running_loop().time() + TIMEOUT_S)
+                    timeout.reschedule(asyncio.get_running_loop().time() + timeout_s)
                 async with self._connection.cursor() as cursor:
                     with metrics.timed("db.client.operation.duration", {"db.system.name": "postgresql"}):
                         yield cursor

@@ -1,5 +1,6 @@
 """Selects the consensus engine that stores a service's log: our own Raft, or etcd."""
 
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -7,6 +8,7 @@ from utils.config import ConfigError
 from utils.etcd.config import EtcdConfig
 from utils.etcd.node import EtcdNode
 from utils.observe import metrics
+from utils.observe.metrics import Figure
 from utils.raft.consensus import ConsensusNode
 from utils.raft.io.node import RaftNode
 from utils.raft.state_machine import StateMachine
@@ -23,7 +25,19 @@ def consensus_node(engine: str, config: EtcdConfig, machine: StateMachine) -> Co
     metrics.watch("bookstore.cluster.leading", lambda: int(node.status.ready))
     metrics.watch("bookstore.cluster.term", lambda: node.status.term)
     metrics.watch("bookstore.cluster.applied", lambda: node.status.last_applied)
+    if isinstance(node, RaftNode):
+        metrics.watch_all("bookstore.cluster.lag", partial(_lag, node))
     return node
+
+
+def _lag(node: RaftNode) -> list[Figure]:
+    """Omits a follower that has not responded to this leader, because its match index of 0 is only a lower bound."""
+    members, status = node.members, node.status
+    return [
+        (status.last_log_index - member.match_index, {"follower": member.node_id})
+        for member in members
+        if member.node_id != status.node_id and member.match_index
+    ]
 
 
 def claim(data_dir: Path, file: str, variable: str, kind: str, advice: str) -> None:

@@ -25,6 +25,7 @@ class TelemetryConfig:
     # The default matches the export delay for spans. The SDK's own default of 1 s is so short that most batches would
     # contain logs from just one order.
     logs_delay_ms: int = variable("OTEL_BLRP_SCHEDULE_DELAY", default=5_000, minimum=0)
+    metrics_interval_ms: float = variable("OTEL_METRIC_EXPORT_INTERVAL", default=60_000.0, minimum=1)
     prometheus_host: str = variable("OTEL_EXPORTER_PROMETHEUS_HOST", default="localhost")
     prometheus_port: int = variable("OTEL_EXPORTER_PROMETHEUS_PORT", default=9464, minimum=1, maximum=65535)
     # Disk usage is reported for the file system that this directory is on.

@@ -29,8 +29,11 @@ METRICS: Final = {
     "db.client.operation.duration": Metric("histogram", "s", "how long PostgreSQL took to read or write"),
     "bookstore.connections.open": Metric("up-down counter", "{connection}", "healthy connections to other processes"),
     "bookstore.retries": Metric("counter", "{retry}", "retries of failed operations"),
-    "bookstore.orders.accepted": Metric("counter", "{order}", "orders that the queue has accepted"),
-    "bookstore.orders.ended": Metric("counter", "{order}", "completed orders, by result and first reason"),
+    "bookstore.orders.accepted": Metric("counter", "{order}", "orders that this node accepted as the leader"),
+    "bookstore.orders.ended": Metric("counter", "{order}", "orders that this node completed as the leader"),
+    "bookstore.orders.completed": Metric("gauge", "{order}", "all of the shop's completed orders, by state"),
+    "bookstore.orders.rejected": Metric("gauge", "{order}", "all of the shop's rejected orders, by first reason"),
+    "bookstore.orders.first.time": Metric("gauge", "s", "Unix time at which the shop completed its first order"),
     "bookstore.orders.pending": Metric("up-down counter", "{order}", "accepted orders that are not completed"),
     "bookstore.orders.unrecorded": Metric("up-down counter", "{order}", "completed orders not yet in PostgreSQL"),
     "bookstore.orders.unpaid": Metric("up-down counter", "{order}", "orders that hold copies and are not paid"),
@@ -48,10 +51,13 @@ METRICS: Final = {
     "bookstore.cluster.leading": Metric("gauge", "{leader}", "1 if this node leads its cluster and is ready, else 0"),
     "bookstore.cluster.term": Metric("gauge", "{term}", "this node's current term"),
     "bookstore.cluster.applied": Metric("gauge", "{entry}", "entries of the log that this node has applied"),
+    "bookstore.cluster.lag": Metric("gauge", "{entry}", "entries in the leader's log past a follower's match index"),
     "bookstore.log.write.duration": Metric("histogram", "s", "latency of log writes, including the fsync"),
     "bookstore.alarms": Metric("counter", "{alarm}", "unexpected conditions that an operator must investigate"),
     "bookstore.log.lines": Metric("counter", "{line}", "warnings and errors in the log"),
     "bookstore.certificate.end": Metric("gauge", "s", "Unix time at which this process's certificate expires"),
+    "bookstore.report.expiry": Metric("gauge", "s", "Unix time at which this process's next pushed report is overdue"),
+    "process.uptime": Metric("gauge", "s", "time since the process started"),
     "process.cpu.time": Metric("counter", "s", "CPU time of the process"),
     "process.memory.usage": Metric("up-down counter", "By", "memory of the process"),
     "system.filesystem.usage": Metric("up-down counter", "By", "used and free space on the data disk"),
@@ -77,6 +83,10 @@ def use(meter: Meter) -> None:
     _meter = meter
     for name, read in _watched.items():
         meter.watch(name, read)
+
+
+def is_on() -> bool:
+    return _meter is not None
 
 
 def record(name: str, value: float = 1, labels: Labels = _NONE) -> None:

@@ -2,6 +2,7 @@
 
 import resource
 import shutil
+import time
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack, suppress
@@ -47,6 +48,8 @@ _BUCKETS_S: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1,
 # The maximum number of values to buffer for each combination of metric and labels. Flushing a larger buffer would stall
 # the event loop.
 _WAITING_VALUES_MAX: Final = 100
+# How long a report may take to pass through a collector.
+_EXPORT_DELAY_S: Final = 5
 
 
 def start(config: TelemetryConfig, service: str, node_id: str) -> Callable[[], None]:
@@ -74,13 +77,7 @@ def start(config: TelemetryConfig, service: str, node_id: str) -> Callable[[], N
         meters = MeterProvider(readers, resource=process, shutdown_on_exit=False)
         ending.callback(meters.shutdown)
         metrics.use(SdkMeter(meters))
-        # Prometheus needs an initial zero to detect a counter's first increase.
-        for name in ("bookstore.alarms", "bookstore.retries"):
-            metrics.record(name, 0)
-        metrics.watch("process.cpu.time", _cpu_s)
-        metrics.watch("process.memory.usage", _memory_bytes)
-        if config.data_dir:
-            metrics.watch_all("system.filesystem.usage", partial(_disk, Path(config.data_dir)))
+        _measure_process(config)
     if config.logs:
         lines = LoggerProvider(process, shutdown_on_exit=False)
         ending.callback(lines.shutdown)
@@ -121,9 +118,15 @@ class SdkMeter:
 
     Calling the SDK in a tight loop is several times cheaper than making the same calls one at a time during order
     processing.
+
+    Every value is converted to a float. The OTLP exporter drops a whole report if one value has a type that it does not
+    expect, such as bool.
     """
 
     def __init__(self, provider: MeterProvider) -> None:
+        # Each run of a process counts its alarms in a new series. Otherwise an alarm at start-up would be invisible,
+        # because Prometheus could not tell it from the same count before the restart.
+        self._own_labels: dict[str, Labels] = {"bookstore.alarms": {"started": time.time_ns() // 1_000_000}}
         self._meter = provider.get_meter(SCOPE)
         self._instruments = {
             name: self._instrument(name) for name, metric in METRICS.items() if metric.kind == "histogram"
@@ -145,7 +148,7 @@ class SdkMeter:
             # flushed values are included in the same export.
             for (recorded, *labels), values in tuple(self._waiting.items()):
                 self._flush(recorded, dict(labels), values)
-            return [Observation(value, labels) for value, labels in read()]
+            return [Observation(float(value), labels) for value, labels in read()]
 
         create: Any = {
             "gauge": self._meter.create_observable_gauge,
@@ -157,9 +160,10 @@ class SdkMeter:
     def _flush(self, name: str, labels: Labels, values: deque[float]) -> None:
         if (record := self._instruments.get(name)) is None:
             record = self._instruments[name] = self._instrument(name)
+        labels = {**labels, **self._own_labels.get(name, {})}
         with suppress(IndexError):
             while True:
-                record(values.popleft(), labels)
+                record(float(values.popleft()), labels)
 
     def _instrument(self, name: str) -> Callable[[float, Labels], None]:
         metric = METRICS[name]
@@ -189,6 +193,21 @@ def _otlp(name: str, config: TelemetryConfig) -> Any:
     module, _, exporter = name.partition(".")
     protocol = "grpc" if config.protocol == "grpc" else "http"
     return getattr(import_module(f"opentelemetry.exporter.otlp.proto.{protocol}.{module}"), exporter)()
+
+
+def _measure_process(config: TelemetryConfig) -> None:
+    # Prometheus needs an initial zero to detect a counter's first increase.
+    for name in ("bookstore.alarms", "bookstore.retries", "bookstore.connections.open"):
+        metrics.record(name, 0)
+    # Prometheus repeats a pushed value for five minutes, even if its process is dead. Queries check this time instead.
+    valid_s = 2 * config.metrics_interval_ms / 1_000 + _EXPORT_DELAY_S
+    metrics.watch("bookstore.report.expiry", lambda: time.time() + valid_s)
+    started_at = time.monotonic()
+    metrics.watch("process.uptime", lambda: time.monotonic() - started_at)
+    metrics.watch("process.cpu.time", _cpu_s)
+    metrics.watch("process.memory.usage", _memory_bytes)
+    if config.data_dir:
+        metrics.watch_all("system.filesystem.usage", partial(_disk, Path(config.data_dir)))
 
 
 def _cpu_s() -> float:

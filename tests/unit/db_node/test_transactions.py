@@ -100,7 +100,7 @@ def test_a_captured_state_ignores_later_commands(monkeypatch: pytest.MonkeyPatch
     restored = DatabaseMachine()
     restored.restore(expected)
     assert list(restored.keyspace.stored) == ["stock:Book A", "stock:Book B", "price:Book A"]
-    assert (expected[0], restored.keyspace.reserved_copies) == (5, 4)
+    assert (expected[0], sum(restored.keyspace.reservations().values())) == (5, 4)
 
 
 def test_a_stored_snapshot_with_compressed_parts_is_read() -> None:

@@ -62,7 +62,7 @@ def test_queries_use_only_existing_metrics(file: Path) -> None:
     queried = re.findall(
         r"\b(?:bookstore|db|http|rpc|process|system)_\w+?(?=_bucket|_count|_total|[^\w])", file.read_text()
     )
-    labels = {"http_route", "http_response_status_code", "rpc_method", "rpc_status_code"}
+    labels = {"http_route", "http_response_status_code", "rpc_method", "rpc_status_code", "http_request_method"}
     assert set(queried) - labels - {"system_filesystem_state"} <= names
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from opentelemetry.exporter.otlp.proto.common.metrics_encoder import encode_metrics
 from opentelemetry.sdk.metrics import MeterProvider
 from opentelemetry.sdk.metrics.export import InMemoryMetricReader
 
@@ -71,6 +72,14 @@ def test_each_value_counts_once_in_any_thread(reader: InMemoryMetricReader) -> N
             threads.submit(record)
         read(reader)
     assert read(reader)["http.server.request.duration"] == [({}, 4_200)]
+
+
+def test_the_otlp_exporter_accepts_a_bool(reader: InMemoryMetricReader) -> None:
+    metrics.watch("bookstore.circuit_breaker.open", lambda: True)
+    metrics.use(SdkMeter(MeterProvider([reader])))
+    data: Any = reader.get_metrics_data()
+    [metric] = encode_metrics(data).resource_metrics[0].scope_metrics[0].metrics
+    assert [point.as_double for point in metric.gauge.data_points] == [1]
 
 
 def test_standard_metrics_follow_the_semantic_conventions() -> None:
