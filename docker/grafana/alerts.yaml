@@ -1,5 +1,7 @@
 # Alerts that need an operator. Each rule queries Prometheus (A) and compares the result with a threshold (B).
 # $labels is escaped as $$labels, or Grafana would expand it as an environment variable.
+# By default, Grafana alerts if a query has no data, which is normal for a shop without certificates.
+# docs/observability.md explains the parts that the queries share.
 apiVersion: 1
 
 groups:
@@ -8,11 +10,12 @@ groups:
     folder: Bookstore
     interval: 30s
     rules:
-      # A dead node's last value is used for 2 minutes. The `or` keeps a cluster with no live node in the result.
+      # The `or` keeps a cluster with no live node in the result.
       - uid: no-leader
         title: A cluster has no leader
         condition: B
-        for: 30s
+        noDataState: OK
+        for: 1m
         annotations:
           summary: Orders are blocked. Check which nodes of {{ $$labels.job }} are running (`make status`), and read their logs.
         data:
@@ -23,8 +26,8 @@ groups:
               refId: A
               instant: true
               expr: >-
-                sum by (job) (last_over_time(bookstore_cluster_leading[2m]))
-                or sum by (job) (0 * last_over_time(bookstore_cluster_leading[1d]))
+                max by (job) (bookstore_cluster_leading and on (instance) (up == 1 or bookstore_report_expiry_seconds > time()))
+                or 0 * max by (job) (last_over_time(bookstore_cluster_leading[1d]))
           - refId: B
             datasourceUid: __expr__
             model:
@@ -35,6 +38,7 @@ groups:
       - uid: queue-grows
         title: Orders pile up
         condition: B
+        noDataState: OK
         for: 2m
         annotations:
           summary: The executors have no leader, or a participant of two-phase commit is unavailable.
@@ -46,7 +50,9 @@ groups:
               refId: A
               instant: true
               expr: >-
-                max(bookstore_orders_pending)
+                max(bookstore_orders_pending and on (instance)
+                topk by (job) (1, bookstore_cluster_term and bookstore_cluster_leading == 1 and on (instance) (up == 1 or bookstore_report_expiry_seconds > time())))
+                or max(bookstore_orders_pending and on (instance) (up == 1 or bookstore_report_expiry_seconds > time()))
           - refId: B
             datasourceUid: __expr__
             model:
@@ -57,6 +63,7 @@ groups:
       - uid: orders-unrecorded
         title: PostgreSQL does not get the orders
         condition: B
+        noDataState: OK
         for: 5m
         annotations:
           summary: PostgreSQL is unavailable or slow. At QUEUE_UNRECORDED_MAX the shop refuses new orders.
@@ -68,7 +75,9 @@ groups:
               refId: A
               instant: true
               expr: >-
-                max(bookstore_orders_unrecorded)
+                max(bookstore_orders_unrecorded and on (instance)
+                topk by (job) (1, bookstore_cluster_term and bookstore_cluster_leading == 1 and on (instance) (up == 1 or bookstore_report_expiry_seconds > time())))
+                or max(bookstore_orders_unrecorded and on (instance) (up == 1 or bookstore_report_expiry_seconds > time()))
           - refId: B
             datasourceUid: __expr__
             model:
@@ -79,6 +88,7 @@ groups:
       - uid: disk-fills
         title: A disk is nearly full
         condition: B
+        noDataState: OK
         for: 5m
         annotations:
           summary: Free disk space on {{ $$labels.instance }}. A node with a full disk cannot take part in its cluster.
@@ -90,7 +100,8 @@ groups:
               refId: A
               instant: true
               expr: >-
-                max by (instance) (system_filesystem_usage_bytes{system_filesystem_state="used"} / ignoring (system_filesystem_state) sum without (system_filesystem_state) (system_filesystem_usage_bytes))
+                max by (instance) (system_filesystem_usage_bytes{system_filesystem_state="used"} / ignoring (system_filesystem_state) sum without (system_filesystem_state) (system_filesystem_usage_bytes)
+                and on (instance) (up == 1 or bookstore_report_expiry_seconds > time()))
           - refId: B
             datasourceUid: __expr__
             model:
@@ -101,6 +112,7 @@ groups:
       - uid: certificate-ends
         title: A certificate ends soon
         condition: B
+        noDataState: OK
         for: 5m
         annotations:
           summary: The certificate of {{ $$labels.instance }} was not renewed. Check that the `authority` service is running.
@@ -112,7 +124,8 @@ groups:
               refId: A
               instant: true
               expr: >-
-                min by (instance) (bookstore_certificate_end_seconds) - time()
+                min by (instance) (bookstore_certificate_end_seconds
+                and on (instance) (up == 1 or bookstore_report_expiry_seconds > time())) - time()
           - refId: B
             datasourceUid: __expr__
             model:
@@ -123,6 +136,7 @@ groups:
       - uid: alarm
         title: Something happened that no expected fault explains
         condition: B
+        noDataState: OK
         for: 0s
         annotations:
           summary: "Look for \"alarm\" in the logs."
@@ -134,7 +148,8 @@ groups:
               refId: A
               instant: true
               expr: >-
-                sum(increase(bookstore_alarms_total[10m])) or vector(0)
+                sum(max_over_time(bookstore_alarms_total[10m]) - last_over_time(bookstore_alarms_total[1h] offset 10m)
+                or max_over_time(bookstore_alarms_total[10m])) or vector(0)
           - refId: B
             datasourceUid: __expr__
             model:
@@ -145,6 +160,7 @@ groups:
       - uid: faults-of-ours
         title: Customers get errors
         condition: B
+        noDataState: OK
         for: 2m
         annotations:
           summary: Check the orchestrator's /readyz to see which component is not ready.
@@ -156,7 +172,7 @@ groups:
               refId: A
               instant: true
               expr: >-
-                sum(rate(http_server_request_duration_seconds_count{http_response_status_code=~"5.."}[5m])) or vector(0)
+                sum(rate(http_server_request_duration_seconds_count{http_response_status_code=~"5..", http_route!~"/(healthz|readyz)"}[5m])) or vector(0)
           - refId: B
             datasourceUid: __expr__
             model:
