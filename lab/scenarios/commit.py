@@ -25,31 +25,26 @@ class _Interrupted:
 
 async def before_decision(run: Run) -> None:
     order = await _interrupt(run, FaultKind.DIE_AT, "before")
-    exited = await run.expect("the crash", happened("exited", order.leader), after=order.fault)
-    run.tell(
-        f"{order.leader} crashes before it has recorded a decision. Both participants are in doubt.",
-        order.fault,
-        exited,
-    )
+    await run.until_exit(order.fault)
+    run.tell(f"{order.leader} crashes before it has recorded a decision. Both participants are in doubt.", order.fault)
     await _new_attempt(run, order)
 
 
 async def after_decision(run: Run) -> None:
     order = await _interrupt(run, FaultKind.DIE_AT, "after")
-    exited = await run.expect("the crash", happened("exited", order.leader), after=order.fault)
+    await run.until_exit(order.fault)
     outcome = await run.outcome(order.purchase)
     decision = {"order_id": run.order_id, "epoch": order.term, "commit": True}
     found = run.last("the next leader to find the decision", happened("decision found", **decision))
-    run.require("no Decide before the crash", not run.seen(sent("Decide", **decision), before=exited))
+    run.require("no Decide before the crash", not run.seen(sent("Decide", order.leader, **decision)))
     run.tell(
         f"{order.leader} records the decision to commit in the executors' log, and crashes before it sends Decide.",
         order.fault,
-        exited,
     )
     successor = found["node"]
     leads = run.last(f"{successor} to lead", state(successor, role="leader"), before=found)
     run.tell_election(EXECUTORS, successor, leads["term"], after=order.fault)
-    run.require("no second attempt", not run.seen(sent("Prepare", order_id=run.order_id), after=exited))
+    run.require("no second attempt", not run.seen(sent("Prepare", order_id=run.order_id), after=order.fault))
     run.tell(
         f"{successor} finds the decision of term {order.term} in its log. It sends Decide, and asks for no new votes.",
         found,
@@ -107,7 +102,7 @@ async def partitioned_leader(run: Run) -> None:
 async def payment(run: Run) -> None:
     await run.arm(FaultKind.DIE_AT, PAYMENT, "payment-decide-after-service")
     purchase, crash = await run.order_until_fault(PAYMENT)
-    exited = await run.expect("the crash", happened("exited", PAYMENT), after=crash)
+    exited = await run.until_exit(crash)
     of_order = {"order_id": run.order_id, "participant": "payment"}
     decide = run.last("payment to get Decide", received("Decide", commit=True, **of_order), before=crash)
     term = decide["fields"]["epoch"]
@@ -119,7 +114,7 @@ async def payment(run: Run) -> None:
     again = await run.expect("a repeated Decide", sent("Decide", **of_order), after=exited)
     is_lost = not run.seen(received("Acknowledgement", epoch=term, **of_order), after=decide, before=again)
     run.require("the acknowledgement to be lost", is_lost)
-    run.tell("Payment commits, and crashes before its acknowledgement leaves.", committed, crash, exited)
+    run.tell("Payment commits, and crashes before its acknowledgement leaves.", committed, crash)
     run.tell(f"{again['node']} has no acknowledgement from payment, and repeats Decide.", again)
     await run.heal(PAYMENT)
     outcome = await run.outcome(purchase)

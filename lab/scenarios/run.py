@@ -1,6 +1,7 @@
 """One run of an experiment: it injects faults, waits for recorded events, and tells only what those events show."""
 
 import asyncio
+import bisect
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Final
 
@@ -55,7 +56,9 @@ class Run:
         self._faulty: dict[str, int] = {}
 
     def tell(self, text: str, first: Event, *others: Event) -> None:
-        self.steps.append(Step(text, tuple(sorted({event["number"] for event in (first, *others)}))))
+        """Adds a step. Steps are in the order of their last events, so that the recording only moves forward."""
+        step = Step(text, tuple(sorted({event["number"] for event in (first, *others)})))
+        bisect.insort(self.steps, step, key=lambda each: each.events[-1])
         self._on_change(self)
 
     async def expect(self, what: str, condition: Condition, *, after: Event | None = None) -> Event:
@@ -105,8 +108,14 @@ class Run:
 
     async def inject(self, kind: FaultKind, process: str, duration_s: float = DURATION_S_MAX) -> Event:
         """Returns when the fault has taken effect. It must last until `heal` or `let_expire` is called."""
-        what = "exited" if kind is FaultKind.DOWN else "fault began"
-        return await self._begin(Fault(kind, process, duration_s), f"the fault of {process} to take effect", what)
+        began = await self._begin(Fault(kind, process, duration_s), f"the fault of {process} to begin", "fault began")
+        if kind is FaultKind.DOWN:
+            await self.until_exit(began)
+        return began
+
+    async def until_exit(self, fault: Event) -> Event:
+        """The supervisor may notice an exit later than the peers do, so a step shows the fault's event instead."""
+        return await self.expect(f"{fault['node']} to exit", happened("exited", fault["node"]), after=fault)
 
     async def arm(self, kind: FaultKind, process: str, point: str) -> Event:
         """Returns when the process has been restarted with the crash point, and leads its cluster if it has one."""

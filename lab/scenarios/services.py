@@ -85,9 +85,9 @@ async def majority(run: Run) -> None:
     leader = (await run.leader(QUEUE))["node"]
     nodes = sorted(run.clusters[QUEUE], key=lambda node: node != leader)
     victims, survivors = nodes[: len(nodes) // 2 + 1], nodes[len(nodes) // 2 + 1 :]
-    exits = await asyncio.gather(*(run.inject(FaultKind.DOWN, victim) for victim in victims))
-    down = max(exits, key=lambda event: event["number"])
-    run.tell(f"{listed(victims)} are killed. The queue has {len(survivors)} of {len(nodes)} nodes left.", *exits)
+    kills = await asyncio.gather(*(run.inject(FaultKind.DOWN, victim) for victim in victims))
+    down = max(kills, key=lambda event: event["number"])
+    run.tell(f"{listed(victims)} are killed. The queue has {len(survivors)} of {len(nodes)} nodes left.", *kills)
     purchase = await run.customers.order()
     first = await run.expect("a pre-vote", sent("PreVote", survivors), after=down)
     node, term = first["node"], first["fields"]["term"] - 1
@@ -151,13 +151,13 @@ async def _pause_payment(run: Run) -> None:
 
 async def _replace(run: Run, cluster: str, leader: str) -> str:
     """Kills the leader, tells the election, and returns the successor's name."""
-    exited = await run.inject(FaultKind.DOWN, leader)
+    killed = await run.inject(FaultKind.DOWN, leader)
     last = run.state_of(leader)
     run.require(f"{leader} to lead until it is killed", last["role"] == "leader")
-    run.tell(f"{leader} is killed while it leads term {last['term']}.", exited)
+    run.tell(f"{leader} is killed while it leads term {last['term']}.", killed)
     is_successor = state(run.clusters[cluster], role="leader", term_above=last["term"])
-    won = await run.expect("a new leader", is_successor, after=exited)
-    run.tell_election(cluster, won["node"], won["term"], after=last)
+    won = await run.expect("a new leader", is_successor, after=killed)
+    run.tell_election(cluster, won["node"], won["term"], after=killed)
     return str(won["node"])
 
 

@@ -53,7 +53,7 @@ def _check_undecided(logs: Logs, node: str) -> tuple[int, Line]:
     assert not logs.all(EXECUTORS, "decided", order_id=logs.order_id, epoch=term)
     for participant in PARTICIPANTS:
         assert term not in committed_terms(logs, participant, logs.order_id)
-        in_order(successor, logs.first(participant, CARRIED_OUT, order_id=logs.order_id))
+        in_order(successor, logs.first(participant, CARRIED_OUT, order_id=logs.order_id, commit=True))
     return term, successor
 
 

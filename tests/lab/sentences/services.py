@@ -14,11 +14,12 @@ from tests.lab.sentences.checker import (
     outcome,
     says,
 )
+from tests.support.speed import PATIENCE
 from utils.topology import CLUSTER_NODES, ORCHESTRATOR, PAYMENT, cluster_of, nodes_of
 from utils.verification.events import FRAUD_DETECTION, SERVICES
 
 # Durations are rounded to 0.1 s, and a message takes time to arrive on a busy machine.
-_ROUNDING_MS, _DELIVERY_MS = 60, 2_000
+_ROUNDING_MS, _DELIVERY_MS = 60, 2_000 * PATIENCE
 
 
 def response(logs: Logs, waited_ms: float, status: int) -> Line:
