@@ -9,15 +9,15 @@ Condition = Callable[[Event], bool]
 Nodes = str | Collection[str]
 
 
-def happened(what: str, by: Nodes = "", **fields: object) -> Condition:
+def happened(what: str, by: Nodes = "", /, **fields: object) -> Condition:
     return lambda event: event.get("what") == what and _has(event, by, event.get("fields", {}), fields)
 
 
-def sent(message: str, by: Nodes = "", **fields: object) -> Condition:
+def sent(message: str, by: Nodes = "", /, **fields: object) -> Condition:
     return _message("sent", message, by, fields)
 
 
-def received(message: str, by: Nodes = "", **fields: object) -> Condition:
+def received(message: str, by: Nodes = "", /, **fields: object) -> Condition:
     return _message("received", message, by, fields)
 
 
