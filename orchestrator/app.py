@@ -92,10 +92,7 @@ def _route() -> str:
 
 
 def _traced_path(response: Response) -> str:
-    """Returns the path without anything private.
-
-    A link to an order gives access to it, and a path that named nothing in the shop may hold whatever somebody typed.
-    """
+    """Returns the path without order ids, and without parts that named nothing, which may hold whatever was typed."""
     if request.url_rule is None:
         return "/REDACTED"
     if response.status_code in (200, 304) and "order_id" not in (request.view_args or {}):
