@@ -125,7 +125,12 @@ class Faults:
     """
 
     def __init__(
-        self, processes: Mapping[str, Process], on_change: Callable[[], None], timeline: Timeline, *, limits: str = ""
+        self,
+        processes: Mapping[str, Process],
+        on_change: Callable[[], None],
+        timeline: Timeline | None = None,
+        *,
+        limits: str = "",
     ) -> None:
         """A non-empty `limits` means that fault injection is disabled, and explains why."""
         self.processes = processes
@@ -134,7 +139,7 @@ class Faults:
         # Maps each fault's task to the name of its process.
         self._tasks: dict[asyncio.Task[None], str] = {}
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
-        self._timeline = timeline
+        self._timeline = timeline or Timeline()
         self._runs: dict[str, _Run] = {}
         self._pids: dict[str, int | None] = {}
 

@@ -1,5 +1,6 @@
 """The bookstore runs without Linux-only features. tests/inside/macos.py hides those features from every process."""
 
+import json
 import os
 import signal
 from collections.abc import Iterator
@@ -64,7 +65,8 @@ def linux_only_features_are_reported_as_unavailable(mac: RunningSystem) -> None:
         assert refused.status_code == 400
         assert "only Linux" in refused.json()["error"]
         with lab.stream("GET", "events") as events:
-            assert '"unavailable": {"cut": "only Linux' in next(line for line in events.iter_lines() if line)
+            parts = json.loads(next(line for line in events.iter_lines() if line).removeprefix("data: "))
+        assert parts["unavailable"]["cut"].startswith("only Linux")
 
 
 def no_process_outlives_a_killed_supervisor(mac: RunningSystem) -> None:
