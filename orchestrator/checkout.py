@@ -7,6 +7,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
+from msgspec.structs import replace
+
 from orchestrator.billing import Billing, Client, too_many_unpaid
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import Deadline, ShutdownDeadline
@@ -36,6 +38,7 @@ from orchestrator.order_lookup import (
 from orchestrator.pricing import Books, check_currency, price_items
 from orchestrator.verification import Verdict
 from utils.clocks.history import EventHistory
+from utils.domain.lab_orders import is_lab_order
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import QueuedOrder, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderState
@@ -190,6 +193,8 @@ class Checkout(OrderLookup):
         order = priced.accepted(
             verdict.instrument, verdict.books, verdict.risk_score, verdict.clock, verdict.review_reasons
         )
+        if order.notify and is_lab_order(order):
+            order = replace(order, notify=False)
         limits = None
         if not request.payment_method.is_simulated:
             assert self._billing is not None, "a live shop cannot write bills"

@@ -118,6 +118,13 @@ def test_an_order_is_priced_verified_accepted_and_completed() -> None:
     assert shop.queue.calls == ["enqueue"]
 
 
+@pytest.mark.parametrize(("title", "notify"), [("Lab Edition 0a1b", False), ("Lab Edition", True)])
+def test_the_labs_orders_send_no_email(title: str, notify: bool) -> None:
+    shop = Shop()
+    shop.checkout.sends_email, shop.checkout._books = True, FakePrices(**{title: 1500})
+    assert shop.order(items=[{"name": title, "quantity": 1}]).order.notify is notify
+
+
 def test_nothing_of_the_card_reaches_the_queue() -> None:
     shop = Shop()
     shop.order(discountCode="SPRING")
