@@ -15,7 +15,7 @@ from bookstore.launcher.system import HOST, ProcessSpec, free_ports
 from lab.faults import injector
 from lab.faults.injector import Fault, FaultKind, Faults
 from lab.timeline import Timeline
-from tests.integration.bookstore.test_supervisor import WAIT_S, AlwaysHealthy
+from tests.integration.bookstore.test_supervisor import WAIT_S, FakeProber
 from tests.support.platforms import needs_linux
 from tests.support.waiting import eventually_async
 
@@ -45,7 +45,7 @@ class Echo:
         environment = {**os.environ, "RECORDING_FILE": str(directory / "events.jsonl")}
         spec = ProcessSpec(NAME, (sys.executable, "-c", ECHO, str(self.port)), environment, self.port, "grpc")
         self._changed = asyncio.Event()
-        self.supervisor = Supervisor([spec], directory, AlwaysHealthy(), self._on_process_change)
+        self.supervisor = Supervisor([spec], directory, FakeProber(), self._on_process_change)
         self.timeline = Timeline(directory / "events.jsonl", self._changed.set)
         self.faults = Faults(self.supervisor.processes, self._changed.set, self.timeline)
 
