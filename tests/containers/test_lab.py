@@ -28,7 +28,7 @@ def test_the_lab_shows_the_containers_and_an_approved_order(compose: Compose) ->
         link = re.findall(r"http://\S+", docker("logs", container))[0]
         shown: dict[str, Any] = {}
         heard: set[str] = set()
-        has_ordered = False
+        orders = 0
         with httpx.stream("GET", f"{link}events", timeout=60, trust_env=False) as events:
             deadline = time.monotonic() + 120
             for line in events.iter_lines():
@@ -36,12 +36,13 @@ def test_the_lab_shows_the_containers_and_an_approved_order(compose: Compose) ->
                 if line.startswith("data: "):
                     shown |= json.loads(line.removeprefix("data: "))
                     heard |= {event["node"] for event in shown.pop("recorded", ())}
-                if "order_queue_1" in heard and not has_ordered:
-                    has_ordered = True
-                    assert httpx.post(f"{link}customers/order", timeout=60, trust_env=False).status_code == 202
-                is_charged = shown.keys() >= PARTS and "1 approved and charged once" in str(shown["promise charges"])
-                if is_charged and heard >= RECORDING:
+                is_charged = shown.keys() >= PARTS and f"{orders} approved and charged" in str(shown["promise charges"])
+                if orders and is_charged and heard >= RECORDING:
                     break
+                # An order does not wait for a busy suggestions service, so it may take several to see event F.
+                if "order_queue_1" in heard and (not orders or is_charged):
+                    orders += 1
+                    assert httpx.post(f"{link}customers/order", timeout=60, trust_env=False).status_code == 202
         assert heard >= RECORDING
         assert all(process["healthy"] for process in shown["processes"])
     finally:
